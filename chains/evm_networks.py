@@ -9,12 +9,26 @@ from dataclasses import dataclass
 COIN_DECIMALS = 18
 
 
+def evm_chain(chain_id: int | None) -> str:
+    """Return an EVM chain as effects and address books spell it. None is for data that names no chain."""
+    return "any chain" if chain_id is None else f"chain {chain_id}"
+
+
+def evm_chain_id(chain: str) -> int | None:
+    """Return the id of a chain that is spelled as in effects, or None if it is not an EVM chain."""
+    digits = chain.removeprefix("chain ")
+    return int(digits) if digits != chain and digits.isdecimal() else None
+
+
 @dataclass(frozen=True)
 class EvmNetwork:
     """An EVM network. `coin` is what wallets call its native coin, which has `COIN_DECIMALS` decimals.
 
     `since` is the first version of policy.toml whose limits count the coin. It is 0 for the networks of
     release 0.3.0, whose coins no address book can rename.
+
+    `prefixes` name the network before an address (ERC-3770), and `aliases` are its other names at exchanges
+    and in wallets. `wrapped_coin` is the contract that is known to exchange the coin one for one.
     """
 
     id: int
@@ -22,6 +36,9 @@ class EvmNetwork:
     coin: str
     is_test: bool = False
     since: int = 4
+    prefixes: tuple[str, ...] = ()
+    aliases: tuple[str, ...] = ()
+    wrapped_coin: str = ""
 
     @property
     def symbol(self) -> str:
@@ -30,16 +47,80 @@ class EvmNetwork:
 
 
 NETWORKS: Mapping[str, EvmNetwork] = {
-    f"chain {network.id}": network
+    evm_chain(network.id): network
     for network in (
-        EvmNetwork(1, "Ethereum", "ETH", since=0),
-        EvmNetwork(10, "OP Mainnet", "ETH", since=0),
-        EvmNetwork(56, "BNB Smart Chain", "BNB", since=0),
-        EvmNetwork(100, "Gnosis", "xDAI", since=0),
-        EvmNetwork(137, "Polygon", "POL", since=0),
-        EvmNetwork(8453, "Base", "ETH", since=0),
-        EvmNetwork(42161, "Arbitrum One", "ETH", since=0),
-        EvmNetwork(43114, "Avalanche", "AVAX", since=0),
+        EvmNetwork(
+            1,
+            "Ethereum",
+            "ETH",
+            since=0,
+            prefixes=("eth",),
+            aliases=("Ethereum Mainnet",),
+            wrapped_coin="0xC02aaA39b223FE8D0A0e5C4F27eAD9083C756Cc2",
+        ),
+        EvmNetwork(
+            10,
+            "OP Mainnet",
+            "ETH",
+            since=0,
+            prefixes=("oeth",),
+            aliases=("Optimism", "OP"),
+            wrapped_coin="0x4200000000000000000000000000000000000006",
+        ),
+        EvmNetwork(
+            56,
+            "BNB Smart Chain",
+            "BNB",
+            since=0,
+            prefixes=("bnb",),
+            aliases=("BSC", "BNB Chain", "Binance Smart Chain"),
+            wrapped_coin="0xbb4CdB9CBd36B01bD1cBaEBF2De08d9173bc095c",
+        ),
+        EvmNetwork(
+            100,
+            "Gnosis",
+            "xDAI",
+            since=0,
+            prefixes=("gno",),
+            aliases=("Gnosis Chain", "xDAI"),
+            wrapped_coin="0xe91D153E0b41518A2Ce8Dd3D7944Fa863463a97d",
+        ),
+        EvmNetwork(
+            137,
+            "Polygon",
+            "POL",
+            since=0,
+            prefixes=("matic", "pol"),
+            aliases=("Polygon PoS", "Polygon Mainnet"),
+            wrapped_coin="0x0d500B1d8E8eF31E21C99d1Db9A6444d3ADf1270",
+        ),
+        EvmNetwork(
+            8453,
+            "Base",
+            "ETH",
+            since=0,
+            prefixes=("base",),
+            aliases=("Base Mainnet",),
+            wrapped_coin="0x4200000000000000000000000000000000000006",
+        ),
+        EvmNetwork(
+            42161,
+            "Arbitrum One",
+            "ETH",
+            since=0,
+            prefixes=("arb1",),
+            aliases=("Arbitrum", "ARB"),
+            wrapped_coin="0x82aF49447D8a07e3bd95BD0d56f35241523fBab1",
+        ),
+        EvmNetwork(
+            43114,
+            "Avalanche",
+            "AVAX",
+            since=0,
+            prefixes=("avax",),
+            aliases=("Avalanche C-Chain",),
+            wrapped_coin="0xB31f66AA3C1e785363F0875A1B74E27b85FD66c7",
+        ),
         EvmNetwork(80094, "Berachain", "BERA"),
         EvmNetwork(81457, "Blast", "ETH"),
         EvmNetwork(42220, "Celo", "CELO"),
@@ -52,14 +133,16 @@ NETWORKS: Mapping[str, EvmNetwork] = {
         EvmNetwork(130, "Unichain", "ETH"),
         EvmNetwork(480, "World Chain", "ETH"),
         EvmNetwork(324, "ZKsync Era", "ETH"),
-        EvmNetwork(11155111, "Sepolia", "ETH", is_test=True),
+        EvmNetwork(
+            11155111, "Sepolia", "ETH", is_test=True, prefixes=("sep",), aliases=("Ethereum Sepolia",)
+        ),
         EvmNetwork(17000, "Holesky", "ETH", is_test=True),
         EvmNetwork(560048, "Hoodi", "ETH", is_test=True),
         EvmNetwork(11155420, "OP Sepolia", "ETH", is_test=True),
         EvmNetwork(97, "BNB Smart Chain Testnet", "BNB", is_test=True),
         EvmNetwork(10200, "Gnosis Chiado", "xDAI", is_test=True),
         EvmNetwork(80002, "Polygon Amoy", "POL", is_test=True),
-        EvmNetwork(84532, "Base Sepolia", "ETH", is_test=True),
+        EvmNetwork(84532, "Base Sepolia", "ETH", is_test=True, prefixes=("basesep",)),
         EvmNetwork(421614, "Arbitrum Sepolia", "ETH", is_test=True),
         EvmNetwork(43113, "Avalanche Fuji", "AVAX", is_test=True),
         EvmNetwork(80069, "Berachain Bepolia", "BERA", is_test=True),

@@ -14,7 +14,7 @@ from urllib.parse import parse_qsl
 from chains.address_validation import ADDRESS_VALIDATORS
 from chains.addresses import evm_checksum_address
 from chains.confusables import is_blank, is_spelling_joiner
-from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS, display_name
+from chains.evm_networks import KNOWN_CHAINS, NETWORKS, TEST_NETWORKS, display_name, evm_chain, evm_chain_id
 from chains.ibc_addresses import is_cosmos_recipient
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
 from wire.codec.fields import WireError
@@ -22,34 +22,16 @@ from wire.signing import transfer_request
 from wire.user_input import UserInputError
 
 _BITCOIN, _BITCOIN_TEST = "Bitcoin", "Bitcoin's test networks"
-_EVM_PREFIX, _COSMOS_SUFFIX = "chain ", " (Cosmos)"
+_COSMOS_SUFFIX = " (Cosmos)"
 # These prefixes name a chain (ERC-3770). Safe puts them before every address that it copies.
 _ADDRESS_PREFIXES = {
-    "eth": "chain 1",
-    "oeth": "chain 10",
-    "bnb": "chain 56",
-    "gno": "chain 100",
-    "matic": "chain 137",
-    "pol": "chain 137",
-    "base": "chain 8453",
-    "arb1": "chain 42161",
-    "avax": "chain 43114",
-    "sep": "chain 11155111",
-    "basesep": "chain 84532",
+    **{prefix: chain for chain, network in NETWORKS.items() for prefix in network.prefixes},
     "solana": "Solana",
     "tron": "Tron",
 }
 # These are the names that exchanges and wallets use besides the display names.
 _CHAIN_ALIASES = {
-    "chain 1": ("Ethereum Mainnet",),
-    "chain 10": ("Optimism", "OP"),
-    "chain 56": ("BSC", "BNB Chain", "Binance Smart Chain"),
-    "chain 100": ("Gnosis Chain", "xDAI"),
-    "chain 137": ("Polygon PoS", "Polygon Mainnet"),
-    "chain 8453": ("Base Mainnet",),
-    "chain 42161": ("Arbitrum", "ARB"),
-    "chain 43114": ("Avalanche C-Chain",),
-    "chain 11155111": ("Ethereum Sepolia",),
+    **{chain: network.aliases for chain, network in NETWORKS.items()},
     _BITCOIN: ("BTC", "Bitcoin Mainnet"),
     _BITCOIN_TEST: ("Bitcoin Testnet", "Bitcoin Testnet4", "Bitcoin Signet", "Bitcoin Regtest"),
     "Solana": ("SOL",),
@@ -153,17 +135,11 @@ def parse_chain(text: str) -> str:
         chain_id = int(evm[1], 16) if evm[1] else int(evm[2])
         if not 0 < chain_id <= MAX_SAFE_INTEGER:
             raise UserInputError(f"is not a chain id, which is between 1 and {MAX_SAFE_INTEGER}")
-        return f"{_EVM_PREFIX}{chain_id}"
+        return evm_chain(chain_id)
     raise UserInputError(
         "is not a known network; enter a name such as Ethereum, Bitcoin or Solana, the id of an EVM chain "
         "such as 137, or a Cosmos chain as in “cosmoshub-4 (Cosmos)”"
     )
-
-
-def evm_chain_id(chain: str) -> int | None:
-    """Return the id of a chain that is spelled as in effects, or None if it is not an EVM chain."""
-    digits = chain.removeprefix(_EVM_PREFIX)
-    return int(digits) if digits != chain and digits.isdecimal() else None
 
 
 def chain_name(chain: str) -> str:
@@ -231,7 +207,7 @@ def _parse_evm_link(text: str, chain: str) -> PaymentLink:
         raise UserInputError("is not a valid payment link; enter only the recipient's address")
     # A link without a chain id is valid on every EVM chain.
     unnamed = chain if evm_chain_id(chain) else "chain 1"
-    _check_chain(f"{_EVM_PREFIX}{int(link[2])}" if link[2] else unnamed, chain)
+    _check_chain(evm_chain(int(link[2])) if link[2] else unnamed, chain)
     target = _parse_plain_address(link[1], chain)
     if not link[3]:
         value = _parse_link_parameters(link[4] or "", ("value",)).get("value")

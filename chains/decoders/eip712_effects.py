@@ -21,7 +21,7 @@ from chains.decoders.effects import (
 from chains.decoders.eip712 import ChecksumAddress, TypedData, Value
 from chains.decoders.evm_contracts import ContractCaller, decode_safe_transaction, permit_deadline
 from chains.decoders.smart_accounts import ENTRY_POINT_08, PACKED_TYPE, decode_user_operation
-from chains.evm_networks import display_name
+from chains.evm_networks import display_name, evm_chain
 
 # Permit2 has this address on nearly all chains (Uniswap/permit2). Permits for another address are reported as
 # unknown.
@@ -50,7 +50,7 @@ class _Eip712Context:
 def decode_effects(data: TypedData, signer: str, *, legacy: bool = False) -> Iterator[Effect]:
     """Yield the effects of typed data, at least one. `signer` is the address of the signing key."""
     domain, name = data.domain, data.type.partition("(")[0]
-    chain = f"chain {domain['chainId']}" if "chainId" in domain else "any chain"
+    chain = evm_chain(domain.get("chainId"))
     contract = domain.get("verifyingContract")
     decoder = _DECODERS.get(
         data.type, _decode_permit2_transfer if _TRANSFER_FROM.fullmatch(data.type) else None

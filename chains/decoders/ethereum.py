@@ -11,7 +11,7 @@ from typing import Any
 from chains.decoders import rlp
 from chains.decoders.effects import NETWORK, DecodeError, Effect, PaymentEffect, UnknownEffect
 from chains.decoders.evm_contracts import ContractCaller, format_address, native_coin
-from chains.evm_networks import display_name
+from chains.evm_networks import display_name, evm_chain
 from mpc.signing import Signature
 
 LEGACY, ACCESS_LIST, DYNAMIC_FEE, BLOB, SET_CODE = range(5)
@@ -116,7 +116,7 @@ class EvmTransaction:
 
     def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
         """Yield the effects of the transaction, with the maximum fee last."""
-        chain = "any chain" if self.chain_id is None else f"chain {self.chain_id}"
+        chain = evm_chain(self.chain_id)
         if self.chain_id is None:
             yield UnknownEffect(
                 "the transaction has no chain id, so it is valid on every EVM chain (EIP-155)"

@@ -9,6 +9,7 @@ from dataclasses import replace
 from chains.decoders.abi_types import SELECTOR_SIZE, AbiFunction
 from chains.decoders.effects import Asset, DecodeError, OperationEffect, Party
 from chains.decoders.solidity_abi import decode_parameters
+from chains.evm_networks import NETWORKS
 
 FUNCTIONS = {
     function.selector: function
@@ -23,17 +24,6 @@ FUNCTIONS = {
             "redeem(uint256 shares,address receiver,address owner)",
         ),
     )
-}
-# Only these contracts are known to exchange a chain's coin one for one. Many others have the same functions.
-_WRAPPED_COINS = {
-    "chain 1": "0xC02aaA39b223FE8D0A0e5C4F27eAD9083C756Cc2",
-    "chain 10": "0x4200000000000000000000000000000000000006",
-    "chain 56": "0xbb4CdB9CBd36B01bD1cBaEBF2De08d9173bc095c",
-    "chain 100": "0xe91D153E0b41518A2Ce8Dd3D7944Fa863463a97d",
-    "chain 137": "0x0d500B1d8E8eF31E21C99d1Db9A6444d3ADf1270",
-    "chain 8453": "0x4200000000000000000000000000000000000006",
-    "chain 42161": "0x82aF49447D8a07e3bd95BD0d56f35241523fBab1",
-    "chain 43114": "0xB31f66AA3C1e785363F0875A1B74E27b85FD66c7",
 }
 
 
@@ -72,6 +62,7 @@ def decode_operation(
         data=data,
         value=value,
     )
-    if not parties and _WRAPPED_COINS.get(coin.chain) == contract:
+    # Many other contracts have the same functions as the wrapped coin.
+    if not parties and coin.chain in NETWORKS and NETWORKS[coin.chain].wrapped_coin == contract:
         operation = replace(operation, action="wrap" if value else "unwrap", asset=coin)
     return operation, suffix

@@ -12,6 +12,7 @@ from chains.decoders.effects import Action, DecodeError
 from chains.decoders.eip712 import Value, parse_json
 from chains.decoders.evm_contracts import format_address
 from chains.decoders.smart_accounts import ENTRY_POINT_07, ENTRY_POINT_08, PACKED_TYPE, decode_user_operation
+from chains.evm_networks import evm_chain
 from chains.wallet_chains import EIP191_PREFIX
 from mpc.message_hash import hash_message
 
@@ -80,7 +81,7 @@ class UserOperation:
 
     def effects(self, signer: str) -> Iterator[Action]:
         """Yield the effects, with the maximum fee last. `signer` is the address of the signing key."""
-        return decode_user_operation(f"chain {self.chain_id}", self.packed, signer)
+        return decode_user_operation(evm_chain(self.chain_id), self.packed, signer)
 
 
 def _encode_field(name: str, value: Value) -> bytes:

@@ -140,7 +140,7 @@ def _format_ticker(address: str, context: FormatContext) -> str:
 
 
 def _find_coin(chain_id: int | None, directory: Directory) -> tuple[str, int]:
-    network = evm_networks.NETWORKS.get(f"chain {chain_id}")
+    network = evm_networks.NETWORKS.get(evm_networks.evm_chain(chain_id))
     named = None if network and not network.since else directory.find_token(chain_id, "")
     return named or (network.symbol if network else "native coins", evm_networks.COIN_DECIMALS)
 
@@ -198,7 +198,7 @@ def _format_unit(number: int, context: FormatContext) -> str:
 
 
 def _format_chain(chain_id: int, _: FormatContext) -> str:
-    return evm_networks.display_name(f"chain {chain_id}")
+    return evm_networks.display_name(evm_networks.evm_chain(chain_id))
 
 
 def _format_enum(value: Value, context: FormatContext) -> str:

@@ -6,6 +6,7 @@ from django.db import models
 from django.db.models import Q
 from django.utils import timezone
 
+from chains.evm_networks import evm_chain
 from foundation.runtime.models import Leased
 from quorate.payments.models import Uint256Field, WatchedAddress
 from vaults.models import Organisation, Vault
@@ -32,7 +33,7 @@ class ChainCursor(Leased):
     error = models.CharField(max_length=500, blank=True)
 
     def __str__(self) -> str:
-        return f"chain {self.chain_id}"
+        return evm_chain(self.chain_id)
 
     @property
     def tip(self) -> tuple[int, str]:

@@ -10,6 +10,7 @@ from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
 from chains.decoders.ethereum import EvmTransaction
+from chains.evm_networks import evm_chain
 from foundation.runtime.models import Leased
 from tss.models import TssRequest
 from vaults.models import Organisation, Vault
@@ -152,7 +153,7 @@ class ChainFinality(models.Model):
     refusals = models.PositiveIntegerField(default=0)
 
     def __str__(self) -> str:
-        return f"chain {self.chain_id}"
+        return evm_chain(self.chain_id)
 
 
 class TransferState(models.TextChoices):

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from chains.amounts import MAX_DECIMALS, format_decimal
 from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
 from chains.decoders.evm_contracts import native_coin
+from chains.evm_networks import evm_chain
 from quorate.payments.fees import MarketFees
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
@@ -23,7 +24,7 @@ class NodeFeeLimit:
 
     @classmethod
     def of(cls, book: AddressBook, chain_id: int) -> "NodeFeeLimit":
-        symbol, decimals = book.symbol_and_decimals(native_coin(f"chain {chain_id}")) or ("", 0)
+        symbol, decimals = book.symbol_and_decimals(native_coin(evm_chain(chain_id))) or ("", 0)
         if symbol not in DEFAULT_FEES:
             return cls()
         return cls(DEFAULT_FEES[symbol] // 10 ** (MAX_DECIMALS - decimals), symbol, decimals)

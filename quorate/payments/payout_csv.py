@@ -4,6 +4,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from chains.evm_networks import evm_chain
 from quorate.payments.csv_reader import CsvFileError, CsvLayout, parse_csv_amount, quote_cell, read_csv
 from quorate.payments.preparation import MAX_ROWS, TransferOrder
 from quorate.payments.recipients import RecipientDirectory
@@ -80,7 +81,7 @@ def _parse_order(
     for column in _LAYOUT.required:
         if not record.get(column):
             raise WireError(column, "is missing")
-    chain = f"chain {chain_id}"
+    chain = evm_chain(chain_id)
     try:
         recipient = bytes.fromhex(parse_address(recipients.resolve(record["to"], chain), chain)[2:])
     except UserInputError as error:

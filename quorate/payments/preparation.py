@@ -10,6 +10,7 @@ from typing import Any, cast
 
 from chains.addresses import evm_checksum_address
 from chains.decoders.ethereum import ACCESS_LIST, DYNAMIC_FEE, LEGACY, EvmTransaction
+from chains.evm_networks import evm_chain
 from mpc.message_hash import hash_message
 from mpc.signing import MAX_ITEMS
 from quorate.payments import accounts, fees, gas_cap, queue
@@ -205,7 +206,7 @@ def describe_payment(call: EvmCall, book: AddressBook, chain_id: int) -> Payment
     if to in assets and (decoded := decode_token_transfer(call)):
         return Payment(assets[to], evm_checksum_address(decoded[0]), decoded[1])
     return Payment(
-        assets.get(queue.COIN) or NamedToken(f"chain {chain_id}", "", "", COIN_DECIMALS), to, call.value
+        assets.get(queue.COIN) or NamedToken(evm_chain(chain_id), "", "", COIN_DECIMALS), to, call.value
     )
 
 

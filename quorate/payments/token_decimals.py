@@ -7,13 +7,13 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from chains.evm_networks import COIN_DECIMALS
+from chains.evm_networks import COIN_DECIMALS, evm_chain_id
 from quorate.payments.contract_calls import call_for_number, has_code
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
 from quorate.payments.provider import RpcProvider, has_provider
 from vaults.errors import invalid, wrong_state
 from wire.policy.address_book import NamedToken
-from wire.typed_input import chain_name, evm_chain_id
+from wire.typed_input import chain_name
 
 # Contracts from before the REVERT instruction (EIP-140) revert with an invalid instruction or jump.
 _OLD_REVERT = re.compile(r"(invalid|bad)[ _]?(fe)?(opcode|instruction|operation|jump)", re.IGNORECASE)

@@ -21,7 +21,7 @@ from chains.decoders.effects import (
     PaymentEffect,
 )
 from chains.erc7730.rendering import Description, Field
-from chains.evm_networks import labelled_name
+from chains.evm_networks import evm_chain, labelled_name
 from signers.errors import NodeError
 from signers.input_files import read_file
 from signers.offline.decoding import MAX_BYTES, DecodedFile, decode_file
@@ -149,7 +149,7 @@ def _description_lines(description: Description, indent: str) -> Iterator[str]:
     owner = f" ({description.owner})" if description.owner else ""
     yield f"{indent}Description{owner}: {description.intent}"
     if description.chain_id is not None:
-        yield f"{indent}  Network: {labelled_name(f'chain {description.chain_id}')}"
+        yield f"{indent}  Network: {labelled_name(evm_chain(description.chain_id))}"
     if description.problem:
         yield f"{indent}  The descriptor does not fit: {description.problem}."
     if description.sentence:

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Mapping
 from copy import copy
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
-from typing import Annotated
+from typing import Annotated, cast
 
 from chains import evm_networks
 from chains.address_validation import ADDRESS_VALIDATORS
@@ -153,7 +153,7 @@ class NamedContract(Record):
 
     @property
     def chain_id(self) -> int:
-        return int(self.chain.removeprefix("chain "))
+        return cast(int, evm_networks.evm_chain_id(self.chain))
 
     def check(self, fields: FieldReader) -> None:
         if not _EVM_CHAIN.fullmatch(self.chain):

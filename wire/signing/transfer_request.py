@@ -123,7 +123,7 @@ def format_amount(amount: int, decimals: int) -> str:
 
 def list_assets(book: AddressBook, chain_id: int) -> list[NamedToken]:
     """Return the assets with a name on a chain: its coin, which has no `contract`, and then its tokens."""
-    return book.list_assets(f"chain {chain_id}")
+    return book.list_assets(evm_networks.evm_chain(chain_id))
 
 
 def find_asset(book: AddressBook, chain_id: int, symbol: str, field: str) -> NamedToken:
@@ -132,7 +132,7 @@ def find_asset(book: AddressBook, chain_id: int, symbol: str, field: str) -> Nam
     A network's coin also has the name that wallets use, such as ETH for testETH. A coin that `book` lists
     does not, because older rules files can approve it, and must accept no more requests than before (R35).
     """
-    assets, network = list_assets(book, chain_id), evm_networks.NETWORKS.get(f"chain {chain_id}")
+    assets, network = list_assets(book, chain_id), evm_networks.NETWORKS.get(evm_networks.evm_chain(chain_id))
     for asset in assets:
         if asset.symbol.lower() == symbol.lower():
             return asset

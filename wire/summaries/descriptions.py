@@ -23,7 +23,7 @@ from chains.erc7730.budget import Budget
 from chains.erc7730.descriptor import Descriptor
 from chains.erc7730.formats import format_raw
 from chains.erc7730.rendering import Container, Description, describe_call, describe_message
-from chains.evm_networks import labelled_name
+from chains.evm_networks import evm_chain, labelled_name
 from wire.codec.fields import WireError
 from wire.intents.payloads import DecodedMessage, DecodedPayload, DecodedTypedData
 from wire.policy.address_book import AddressBook, NamedContract
@@ -134,7 +134,7 @@ def _outer_call(payload: DecodedPayload) -> _Call | None:
     if not isinstance(transaction, EvmTransaction) or not transaction.to or not transaction.data:
         return None
     contract = evm_checksum_address(transaction.to)
-    return _Call(f"chain {transaction.chain_id}", contract, transaction.data, transaction.value)
+    return _Call(evm_chain(transaction.chain_id), contract, transaction.data, transaction.value)
 
 
 def _inner_call(effect: Effect) -> _Call | None:
@@ -160,18 +160,18 @@ class _BookDirectory:
         self.unavailable = set[NamedContract]()
 
     def find_contract(self, chain_id: int | None, address: str) -> NamedContract | None:
-        return self.book.find_contract(f"chain {chain_id}", address)
+        return self.book.find_contract(evm_chain(chain_id), address)
 
     def find_name(self, chain_id: int | None, address: str) -> str | None:
         if address == self.signer:
             return THIS_VAULT
-        named = self.book.find_recipient(f"chain {chain_id}", address) or self.find_contract(
+        named = self.book.find_recipient(evm_chain(chain_id), address) or self.find_contract(
             chain_id, address
         )
         return named.name if named else None
 
     def find_token(self, chain_id: int | None, address: str) -> tuple[str, int] | None:
-        token = self.book.find_token(f"chain {chain_id}", address)
+        token = self.book.find_token(evm_chain(chain_id), address)
         return (token.symbol, token.decimals) if token else None
 
     def find_descriptors(self, chain_id: int | None, address: str) -> Sequence[Descriptor]:
@@ -268,7 +268,7 @@ class _Presenter:
 
 def _network_row(call: Description, depth: int) -> Iterator[DescriptionRow]:
     if call.chain_id is not None:
-        yield DescriptionRow("Network", labelled_name(f"chain {call.chain_id}"), depth=depth)
+        yield DescriptionRow("Network", labelled_name(evm_chain(call.chain_id)), depth=depth)
 
 
 def _trailing_row(description: Description, depth: int) -> Iterator[DescriptionRow]:

@@ -133,7 +133,7 @@ class _PayloadFacts:
         chains = dict.fromkeys(filter(None, map(_find_chain, self.payload.effects)))
         # Typed data that no decoder knows has a network too.
         if isinstance(self.payload, DecodedTypedData) and "chainId" in self.payload.typed_data.domain:
-            chains[f"chain {self.payload.typed_data.domain['chainId']}"] = None
+            chains[evm_networks.evm_chain(self.payload.typed_data.domain["chainId"])] = None
         return *self.origin.senders, *(Fact("Network", evm_networks.labelled_name(each)) for each in chains)
 
     def details(self) -> Iterator[Fact]:
@@ -184,7 +184,7 @@ class _PayloadFacts:
                 yield Fact("Action", f"{callee} call", warning=warning)
                 yield self._party(callee, chain, contract, must_be_known=True)
                 yield Fact(entry, f"0x{selector}")
-                if effect.data and chain.startswith("chain "):
+                if effect.data and evm_networks.evm_chain_id(chain) is not None:
                     value = format_amount(native_coin(chain), effect.value, self.book)
                     yield Fact("Value", f"{value}, the amount above" if effect.value else value)
                 yield from self._other_account("Called by", chain, caller)

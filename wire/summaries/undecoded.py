@@ -25,7 +25,7 @@ def guessed_facts(payload: DecodedPayload, book: AddressBook) -> Iterator[Fact]:
         or (guess := guess_transaction(payload.data)) is None
     ):
         return
-    chain = "any chain" if guess.chain_id is None else f"chain {guess.chain_id}"
+    chain = evm_networks.evm_chain(guess.chain_id)
     yield Fact(
         "Resembles",
         f"An EVM transaction on {evm_networks.labelled_name(chain)}",

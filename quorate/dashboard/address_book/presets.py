@@ -7,7 +7,13 @@ publication, which its `Source` names. Bridged tokens of other issuers are left 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from chains.evm_networks import COIN_DECIMALS, NATIVE_SYMBOLS, NETWORKS, TEST_NETWORKS
+from chains.evm_networks import (
+    COIN_DECIMALS,
+    NATIVE_SYMBOLS,
+    NETWORKS,
+    TEST_NETWORKS,
+    evm_chain_id,
+)
 
 # Limits add up amounts by symbol, so an asset without value must not have the symbol of a real one.
 _TEST_PREFIX = "test"
@@ -36,7 +42,7 @@ class Preset:
 
     @property
     def id(self) -> str:
-        return f"{self.symbol}-{self.chain.removeprefix('chain ')}"
+        return f"{self.symbol}-{evm_chain_id(self.chain) or self.chain}"
 
     @property
     def row(self) -> tuple[str, ...]:

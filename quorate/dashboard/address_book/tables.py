@@ -9,6 +9,7 @@ from decimal import Decimal
 from typing import Any, NamedTuple
 
 from chains.amounts import MAX_DECIMALS, format_decimal
+from chains.evm_networks import evm_chain_id
 from quorate.dashboard.address_book import presets
 from wire.codec.fields import WireError
 from wire.holders.manifest import MAX_PARTICIPANTS
@@ -24,7 +25,6 @@ from wire.policy.recipient_names import find_lookalike_names
 from wire.policy.vault_policy import MAX_SPENDING_TIERS, MIN_APPROVALS, VaultPolicy
 from wire.typed_input import (
     chain_name,
-    evm_chain_id,
     normalize_name,
     parse_address,
     parse_amount,

@@ -2,6 +2,7 @@
 
 from django.http import Http404, HttpRequest
 
+from chains.evm_networks import evm_chain
 from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.views import TemplateAndContext
@@ -22,5 +23,5 @@ def deposit_page(request: HttpRequest, viewer: Viewer, deposit_id: str) -> Templ
         "deposit": deposit,
         "status": row.status,
         "payment": row.payments[0],
-        "known_sender": book.find_recipient(f"chain {deposit.chain_id}", deposit.sender),
+        "known_sender": book.find_recipient(evm_chain(deposit.chain_id), deposit.sender),
     }

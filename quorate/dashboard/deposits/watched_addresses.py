@@ -11,7 +11,7 @@ from django.http import QueryDict
 from django.urls import reverse
 
 from chains.amounts import format_decimal
-from chains.evm_networks import display_name
+from chains.evm_networks import display_name, evm_chain
 from chains.schemes import ECDSA
 from mpc.xpub import HARDENED
 from quorate.dashboard.actions import ActionLink
@@ -59,7 +59,7 @@ def context(viewer: Viewer, vault: Vault, query: QueryDict) -> dict[str, Any]:
         "problem": state.problem,
         "acts": list(_list_actions(viewer, vault, is_stopped=bool(state.problem))),
         "chains": [
-            (display_name(f"chain {each['chain_id']}"), each)
+            (display_name(evm_chain(each["chain_id"])), each)
             for each in load_totals(vault, followed_chains())
         ],
     }
@@ -88,7 +88,7 @@ def _find(vault: Vault, values: dict[str, Any]) -> list[WatchedAddress]:
 def _describe_balance(row: AddressBalance) -> dict[str, str]:
     return {
         "amount": f"{format_decimal(max(0, row.balance), row.decimals)} {row.asset or 'coins'}",
-        "chain": display_name(f"chain {row.chain_id}"),
+        "chain": display_name(evm_chain(row.chain_id)),
         "unexplained": format_signed(row.unexplained, row.decimals) if row.unexplained else "",
     }
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.utils import timezone
 
-from chains.evm_networks import display_name
+from chains.evm_networks import display_name, evm_chain
 from mpc.xpub import path_text
 from quorate.dashboard.exports.csv_writer import format_id, read_newest_first
 from quorate.dashboard.payments.payment_status import DEPOSIT_STATUSES
@@ -65,7 +65,7 @@ def _address_cells(row: AddressBalance | Deposit) -> dict[str, Any]:
         "vault": row.vault.name,
         "to": row.address.label,
         "address": row.address.checksummed,
-        "chain": display_name(f"chain {row.chain_id}"),
+        "chain": display_name(evm_chain(row.chain_id)),
         "deposit currency": row.asset or "coins",
         "received by key": path_text(as_sender(row.address).path),
         "address id": format_id(row.address.external_id),

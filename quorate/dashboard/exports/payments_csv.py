@@ -145,7 +145,7 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
         else:
             transfer, chain_id = attempt.transfer, attempt.transfer.account.chain_id
             cells |= {
-                "chain": evm_networks.display_name(f"chain {chain_id}"),
+                "chain": evm_networks.display_name(evm_networks.evm_chain(chain_id)),
                 "note": transfer.description or request.description,
                 "nonce": transfer.nonce,
                 "transfer": transfer.pk,

@@ -6,7 +6,7 @@ from dataclasses import replace
 from django.db.models import Q
 from django.urls import reverse
 
-from chains.evm_networks import labelled_name
+from chains.evm_networks import evm_chain, evm_chain_id, labelled_name
 from quorate.accounts.services.invitations import lacks_first_node
 from quorate.dashboard.actions import ActionLink, new_vault_actions
 from quorate.dashboard.models import KeyPlan
@@ -50,12 +50,12 @@ def _first_vault_step(viewer: Viewer) -> OnboardingStep:
 
 def _network_step(network: str = "") -> OnboardingStep:
     """Return the step for the RPC provider of an EVM network, or of any if `network` is ""."""
-    connected = [f"chain {chain_id}" for chain_id in provider.configured_chains()]
+    connected = [evm_chain(chain_id) for chain_id in provider.configured_chains()]
     if network in connected or (connected and not network):
         return OnboardingStep(_NETWORK, StepState.DONE)
     detail = (
         f"Balances and broadcasting on {labelled_name(network) or 'EVM networks'} need an RPC provider. The "
-        f"operator sets ETHEREUM_NODES={network.removeprefix('chain ') or 1}=https://... and restarts the "
+        f"operator sets ETHEREUM_NODES={evm_chain_id(network) or 1}=https://... and restarts the "
         "coordinator: see “Connect a network” in the installation guide. The key does not wait for this."
     )
     return OnboardingStep(_NETWORK, StepState.OPEN, detail)
@@ -69,7 +69,7 @@ def _plan_checklist(viewer: Viewer, plan: KeyPlan) -> Checklist:
     steps += _paired_step(nodes, is_complete=len(nodes) == len(holders)), _request_step(plan, nodes)
     if not is_administrator:
         steps = [replace(step, acts=()) for step in steps]
-    elif plan.network.startswith("chain "):
+    elif evm_chain_id(plan.network):
         steps.append(_network_step(plan.network))
     return Checklist(f"Vault {plan.vault.name} (threshold {plan.threshold})", tuple(steps))
 

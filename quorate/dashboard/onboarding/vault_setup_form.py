@@ -10,7 +10,7 @@ from django.db import transaction
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from chains.evm_networks import NETWORKS, labelled_name
+from chains.evm_networks import NETWORKS, evm_chain, labelled_name
 from foundation.runtime import task_queue
 from quorate.accounts.models import Invitation
 from quorate.accounts.services import holder_list, invitations, recovery
@@ -40,7 +40,7 @@ _SIGN_ONLY_NETWORKS = ("Bitcoin", "Solana", "Tron", "Cosmos")
 
 
 def _list_networks() -> list[tuple[str, list[tuple[str, str]]]]:
-    connected = [f"chain {chain_id}" for chain_id in provider.configured_chains()]
+    connected = [evm_chain(chain_id) for chain_id in provider.configured_chains()]
     groups = {
         "Connected": connected,
         "No RPC provider yet": [chain for chain in NETWORKS if chain not in connected],

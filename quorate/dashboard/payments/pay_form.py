@@ -11,7 +11,7 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse
 
 from chains.amounts import format_decimal
-from chains.evm_networks import NETWORKS, TEST_NETWORKS
+from chains.evm_networks import NETWORKS, TEST_NETWORKS, evm_chain, evm_chain_id
 from quorate.dashboard.deposits.watched_addresses import parse_index
 from quorate.dashboard.forms.base import MemberContext, add_service_error, form_view
 from quorate.dashboard.forms.typed_fields import AmountField, GasPriceField, RecipientInput
@@ -44,7 +44,7 @@ from wire.signing.transfer_request import (
     format_amount,
     list_assets,
 )
-from wire.typed_input import PaymentLink, chain_name, evm_chain_id, parse_amount, parse_payment_link
+from wire.typed_input import PaymentLink, chain_name, parse_amount, parse_payment_link
 from wire.user_input import UserInputError
 
 # These are the form's names for the pipeline's fee fields.
@@ -103,7 +103,7 @@ class TransferForm(PaymentForm):
         fees = FeeChoice(None, values.get("gas_price"), values.get("priority_fee"))
         for name in ("gas_price", "nonce"):
             if not has_provider(chain_id) and values.get(name) is None and name not in self.errors:
-                chain = chain_name(f"chain {chain_id}")
+                chain = chain_name(evm_chain(chain_id))
                 self.add_error(name, f"This field is required, because {chain} has no RPC provider to ask.")
         first = values.get("nonce")
         self.chain_id = chain_id
@@ -250,12 +250,12 @@ def _payable_assets(book: AddressBook) -> Iterator[tuple[int, NamedToken]]:
     for chain_id in sorted(ids, key=lambda chain_id: not has_provider(chain_id)):
         assets = list_assets(book, chain_id)
         if all(asset.contract for asset in assets):
-            assets.insert(0, NamedToken(f"chain {chain_id}", "", "native coin", COIN_DECIMALS))
+            assets.insert(0, NamedToken(evm_chain(chain_id), "", "native coin", COIN_DECIMALS))
         yield from ((chain_id, asset) for asset in assets)
 
 
 def chain_label(chain_id: int) -> str:
-    return chain_name(f"chain {chain_id}") + ("" if has_provider(chain_id) else " (sign only)")
+    return chain_name(evm_chain(chain_id)) + ("" if has_provider(chain_id) else " (sign only)")
 
 
 def read_from_index(request: HttpRequest) -> int | None:
@@ -292,7 +292,7 @@ def preview_or_transfer(
                     "funds": list(_describe_funds(prepared, form.book)),
                     "warnings": list(_warn_of_token_contracts(prepared, form.book)),
                 }
-                if form.book.find_token(f"chain {form.chain_id}", "") is None:
+                if form.book.find_token(evm_chain(form.chain_id), "") is None:
                     details["unnamed_coin_of"] = str(form.chain_id)
         except ServiceError as error:
             add_service_error(form, form.explain_error(error))

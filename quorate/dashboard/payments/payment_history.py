@@ -24,7 +24,7 @@ from chains.decoders.effects import (
     PaymentEffect,
     TextEffect,
 )
-from chains.evm_networks import KNOWN_CHAINS, display_name
+from chains.evm_networks import KNOWN_CHAINS, display_name, evm_chain
 from quorate.dashboard.payments.payment_status import (
     DEPOSIT_STATUSES,
     TRANSFER_STATUSES,
@@ -137,7 +137,7 @@ class PaymentFilterForm(forms.Form):
     def __init__(self, query: QueryDict, vault: Vault) -> None:
         super().__init__(query)
         ids = {*vault.evm_accounts.values_list("chain_id", flat=True).distinct(), *followed_chains()}
-        used = (f"chain {id}" for id in sorted(ids))
+        used = (evm_chain(id) for id in sorted(ids))
         chains = dict.fromkeys((*used, *KNOWN_CHAINS, *ADDRESS_VALIDATORS, _COSMOS))
         field: Any = self.fields["chain"]
         field.choices = [("", "Any"), *((each.removeprefix("chain "), display_name(each)) for each in chains)]
@@ -259,7 +259,7 @@ def describe_deposit(deposit: Deposit) -> HistoryRow:
     address = deposit.address
     title = f"+{format_decimal(deposit.amount, deposit.decimals)} {deposit.asset or 'coins'}"
     payment = Payment(
-        title, f"chain {deposit.chain_id}", address.checksummed, address.label or address.external_id
+        title, evm_chain(deposit.chain_id), address.checksummed, address.label or address.external_id
     )
     url = reverse("admin:deposit", args=[deposit.pk])
     return HistoryRow(deposit, url, DEPOSIT_STATUSES[deposit.state], [payment], "")
@@ -267,7 +267,7 @@ def describe_deposit(deposit: Deposit) -> HistoryRow:
 
 def _describe_transfer(transfer: Transfer, book: AddressBook) -> HistoryRow:
     (line,) = describe_transfers([transfer], book)
-    payment = Payment(line.title, f"chain {transfer.account.chain_id}", transfer.recipient, line.name)
+    payment = Payment(line.title, evm_chain(transfer.account.chain_id), transfer.recipient, line.name)
     note = "" if transfer.fills_gap else transfer.description
     return HistoryRow(transfer, reverse("admin:transfer", args=[transfer.pk]), line.status, [payment], note)
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from chains.amounts import format_decimal
-from chains.evm_networks import display_name
+from chains.evm_networks import display_name, evm_chain
 from mpc.curves import SECP256K1
 from quorate.dashboard.payments.payment_status import Status, signed_attempt_status, transfer_status
 from quorate.payments import accounts, queue
@@ -123,7 +123,7 @@ def _describe(
 ) -> TransferLine:
     """Describe a transfer. The maximum fee is that of `attempt`, or else of its newest transaction."""
     chain_id = transfer.account.chain_id
-    coin, chain = coin_symbol(book, chain_id), f"chain {chain_id}"
+    coin, chain = coin_symbol(book, chain_id), evm_chain(chain_id)
     recipient, delay = book.find_recipient(chain, transfer.recipient), find_delay(transfer)
     attempt = attempt or find_newest(list(transfer.attempts.all()))
     max_fee = attempt.max_cost - (0 if attempt.cancels else transfer.value)

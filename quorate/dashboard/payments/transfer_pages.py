@@ -10,7 +10,7 @@ from django.http import Http404, HttpRequest, JsonResponse
 from django.urls import reverse
 
 from chains.amounts import format_decimal
-from chains.evm_networks import display_name
+from chains.evm_networks import display_name, evm_chain
 from quorate.dashboard import actions
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.permissions import Viewer
@@ -109,7 +109,7 @@ def load_queues(viewer: Viewer, vault: Vault, book: AddressBook) -> list[Account
         queues.append(
             AccountQueue(
                 account,
-                display_name(f"chain {account.chain_id}"),
+                display_name(evm_chain(account.chain_id)),
                 transfers[0].size,
                 transfer_details.describe_transfers(transfers, book),
                 actions.fill_gap_actions(viewer, transfers[-1]),

@@ -9,7 +9,7 @@ from django.db.models import Q
 
 from chains.address_validation import ADDRESS_VALIDATORS
 from chains.amounts import MAX_DECIMALS
-from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS
+from chains.evm_networks import KNOWN_CHAINS, TEST_NETWORKS, evm_chain
 from quorate.dashboard.search.terms import amount_term, identifier_term, word_terms
 from wire import typed_input
 from wire.user_input import UserInputError
@@ -59,7 +59,7 @@ def _amount_terms(word: str) -> Iterator[str]:
 
 def _parse_address(text: str) -> str:
     """Return the address in a pasted address or payment link of any chain, or "" if the text is neither."""
-    named = (f"chain {chain_id}" for chain_id in re.findall(r"@([1-9][0-9]{0,18})", text))
+    named = (evm_chain(chain_id) for chain_id in re.findall(r"@([1-9][0-9]{0,18})", text))
     for chain in (*named, *KNOWN_CHAINS, *TEST_NETWORKS, *ADDRESS_VALIDATORS):
         with suppress(UserInputError):
             return typed_input.parse_payment_link(text, chain).address

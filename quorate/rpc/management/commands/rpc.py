@@ -12,6 +12,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.utils import timezone
 
+from chains.evm_networks import evm_chain_id
 from quorate.rpc.models import RpcKey
 from quorate.rpc.rpc_keys import create_key, revoke_key
 from vaults.management.command_helpers import (
@@ -23,7 +24,7 @@ from vaults.management.command_helpers import (
     shell_actor,
 )
 from vaults.models import Vault
-from wire.typed_input import evm_chain_id, parse_chain
+from wire.typed_input import parse_chain
 from wire.user_input import UserInputError
 
 _MAX_DAYS = 1_000_000
