@@ -1,7 +1,7 @@
 """Formatting of Unix times without `datetime`, whose module also reads the clock."""
 
 
-def format_utc(seconds: int) -> str:
+def format_unix_seconds(seconds: int) -> str:
     """Format Unix seconds as a date and time in UTC, without the name of the time zone.
 
     The calculation starts each year in March, so that the leap day comes last (Richards' algorithm).

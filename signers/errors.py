@@ -6,9 +6,9 @@ Error codes are stable. Error messages never contain a secret.
 import unicodedata
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import UTC, datetime
 
 from chains.confusables import is_spelling_joiner, is_visible
+from chains.dates import format_unix_seconds
 from mpc.errors import MPCError
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -81,7 +81,4 @@ def refuse_on_error() -> Iterator[None]:
 
 def format_utc(milliseconds: int) -> str:
     """Format a Unix time in milliseconds as a readable date and time in UTC."""
-    try:
-        return datetime.fromtimestamp(milliseconds / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    except (OverflowError, ValueError, OSError):
-        return f"{milliseconds} ms"
+    return f"{format_unix_seconds(milliseconds // 1000)} UTC"

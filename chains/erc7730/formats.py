@@ -13,7 +13,7 @@ from chains import evm_networks
 from chains.addresses import evm_checksum_address
 from chains.amounts import MAX_DECIMALS, format_decimal
 from chains.confusables import is_visible
-from chains.dates import format_utc
+from chains.dates import format_unix_seconds
 from chains.decoders.effects import FOREVER, DecodeError
 from chains.decoders.eip712 import ChecksumAddress, Value
 from chains.erc7730.descriptor import Descriptor
@@ -177,7 +177,7 @@ def _format_nft(number: int, context: FormatContext) -> str:
 def _format_date(number: int, context: FormatContext) -> str:
     if context.parameter("encoding") == "blockheight":
         return f"block {number}"
-    return f"{format_utc(number)}Z" if number < FOREVER else f"after the year 9999 ({number})"
+    return f"{format_unix_seconds(number)}Z" if number < FOREVER else f"after the year 9999 ({number})"
 
 
 def _format_duration(seconds: int, _: FormatContext) -> str:

@@ -222,11 +222,7 @@ class SignerNode:
 
     def unpinned_peers(self) -> list[ListedPeer]:
         """Fetch the coordinator's nodes that are neither pinned nor replaced. Raises TransportError."""
-        url = self.store.setting("coordinator")
-        if not url:
-            raise NodeError(
-                "not_enrolled", "this node is not enrolled with a coordinator yet: run `join` first"
-            )
+        url = self.coordinator_url()
         try:
             peers = HttpTransport(url, self.identity.node_id, self.identity.sign).peers()
         except TransportError as error:
@@ -313,14 +309,16 @@ class SignerNode:
 
     # Syncing with the coordinator
 
+    def coordinator_url(self) -> str:
+        """Return the URL of this node's coordinator. Raises NodeError not_enrolled."""
+        if url := self.store.setting("coordinator"):
+            return url
+        raise NodeError("not_enrolled", "this node is not enrolled with a coordinator yet: run `join` first")
+
     @property
     def transport(self) -> CoordinatorTransport:
         if self._transport is None:
-            url = self.store.setting("coordinator")
-            if not url:
-                raise NodeError(
-                    "not_enrolled", "this node is not enrolled with a coordinator yet: run `enrol` first"
-                )
+            url = self.coordinator_url()
             self._transport, self._url = HttpTransport(url, self.identity.node_id, self.identity.sign), url
         return self._transport
 

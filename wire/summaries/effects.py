@@ -11,7 +11,7 @@ from itertools import chain
 
 from chains import evm_networks
 from chains.amounts import format_decimal
-from chains.dates import format_utc
+from chains.dates import format_unix_seconds
 from chains.decoders.effects import (
     NETWORK,
     UNLIMITED,
@@ -143,7 +143,7 @@ def _deadline_phrase(deadline: int | None) -> str:
 
 
 def format_time(seconds: int) -> str:
-    return f"{format_utc(seconds)} UTC"
+    return f"{format_unix_seconds(seconds)} UTC"
 
 
 def _unnamed_safes(effect: Effect) -> list[tuple[str, str]]:
