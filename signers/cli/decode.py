@@ -3,13 +3,14 @@
 import json
 import sys
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import click
 
 from chains.address_validation import ADDRESS_VALIDATORS
-from chains.amounts import MAX_DECIMALS, format_decimal
+from chains.amounts import MAX_DECIMALS
 from chains.confusables import is_visible
 from chains.decoders.effects import (
     NETWORK,
@@ -27,7 +28,7 @@ from signers.input_files import read_file
 from signers.offline.decoding import MAX_BYTES, DecodedFile, decode_file
 from signers.offline.directory import GivenDirectory, load_descriptor
 from wire.policy.address_book import AddressBook
-from wire.summaries.effects import describe_effect, effect_warnings, summarize_effects
+from wire.summaries.effects import describe_effect, effect_warnings, format_amount, summarize_effects
 from wire.summaries.facts import NO_PROOF
 from wire.typed_input import parse_address
 from wire.user_input import UserInputError
@@ -175,6 +176,7 @@ def _serialize(decoded: DecodedFile, book: AddressBook, warnings: list[str]) -> 
     if decoded.description:
         return known | _serialize_description(decoded.description)
     fields = [field for effect in decoded.effects for field in _effect_fields(effect, book)]
+    fields += [Field("Effect", describe_effect(each, book)) for each in decoded.effects if _has_more(each)]
     return known | {"intent": summarize_effects([decoded.effects], book), "fields": _serialize_fields(fields)}
 
 
@@ -200,23 +202,28 @@ def _serialize_fields(fields: Iterable[Field]) -> list[dict[str, Any]]:
 
 
 def _effect_fields(effect: Effect, book: AddressBook) -> list[Field]:
+    """Return an effect's amount and recipient, in the released form that programs read."""
     if not isinstance(effect, PaymentEffect | AllowanceEffect):
         return [Field("Effect", describe_effect(effect, book))]
     token, asset = book.symbol_and_decimals(effect.asset), effect.asset
-    if asset.number is not None:
-        amount = f"{effect.amount} of NFT {asset.number} in collection {asset.contract}"
-    elif effect.amount is None or effect.amount == UNLIMITED:
+    if asset.number is None and effect.amount in (None, UNLIMITED):
         amount = f"Unlimited {token[0] if token else f'(token {asset.contract})'}"
-    elif token or not asset.contract:
-        symbol, decimals = token or ("native coins", asset.decimals or 0)
-        amount = f"{format_decimal(effect.amount, decimals).replace(',', '')} {symbol}"
     else:
-        amount = f"{effect.amount} base units of token {asset.contract}"
+        unit = replace(asset, decimals=None, unsure=False) if asset.contract and not token else asset
+        number, _, name = format_amount(unit, effect.amount, book).partition(" ")
+        amount = f"{number.replace(',', '')} {name}"
     if isinstance(effect, AllowanceEffect):
         return [Field("Allowance", amount), Field("Spender", effect.spender)]
     if effect.to == NETWORK:
         return [Field("Maximum fee", amount)]
     return [Field("Amount", amount), Field("To", effect.to)]
+
+
+def _has_more(effect: Effect) -> bool:
+    """Return whether an effect has facts besides its amount and recipient, such as a payer or an expiry."""
+    if isinstance(effect, PaymentEffect):
+        return effect.asset.unsure or effect != PaymentEffect(effect.asset, effect.amount, effect.to)
+    return isinstance(effect, AllowanceEffect)
 
 
 COMMANDS: tuple[click.Command, ...] = (decode,)

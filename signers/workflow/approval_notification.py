@@ -31,12 +31,12 @@ class NotificationText:
 
 def build_notification(request: ShownRequest) -> NotificationText:
     """Return the notification text for a request."""
-    summary = request.intent_summary
+    summary, book = request.intent_summary, request.documents.book
     effects = list(chain.from_iterable(decoded.effects for decoded in request.intent.decoded_payloads))
     details = []
     if len(effects) > MAX_SUMMARY_PHRASES:
         # The summary leaves out some of the effects.
-        details += [f"* {describe_effect(effect, request.book)}" for effect in effects]
+        details += [f"* {describe_effect(effect, book)}" for effect in effects]
     details += [
         f"> {line}"
         for effect in effects
@@ -54,7 +54,7 @@ def build_notification(request: ShownRequest) -> NotificationText:
         return NotificationText(text, is_complete=True)
     addresses = {effect.to for effect in effects if isinstance(effect, PaymentEffect)}
     addresses |= {effect.spender for effect in effects if isinstance(effect, AllowanceEffect)}
-    if count := sum(request.book.find_lookalike(address) is not None for address in addresses):
+    if count := sum(book.find_lookalike(address) is not None for address in addresses):
         cautions.append(
             f"Warning: {count} of the addresses look like entries in the address book, but are different."
         )

@@ -39,7 +39,7 @@ def _summarize(store: NodeStore, record: RequestRecord, shown: ShownRequest) -> 
     """Return the summary that the web console shows too, with the warnings that only this node can give."""
     intent = shown.intent
     requester = _requester_fact(intent, load_requester(store, intent))
-    summary = summarize_for_approval(shown.documents, requester, shown.node_name)
+    summary = summarize_for_approval(shown.intent_summary, requester, shown.node_name)
     texts = (fact.text for section in summary.sections for fact in section.facts)
     replacements = request_status.list_replacement_warnings(store, record, shown)
     own_warnings = (
@@ -67,6 +67,6 @@ def _list_details(store: NodeStore, record: RequestRecord, shown: ShownRequest) 
         Fact("The change is", governance_status.change_status(store, record)),
         Fact("Request", address=intent.request_id),
         Fact("Vault", shown.documents.context.vault_name, intent.vault_id),
-        *(Fact("Holder", shown.node_name(node_id), node_id) for node_id in shown.manifest.node_ids),
+        *(Fact("Holder", shown.node_name(node_id), node_id) for node_id in shown.documents.manifest.node_ids),
     )
     return tuple(fact for fact in facts if fact.value or fact.address or fact.text)

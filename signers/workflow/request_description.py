@@ -1,12 +1,14 @@
-"""The description of a request for the holder, which this node computes from the intent's own text (R10)."""
+"""The description of a request for the holder, which this node computes from the intent's own text (R10).
+
+The terminal prints the same rows and warnings as the pages, and adds the keys, the signed bytes and the ids.
+"""
 
 import textwrap
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import count
 
 from chains.confusables import mixes_alphabets
-from chains.decoders.effects import TextEffect
 from chains.decoders.memos import is_memo
 from mpc.bip445 import tweaked_key
 from mpc.xpub import path_text
@@ -16,22 +18,17 @@ from signers.errors import format_utc, sanitize
 from signers.store.identity import format_fingerprint
 from signers.store.tables.pins import Pin
 from wire.holders.introduction import SignedIntroduction
-from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
 from wire.intents.payloads import DecodedPayload
-from wire.policy.address_book import AddressBook
 from wire.policy.attachments import NO_ATTACHMENTS, AttachmentLoader
 from wire.policy.required_approvals import SOURCE, required_votes
-from wire.policy.vault_policy import VaultPolicy
 from wire.summaries import intent_summary
+from wire.summaries.approval_summary import summarize_for_approval
 from wire.summaries.changes import JOINS, LEAVES
-from wire.summaries.descriptions import Describer, find_described
 from wire.summaries.documents import ParsedDocuments, VaultContext
-from wire.summaries.effects import describe_effect, is_fully_decoded, summarize_effects
-from wire.summaries.facts import CallDescription, DescriptionRow
+from wire.summaries.effects import is_fully_decoded, summarize_effects
+from wire.summaries.facts import CallDescription, DescriptionRow, Fact, FactSection
 from wire.summaries.intent_summary import IntentSummary
-from wire.summaries.senders import find_origin
-from wire.summaries.undecoded import guessed_facts
 
 # At most this many lines of one message are shown, because a batch may have 64 messages.
 _MAX_LINES = 60
@@ -49,16 +46,17 @@ def describe_request(request: "ShownRequest", replacements: Iterable[str] = (), 
     `requester` names the API client whose signed request the node has verified.
     """
     intent, summary = request.intent, request.intent_summary
+    # The requester's row stays empty, because untrusted text gets the narrow rows further down.
+    approval = summarize_for_approval(summary, Fact("Requester"), request.node_name, previews=False)
+    alarms = (f"WARNING: {warning.text}" for warning in approval.warnings if warning.severe)
     lines = [
         *_wrap(f"{intent.type}: {summary.sentence}"),
-        *(line for warning in request.warnings for line in _wrap(f"  {warning}")),
-        *(line for warning in replacements for line in _wrap(f"  {warning}")),
-        *_batch_lines(request),
-        *_import_export_lines(request),
+        *(line for warning in (*request.warnings, *replacements, *alarms) for line in _wrap(f"  {warning}")),
+        *_section_lines(intent, approval.sections),
         "",
         *_change_lines(request),
         *(line for text in summary.stays if not intent.sign for line in _wrap(f"  Unchanged: {text}")),
-        *(line for caution in summary.cautions for line in _wrap(f"  CAUTION: {caution}")),
+        *(line for warning in approval.warnings for line in _wrap(f"  CAUTION: {warning.text}")),
         *lookalike_warnings(intent.description, "the requester's description"),
         "",
         *_row("request", intent.request_id),
@@ -90,11 +88,7 @@ class ShownRequest:
     """
 
     documents: ParsedDocuments
-    intent: Intent
-    manifest: Manifest
-    policy: VaultPolicy
     intent_summary: IntentSummary
-    book: AddressBook
     pins: Mapping[str, Pin]
     own_id: str
     introduced: tuple[SignedIntroduction, ...] = ()
@@ -110,19 +104,12 @@ class ShownRequest:
         context: VaultContext | None = None,
         attachments: AttachmentLoader = NO_ATTACHMENTS,
     ) -> "ShownRequest":
-        parsed_documents = parse_documents(documents, context or VaultContext(), attachments)
-        summary = intent_summary.summarize_intent(parsed_documents)
-        return cls(
-            parsed_documents,
-            parsed_documents.intent,
-            parsed_documents.manifest,
-            parsed_documents.policy,
-            summary,
-            parsed_documents.book,
-            pins,
-            own_id,
-            tuple(introduced),
-        )
+        parsed = parse_documents(documents, context or VaultContext(), attachments)
+        return cls(parsed, intent_summary.summarize_intent(parsed), pins, own_id, tuple(introduced))
+
+    @property
+    def intent(self) -> Intent:
+        return self.documents.intent
 
     def node_label(self, node_id: str) -> str:
         """Return a node id with its label: "this node", the label of its pin, or a warning that it is not
@@ -150,16 +137,15 @@ class ShownRequest:
         return [
             f"  {index}. {self.node_label(card.node_id)}"
             + (", service signer" if card.kind == "service" else "")
-            for index, card in enumerate(self.manifest.holders, start=1)
+            for index, card in enumerate(self.documents.manifest.holders, start=1)
         ]
-
-    def node_lines(self, node_ids: Iterable[str]) -> list[str]:
-        return [f"  - {self.node_label(node_id)}" for node_id in node_ids]
 
 
 def replacement_warning(request: ShownRequest, other: Intent) -> str:
     """Return the warning that the request conflicts with `other`, which this node has signed."""
-    effects_text = summarize_effects((decoded.effects for decoded in other.decoded_payloads), request.book)
+    effects_text = summarize_effects(
+        (decoded.effects for decoded in other.decoded_payloads), request.documents.book
+    )
     which = f"request {other.request_id}, which this node has signed"
     return f"REPLACES {which}: {effects_text} Only one of the two can take effect."
 
@@ -185,58 +171,54 @@ def _change_lines(request: ShownRequest) -> list[str]:
     return lines
 
 
-def _batch_lines(request: ShownRequest) -> list[str]:
-    """Return the lines that show what a Sign request signs, and with which keys."""
-    batch, keys = request.intent.sign, {key.curve: key for key in request.intent.expected}
+def _section_lines(intent: Intent, sections: Sequence[FactSection]) -> Iterator[str]:
+    """Yield the rows of the whole request, and then the keys, the rows and the content of each payload."""
+    batch, payloads = intent.sign, intent.decoded_payloads
+    if len(sections) > len(payloads):
+        overview, *sections = sections
+        yield from _fact_lines(overview.facts, "  ")
     if batch is None:
-        return []
-    lines = [
-        line
-        for kind in batch.blind_signing_reasons
-        for line in _wrap(f"WARNING: BLIND SIGNING. This node cannot check the effect of signing {kind}.")
-    ]
-    positions, describer = count(1), Describer(request.book)
-    for decoded in request.intent.decoded_payloads:
+        return
+    positions, root = count(1), next(key for key in intent.expected if key.curve == batch.curve)
+    for decoded, section in zip(payloads, sections, strict=True):
         for item in decoded.items:
-            public_key = keys[batch.curve].child_key(item.path, batch.derivation_rule)
-            lines.append(f"  {next(positions)}. with key {path_text(item.path)}, {public_key.hex()}")
+            public_key = root.child_key(item.path, batch.derivation_rule)
+            yield f"  {next(positions)}. with key {path_text(item.path)}, {public_key.hex()}"
             # The tweaks of payloads only lead to the key's own taproot address.
-            if batch.payloads:
-                continue
-            for tweak in item.tweaks:
-                lines.append(f"     tweaked by {tweak.scalar.hex()}{', x-only' * tweak.x_only}")
-            if item.tweaks:
+            if item.tweaks and not batch.payloads:
+                for tweak in item.tweaks:
+                    yield f"     tweaked by {tweak.scalar.hex()}{', x-only' * tweak.x_only}"
                 # The tweaked key may be another key of the vault.
                 signing_key = tweaked_key(public_key, item.tweaks).Q.encoded
-                lines.append(f"     WARNING: THE SIGNING KEY IS {signing_key.hex()}")
-        origin = find_origin(batch, keys[batch.curve], decoded)
-        descriptions = describer.describe_payload(decoded, origin.address)
-        lines += _payload_lines(decoded, request.book, descriptions)
-    return lines
+                yield f"     WARNING: THE SIGNING KEY IS {signing_key.hex()}"
+        yield from _fact_lines(section.facts, "     ")
+        yield from _content_lines(decoded)
 
 
-def _payload_lines(
-    decoded: DecodedPayload, book: AddressBook, descriptions: Mapping[int, Sequence[CallDescription]]
-) -> list[str]:
-    """Return the lines that show a payload's effects and descriptions, followed by its text or its bytes."""
-    text, effect_lines = decoded.text, list[str]()
-    described = find_described(decoded.effects, descriptions)
-    for position, effect in enumerate(decoded.effects):
-        if not isinstance(effect, TextEffect):
-            sentence = describe_effect(effect, book, is_described=position in described)
-            effect_lines += _wrap(f"     {sentence}", indent=7)
-        for description in descriptions.get(position, ()):
-            effect_lines += _description_lines(description)
-    for fact in guessed_facts(decoded, book):
-        warning = f" ({fact.warning.lower()})" if fact.warning else ""
-        effect_lines += _wrap(f"     {fact.label}: {fact.value or fact.address}{warning}", indent=7)
+def _fact_lines(facts: Iterable[Fact], indent: str) -> Iterator[str]:
+    """Yield the lines of rows, without their signed text and bytes, which `_content_lines` quotes."""
+    for fact in facts:
+        value = (
+            f"{fact.value} ({fact.address})" if fact.value and fact.address else fact.value or fact.address
+        )
+        if value or fact.text:
+            yield from _wrap(sanitize(f"{indent}{fact.label}: {value or 'see below'}", None), indent=9)
+        if fact.warning:
+            yield from _wrap(sanitize(f"{indent}  WARNING: {fact.warning}.", None), indent=9)
+        if fact.description:
+            yield from _description_lines(fact.description)
+
+
+def _content_lines(decoded: DecodedPayload) -> list[str]:
+    """Return the lines that quote a payload's text or its bytes."""
+    text = decoded.text
     shown = [] if text is None else text.split("\n")
     # A memo says nothing about the parts of its transaction that cannot be decoded.
     has_memo = any(map(is_memo, decoded.effects))
     if text is None or (has_memo and not all(map(is_fully_decoded, decoded.effects))):
         shown.append(f"0x{decoded.data.hex()}")
     pieces = [piece for line in shown for piece in _split_untrusted(line)]
-    lines = [*effect_lines, *(f"     | {piece}" for piece in pieces[:_MAX_LINES])]
+    lines = [f"     | {piece}" for piece in pieces[:_MAX_LINES]]
     if len(pieces) > _MAX_LINES:
         lines.append(f"     TRUNCATED: the intent contains the whole message of {len(decoded.data)} bytes.")
     return [*lines, *lookalike_warnings(text or "", "the message")]
@@ -272,29 +254,14 @@ def quote_untrusted(text: str) -> list[str]:
     return [f"     | {piece}" for piece in pieces]
 
 
-def _import_export_lines(request: ShownRequest) -> list[str]:
-    """Return the lines that name the node which imports the private keys or receives their export."""
-    importer, recipient = request.intent.importer, request.intent.export
-    if importer is not None:
-        return ["The private key is imported from:", *request.node_lines([importer.node_id])]
-    if recipient is None:
-        return []
-    return [
-        "THE WHOLE PRIVATE KEY LEAVES THE VAULT. THIS CANNOT BE UNDONE. It is exported to:",
-        *request.node_lines([recipient.node_id]),
-        f"  It is encrypted to the key {recipient.key.hex()}.",
-        "  Ask that node's operator to read this key out to you.",
-    ]
-
-
 def _approver_lines(request: ShownRequest) -> list[str]:
     """Return the lines that say who must approve and who deals."""
     lines = []
-    for vote in required_votes(request.intent, request.manifest, request.policy):
+    for vote in required_votes(request.intent, request.documents.manifest, request.documents.policy):
         side = "the source group" if vote.side == SOURCE else "the group"
         who = "all" if vote.unanimous else f"{vote.needed}"
         lines += [f"Must approve: {who} of these {len(vote.node_ids)} holders of {side}:"]
-        lines += request.node_lines(vote.node_ids)
+        lines += [f"  - {request.node_label(node_id)}" for node_id in vote.node_ids]
     source = request.intent.source
     if request.intent.makes_shares and source is not None:
         lines += _wrap(

@@ -53,7 +53,7 @@ def load_shown_request(store: NodeStore, record: RequestRecord) -> ShownRequest:
     request = ShownRequest.from_documents(
         record.documents(), pins, store.card().node_id, introduced, context, store.attachments.loader
     )
-    return replace(request, warnings=tuple(list_warnings(store, request.intent, request.book)))
+    return replace(request, warnings=tuple(list_warnings(store, request.intent, request.documents.book)))
 
 
 def list_address_book_changes(

@@ -1,4 +1,4 @@
-"""The summary at the top of an approval page, which the web console and the node's page lay out alike.
+"""The rows and warnings of a request, which the web console, the node's page and the terminal all show.
 
 It comes from the signed documents. The caller supplies only the names of the requester and of the nodes.
 """
@@ -7,14 +7,14 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from wire.intents.intent import Intent
-from wire.summaries.changes import JOINS, LEAVES, list_changes, member_changes
+from wire.summaries.changes import JOINS, LEAVES
 from wire.summaries.descriptor_previews import MAX_SUMMARY_PREVIEWS, add_previews
-from wire.summaries.documents import ChangeRow, ParsedDocuments
+from wire.summaries.documents import ChangeRow
 from wire.summaries.facts import Fact, FactSection, SummaryWarning
-from wire.summaries.headlines import describe_intent
+from wire.summaries.intent_summary import IntentSummary
 from wire.summaries.sign_facts import RECIPIENT, SPENDER, sign_sections
 from wire.summaries.titles import intent_title
-from wire.summaries.warnings import loss_warnings, request_warnings
+from wire.summaries.warnings import loss_warnings
 
 
 @dataclass(frozen=True)
@@ -32,24 +32,24 @@ class ApprovalSummary:
 
 
 def summarize_for_approval(
-    documents: ParsedDocuments, requester: Fact, node_name: Callable[[str], str]
+    summary: IntentSummary, requester: Fact, node_name: Callable[[str], str], *, previews: bool = True
 ) -> ApprovalSummary:
-    """Build the summary of a request. `node_name` returns the display name for a node id.
+    """Arrange the summary of a request in rows. `node_name` returns the display name for a node id.
 
-    Raises `MPCError` if the key that would sign cannot be derived.
+    `previews` outlines new descriptors. Raises `MPCError` if the key that would sign cannot be derived.
     """
-    intent = documents.intent
+    intent, documents = summary.intent, summary.documents
     title = intent_title(intent, documents.policy)
     severe = [*_blind_signing_warnings(intent), *loss_warnings(documents)]
     warnings = (
         *(SummaryWarning(text, severe=True) for text in severe),
-        *(SummaryWarning(text) for text in request_warnings(documents) if text not in severe),
+        *(SummaryWarning(text) for text in summary.cautions if text not in severe),
     )
     if intent.sign is None:
-        section = FactSection("", (*_holder_facts(documents, node_name), requester))
+        section = FactSection("", (*_holder_facts(summary, node_name), requester))
         loader = (documents.new_policy or documents.policy).book.loader
-        changes = add_previews(list_changes(documents), loader, MAX_SUMMARY_PREVIEWS)
-        return ApprovalSummary(title, describe_intent(documents), changes, (section,), warnings)
+        changes = add_previews(summary.changes, loader, MAX_SUMMARY_PREVIEWS if previews else 0)
+        return ApprovalSummary(title, summary.sentence, changes, (section,), warnings)
     sections = sign_sections(intent, documents.book, requester)
     return ApprovalSummary(title, "", (), sections, (*warnings, *_unknown_recipient_warnings(sections)))
 
@@ -68,13 +68,13 @@ def _unknown_recipient_warnings(sections: Sequence[FactSection]) -> Iterator[Sum
         yield SummaryWarning(f"{subject} not in the address book.")
 
 
-def _holder_facts(documents: ParsedDocuments, node_name: Callable[[str], str]) -> Iterator[Fact]:
+def _holder_facts(summary: IntentSummary, node_name: Callable[[str], str]) -> Iterator[Fact]:
     """Yield the rows that say who gets or loses a share, and who provides or receives the private key."""
-    intent, members = documents.intent, member_changes(documents)
+    intent = summary.intent
     for fate, label in ((JOINS, "Gets a share"), (LEAVES, "Loses its share")):
         names = [
             node_name(member.node_id) + " (service signer)" * member.service
-            for member in members
+            for member in summary.members
             if member.fate == fate
         ]
         if names:
@@ -82,6 +82,7 @@ def _holder_facts(documents: ParsedDocuments, node_name: Callable[[str], str]) -
     if intent.importer:
         yield Fact("Imported from", node_name(intent.importer.node_id), intent.importer.node_id)
     if intent.export:
-        yield Fact("Exported to", node_name(intent.export.node_id), intent.export.node_id)
+        warning = "THE WHOLE PRIVATE KEY LEAVES THE VAULT. THIS CANNOT BE UNDONE"
+        yield Fact("Exported to", node_name(intent.export.node_id), intent.export.node_id, warning)
         advice = "Ask that node's operator to read this key out to you"
         yield Fact("Encrypted to", address=intent.export.key.hex(), warning=advice)

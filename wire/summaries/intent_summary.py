@@ -1,4 +1,7 @@
-"""The complete summary of an intent, assembled from the other modules of `wire.summaries`."""
+"""The one summary of what a request would do, assembled from the other modules of `wire.summaries`.
+
+A notification prints it. `approval_summary` adds the rows of each message for the pages and the terminal.
+"""
 
 from dataclasses import dataclass
 
@@ -19,6 +22,7 @@ class IntentSummary:
     could use the key afterwards (R29).
     """
 
+    documents: ParsedDocuments
     intent: Intent
     digest: str
     sentence: str
@@ -34,6 +38,7 @@ def summarize_intent(documents: ParsedDocuments) -> IntentSummary:
     """Build the complete summary of a request: headline, changes, holders, guarantees and warnings."""
     intent, manifest = documents.intent, documents.manifest
     return IntentSummary(
+        documents=documents,
         intent=intent,
         digest=intent.digest().hex(),
         sentence=describe_intent(documents),

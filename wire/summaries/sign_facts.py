@@ -210,7 +210,8 @@ class _PayloadFacts:
         elif contract:
             yield Fact("Contract", address=contract, warning=f"{NOT_IN_BOOK}, so it may do something else")
         for party in operation.parties:
-            yield self._party(_capitalize(party.role), chain, party.address, must_be_known=not party.own)
+            row = self._party(_capitalize(party.role), chain, party.address, must_be_known=not party.own)
+            yield replace(row, value="The same account") if party.own and not row.value else row
         yield from (Fact(_capitalize(label), address=value) for label, value in operation.details)
         yield from self._other_account("Account", chain, operation.account)
 

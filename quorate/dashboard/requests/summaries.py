@@ -11,7 +11,7 @@ from wire.codec.fields import WireError
 from wire.intents.intent import IntentRequester
 from wire.summaries import headlines
 from wire.summaries.approval_summary import ApprovalSummary, summarize_for_approval
-from wire.summaries.changes import MemberChange, member_changes
+from wire.summaries.changes import MemberChange
 from wire.summaries.documents import GroupQuorum, ParsedDocuments, VaultContext
 from wire.summaries.facts import Fact
 from wire.summaries.intent_summary import IntentSummary, summarize_intent
@@ -30,7 +30,8 @@ def summarize_request(request: TssRequest) -> IntentSummary:
 
     Raises CanonicalError or WireError if the stored documents do not match the intent.
     """
-    return summarize_intent(_load_with_context(request))
+    documents = load_documents(request)
+    return summarize_intent(replace(documents, context=_summary_context(request, documents)))
 
 
 def load_approval_summary(request: TssRequest) -> ApprovalSummary:
@@ -38,10 +39,10 @@ def load_approval_summary(request: TssRequest) -> ApprovalSummary:
 
     Raises CanonicalError, WireError or MPCError if the stored documents are corrupt.
     """
-    documents = _load_with_context(request)
-    names = load_node_names(request, member_changes(documents))
-    requester = _requester_fact(request, documents.intent.requester)
-    return summarize_for_approval(documents, requester, lambda node_id: names.get(node_id, node_id))
+    summary = summarize_request(request)
+    names = load_node_names(request, summary.members)
+    requester = _requester_fact(request, summary.intent.requester)
+    return summarize_for_approval(summary, requester, lambda node_id: names.get(node_id, node_id))
 
 
 def load_node_names(request: TssRequest, members: Iterable[MemberChange]) -> dict[str, str]:
@@ -65,11 +66,6 @@ def _requester_fact(request: TssRequest, requester: IntentRequester) -> Fact:
     else:
         name = f"{key.name} (service account)" if key and key.name else "A service account"
     return Fact("Requester", name, warning="API key has since been revoked" if key and key.revoked_at else "")
-
-
-def _load_with_context(request: TssRequest) -> ParsedDocuments:
-    documents = load_documents(request)
-    return replace(documents, context=_summary_context(request, documents))
 
 
 def _summary_context(request: TssRequest, documents: ParsedDocuments) -> VaultContext:

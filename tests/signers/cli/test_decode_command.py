@@ -59,7 +59,10 @@ def test_a_signed_transaction_shows_its_sender(decode, type, chain_id):
 
 
 def test_typed_data_is_decoded(decode):
-    assert fields(decode(json.dumps(permit()), TOKEN, "--json")) == [
+    result = decode(json.dumps(permit()), TOKEN, "--json")
+    *shown, sentence = fields(result)
+    assert sentence == ("Effect", *json.loads(result.output)["effects"])
+    assert shown == [
         ("Allowance", "12500 USDC"),
         ("Spender", PAYEE_TEXT),
     ]
@@ -142,3 +145,13 @@ def test_bad_input_is_refused_with_the_reason(decode, tmp_path, content, options
     (tmp_path / "remote.json").write_text('{"includes": "https://example.com/absent.json"}')
     result = decode(content, *options)
     assert (result.exit_code, message in result.output) == (status, True), result.output
+
+
+def test_the_fields_name_the_payer_and_say_that_the_amount_may_be_an_nft(decode):
+    call = "23b872dd" + "".join(each.zfill(64) for each in ("33" * 20, "22" * 20, "1000"))
+    unsigned = f"0x02f88e0180843b9aca008502540be400830186a094{'11' * 20}80b864{call}c0"
+    shown = dict(fields(decode(unsigned, "--json")))
+    assert list(shown) == ["Amount", "To", "Maximum fee", "Effect"]
+    assert shown["Amount"] == f"4096 base units of token 0x{'11' * 20}"
+    assert f"from 0x{'33' * 20}" in shown["Effect"]
+    assert "or NFT 4096" in shown["Effect"]

@@ -62,7 +62,13 @@ def test_r34_a_payment_is_said_before_its_bytes_are_shown(vault: VaultHistory) -
         f"Sign: {paid}; pay a fee of at most 0.004 ETH. This request signs 1 message"
     )
     said, bytes, _ = rest.partition("| 0x02")
-    assert f"{paid}. Pay a fee of at most 0.004 ETH." in " ".join(said.split())
+    for row in (
+        "Amount: 12,500 USDC",
+        f"Recipient: payroll ({PAYEE_TEXT})",
+        "Network: Ethereum",
+        "Maximum fee: 0.004 ETH",
+    ):
+        assert f"     {row}\n" in said
     assert all((key, bytes))
     assert "cannot be fully decoded" not in rest
     # Another policy than the intent's could call a thief by any name.
@@ -166,3 +172,12 @@ def test_the_requester_is_called_a_service_account(vault: VaultHistory) -> None:
 def test_an_unpinned_holder_is_marked(vault: VaultHistory) -> None:
     vault.members["a"].store.pins.remove(vault.id("b"))
     assert "NOT PINNED" in description_of(vault, vault.refresh())
+
+
+def test_each_message_of_a_batch_has_the_rows_and_warnings_of_the_pages(vault: VaultHistory) -> None:
+    batch = SignBatch("ecdsa", "keccak256", (BatchItem(usdc_transfer()), BatchItem(b"\xff\x00")))
+    overview, first, second = description_of(vault, vault.sign().but(sign=batch)).split(". with key")
+    assert "Signs: 2 transactions or messages" in overview
+    assert f"Recipient: {PAYEE_TEXT}\n       WARNING: Not in the address book." in first
+    assert "WARNING: Cannot be decoded." in second
+    assert "CAUTION: 1 recipient is not in the address book." in second

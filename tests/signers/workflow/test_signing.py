@@ -102,7 +102,8 @@ def test_r34_a_psbt_is_read_by_each_node_and_signed_for_the_network(
     shown = full_description(keyed.store("a"), record)
     assert shown.startswith("Sign: Pay 0.1 BTC to bc1q")
     assert "a fee of at most 0.000005 BTC" in " ".join(shown.split())
-    assert "WARNING" not in shown
+    warnings = [line.strip() for line in shown.splitlines() if "WARNING" in line]
+    assert warnings == ["WARNING: Not in the address book."]
 
     sign(keyed, request, "a", "b")
     (reading,) = request.intent.decoded_payloads

@@ -8,6 +8,7 @@ from tests.wire.builders import EXPECTED, intent, policy, rosters
 from wire.summaries.approval_summary import summarize_for_approval
 from wire.summaries.documents import ParsedDocuments
 from wire.summaries.facts import Fact
+from wire.summaries.intent_summary import summarize_intent
 
 REQUESTER = Fact("Requester", "olga")
 UNKNOWN = "Not in the address book"
@@ -27,7 +28,7 @@ def documents_of(type, book=BOOK, **changes):
 
 
 def summarize(batch, book=BOOK):
-    return summarize_for_approval(documents_of("Sign", book, sign=batch), REQUESTER, str)
+    return summarize_for_approval(summarize_intent(documents_of("Sign", book, sign=batch)), REQUESTER, str)
 
 
 def rows(summary, section=0):

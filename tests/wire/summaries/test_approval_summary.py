@@ -44,6 +44,7 @@ from tests.wire.summaries.summarizing import (
 from wire.intents.intent import REQUEST_TYPES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.approval_summary import summarize_for_approval
+from wire.summaries.intent_summary import summarize_intent
 from wire.summaries.titles import intent_title
 from wire.summaries.warnings import request_warnings
 
@@ -262,12 +263,13 @@ def test_only_a_change_of_holders_warns_about_who_can_use_the_key_afterwards(typ
 
 def test_a_key_change_names_who_gains_and_who_loses():
     names = {card(name).node_id: name for name in ("bob", "carol", "judy", "mallory")}
-    reshare = summarize_for_approval(documents_of("Reshare"), REQUESTER, names.get)
+    reshare = summarize_for_approval(summarize_intent(documents_of("Reshare")), REQUESTER, names.get)
     assert rows(reshare)[:2] == [("Gets a share", "judy, mallory"), ("Loses its share", "carol")]
     assert (reshare.changes[0].before, reshare.changes[0].after) == ("2 of 3", "3 of 4")
     assert reshare.sentence.startswith("Change the holders of")
-    export = summarize_for_approval(documents_of("Export"), REQUESTER, names.get)
-    assert rows(export)[0] == ("Exported to", "bob", card("bob").node_id)
+    export = summarize_for_approval(summarize_intent(documents_of("Export")), REQUESTER, names.get)
+    warning = "THE WHOLE PRIVATE KEY LEAVES THE VAULT. THIS CANNOT BE UNDONE"
+    assert rows(export)[0] == ("Exported to", "bob", card("bob").node_id, warning)
     assert "An export cannot be undone" in warnings_of(export)[0]
 
 
@@ -276,3 +278,9 @@ def test_a_payment_through_an_unknown_safe_has_a_warning_although_its_recipient_
     (section,) = summarize(typed_batch(safe_transaction(USDC_TEXT, call))).sections
     warnings = {fact.label: fact.warning for fact in section.facts}
     assert (warnings["Recipient"], warnings["Through Safe"]) == ("", UNKNOWN)
+
+
+def test_a_safe_that_receives_its_own_deposit_is_called_the_same_account():
+    deposit = abi_call("deposit(uint256,address)", 5, int(OWNER_TEXT, 16))
+    summary = summarize(typed_batch(safe_transaction(STRANGER, deposit)))
+    assert ("Receiver", "The same account", OWNER_TEXT) in rows(summary)
