@@ -1,12 +1,15 @@
 """A vault's payments on all chains, newest first: its transfers, deposits and other Sign requests.
 
-What a request without a transfer pays is known only from its intent. A page therefore decodes a limited
-number of them, and the next page continues where it stopped.
+A text is looked up in the search index. The index does not say on which network a request pays, or whether
+it pays at all, so the requests that it finds are decoded for the other filters.
 """
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from datetime import datetime
+from heapq import merge
+from itertools import groupby
+from time import monotonic
 from typing import Any
 
 from django import forms
@@ -24,7 +27,8 @@ from chains.decoders.effects import (
     PaymentEffect,
     TextEffect,
 )
-from chains.evm_networks import KNOWN_CHAINS, display_name, evm_chain
+from chains.evm_networks import KNOWN_CHAINS, display_name, evm_chain, evm_chain_id
+from quorate.dashboard.forms.date_range import DateRangeForm
 from quorate.dashboard.payments.payment_status import (
     DEPOSIT_STATUSES,
     TRANSFER_STATUSES,
@@ -33,7 +37,15 @@ from quorate.dashboard.payments.payment_status import (
     request_status,
 )
 from quorate.dashboard.payments.transfer_details import describe_transfers
-from quorate.dashboard.search import deposit_search
+from quorate.dashboard.search import deposit_search, index
+from quorate.dashboard.search.query import (
+    TermPattern,
+    find_named_addresses,
+    match_requests,
+    normalize_query,
+    parse_query,
+)
+from quorate.dashboard.search.terms import effect_terms, identifier_term, transfer_terms
 from quorate.deposits.models import Deposit, DepositState
 from quorate.deposits.selectors import followed_chains
 from quorate.payments import queue
@@ -56,8 +68,9 @@ _TIME_COLUMNS: Mapping[type[Source], str] = {
     Transfer: "created_at",
     Deposit: "mined_at",
 }
-# A page decodes at most this many requests for each of its rows.
-_SCAN_FACTOR = 4
+# A page reads this many sources for each of its rows. A search that has found nothing by then goes on until
+# this time is up, because a vault may have signed millions of messages that pay nothing.
+_SCAN_FACTOR, _MAX_SCAN_S = 4, 3.0
 _COSMOS = "Cosmos"
 # The states of a request without a transfer that each choice of the status filter matches.
 _REQUEST_STATES: Mapping[str, tuple[str, ...]] = {
@@ -117,12 +130,15 @@ class HistoryPage:
 
     rows: list[HistoryRow]
     next: str
+    may_be_incomplete: bool = False
 
 
-class PaymentFilterForm(forms.Form):
+class PaymentFilterForm(DateRangeForm):
     """The filters of a vault's payments. An empty field matches everything."""
 
-    text = forms.CharField(label="Recipient, hash, external id or note", required=False, max_length=255)
+    text = forms.CharField(
+        label="Recipient, hash, amount, external id or note", required=False, max_length=255
+    )
     state = forms.ChoiceField(label="Status", required=False, choices=[("", "Any"), *_STATE_LABELS.items()])
     direction = forms.ChoiceField(
         label="Direction", required=False, choices=[("", "Any"), ("in", "Deposits"), ("out", "Payments")]
@@ -131,8 +147,7 @@ class PaymentFilterForm(forms.Form):
     asset = forms.CharField(
         label="Asset", required=False, max_length=16, widget=forms.TextInput(attrs={"size": 7})
     )
-    since = forms.DateField(label="From", required=False, widget=forms.DateInput(attrs={"type": "date"}))
-    until = forms.DateField(label="To", required=False, widget=forms.DateInput(attrs={"type": "date"}))
+    field_order = ("text", "state", "direction", "chain", "asset")
 
     def __init__(self, query: QueryDict, vault: Vault) -> None:
         super().__init__(query)
@@ -140,7 +155,7 @@ class PaymentFilterForm(forms.Form):
         used = (evm_chain(id) for id in sorted(ids))
         chains = dict.fromkeys((*used, *KNOWN_CHAINS, *ADDRESS_VALIDATORS, _COSMOS))
         field: Any = self.fields["chain"]
-        field.choices = [("", "Any"), *((each.removeprefix("chain "), display_name(each)) for each in chains)]
+        field.choices = [("", "Any"), *((_chain_choice(each), display_name(each)) for each in chains)]
 
 
 def search_payments(vault: Vault, book: AddressBook, filters: PaymentFilterForm, after: str) -> HistoryPage:
@@ -148,37 +163,54 @@ def search_payments(vault: Vault, book: AddressBook, filters: PaymentFilterForm,
     if not filters.is_valid():
         return HistoryPage([], "")
     values = {name: value for name, value in filters.cleaned_data.items() if value}
-    return _load_page(vault, book, values, after, PAGE_SIZE)
+    is_behind = "text" in values and not index.is_up_to_date(Q(organisation_id=str(vault.organisation_id)))
+    if is_behind:
+        index.index_newest_requests(vault)
+    page = _load_page(vault, book, values, after, PAGE_SIZE, monotonic() + _MAX_SCAN_S)
+    return replace(page, may_be_incomplete=is_behind)
 
 
 def latest_payments(vault: Vault, book: AddressBook, size: int) -> HistoryPage:
     """Return the vault's newest payments."""
-    return _load_page(vault, book, {}, "", size)
+    return _load_page(vault, book, {}, "", size, deadline=0)
 
 
 def _load_page(
-    vault: Vault, book: AddressBook, values: Mapping[str, Any], after: str, size: int
+    vault: Vault, book: AddressBook, values: Mapping[str, Any], after: str, size: int, deadline: float
 ) -> HistoryPage:
-    limit, direction = size * _SCAN_FACTOR, values.get("direction")
-    queries: list[tuple[QuerySet[Any], int]] = []
-    if direction != "in":
-        queries += (_select_transfers(vault, book, values), size), (_select_requests(vault, values), limit)
-    if direction != "out":
-        queries.append((_select_deposits(vault, book, values), size))
+    queries: list[QuerySet[Any]] = []
+    if values.get("direction") != "in":
+        queries += *_select_transfers(vault, book, values), *_select_requests(vault, book, values)
+    if values.get("direction") != "out":
+        queries.append(_select_deposits(vault, book, values))
     last = _find_source(vault, after) if after else None
-    candidates = [source for query, count in queries for source in _older_than(last, query)[: count + 1]]
-    candidates.sort(key=_sort_key, reverse=True)
-    rows: list[HistoryRow] = []
-    for position, source in enumerate(candidates):
-        if len(rows) == size or position == limit:
-            return HistoryPage(rows, str(candidates[position - 1].pk))
+    sources = merge(*(_read_older(last, query, size + 1) for query in queries), key=_sort_key, reverse=True)
+    patterns, rows = parse_query(normalize_query(values.get("text", ""))), list[HistoryRow]()
+    # Several queries can find the same source. The result of the first query counts.
+    for position, (source, _) in enumerate(groupby(sources)):
+        if len(rows) == size or (position >= size * _SCAN_FACTOR and (rows or monotonic() > deadline)):
+            return HistoryPage(rows, after)
+        after = str(source.pk)
         if isinstance(source, Transfer):
-            rows.append(_describe_transfer(source, book))
+            if not getattr(source, "found_by_batch", False) or _has_all(
+                patterns, transfer_terms(source, book)
+            ):
+                rows.append(_describe_transfer(source, book))
         elif isinstance(source, Deposit):
             rows.append(describe_deposit(source))
-        elif row := _describe_request(source, book, values):
-            rows.append(row)
+        elif payments := [each for each in _list_payments(source, book, patterns) if _matches(each, values)]:
+            rows.append(_describe_request(source, payments))
     return HistoryPage(rows, "")
+
+
+def _read_older(last: Source | None, rows: "QuerySet[Any]", count: int) -> Iterator[Source]:
+    """Yield the rows after `last`. The first query reads `count` of them, which usually fill a page."""
+    while True:
+        batch = list(_older_than(last, rows)[:count])
+        yield from batch
+        if len(batch) < count:
+            return
+        last, count = batch[-1], PAGE_SIZE * _SCAN_FACTOR
 
 
 def _sort_key(source: Source) -> tuple[datetime, int, str]:
@@ -215,18 +247,22 @@ def _in_period(values: Mapping[str, Any]) -> Q:
     return Q(**{lookup: values[name] for name, lookup in lookups.items() if name in values})
 
 
-def _select_transfers(vault: Vault, book: AddressBook, values: Mapping[str, Any]) -> "QuerySet[Transfer]":
+def _select_transfers(
+    vault: Vault, book: AddressBook, values: Mapping[str, Any]
+) -> list["QuerySet[Transfer]"]:
+    """Return a query for each way in which a transfer can match."""
     rows = queue.with_attempts(vault.transfers.select_related("account")).filter(_in_period(values))
     if not values.get("chain", "0").isdecimal():
-        return rows.none()
+        return []
     lookups = {"state": "state", "chain": "account__chain_id", "asset": "asset__iexact"}
     rows = rows.filter(**{lookup: values[name] for name, lookup in lookups.items() if name in values})
     if "text" not in values:
-        return rows
+        return [rows]
     text = values["text"]
-    return rows.filter(
+    # The index lacks a transfer's id, the hash of a foreign replacement, today's names and parts of words.
+    by_own_fields = rows.filter(
         Q(recipient__iexact=text)
-        | Q(recipient__in={each.address for each in book.payees if text.casefold() in each.name.casefold()})
+        | Q(recipient__in=find_named_addresses(book, text))
         | Q(account__address__iexact=text)
         | Q(pk__in=Attempt.objects.filter(transaction_hash=text.lower()).values("transfer"))
         | Q(included_hash=text.lower())
@@ -234,16 +270,28 @@ def _select_transfers(vault: Vault, book: AddressBook, values: Mapping[str, Any]
         | Q(external_id=text)
         | Q(description__icontains=text)
     )
+    # The index has the terms of a whole batch payout, so each of its transfers must be compared again.
+    batches = Attempt.objects.filter(request__transfer_attempts__transfer=OuterRef("pk"), position__gt=0)
+    marked = rows.annotate(found_by_batch=Exists(batches))
+    matches = match_requests(vault.tss_requests.all(), normalize_query(text))
+    attempts = (Attempt.objects.filter(request__in=requests) for requests in matches)
+    return [by_own_fields, *(marked.filter(pk__in=each.values("transfer")) for each in attempts)]
 
 
-def _select_requests(vault: Vault, values: Mapping[str, Any]) -> "QuerySet[TssRequest]":
-    """Select the Sign requests without transfers that pass the filters which need no decoding."""
+def _select_requests(
+    vault: Vault, book: AddressBook, values: Mapping[str, Any]
+) -> list["QuerySet[TssRequest]"]:
+    """Return a query for each way in which a Sign request without transfers can match."""
     has_transfers = Exists(Attempt.objects.filter(request=OuterRef("pk")))
     rows = TssRequest.objects.filter(~has_transfers, _in_period(values), vault=vault, type=RequestType.SIGN)
     if "state" in values:
         rows = rows.filter(state__in=_REQUEST_STATES.get(values["state"], ()))
     unused = ("manifest", "source_manifest", "policy", "signed_request")
-    return rows.defer(*unused).prefetch_related(prefetch_transfers())
+    rows = rows.defer(*unused).prefetch_related(prefetch_transfers())
+    if not (text := values.get("text")):
+        return [rows]
+    named = TermPattern(tuple(map(identifier_term, find_named_addresses(book, text))))
+    return [*match_requests(rows, normalize_query(text)), rows.filter(named.request_condition())]
 
 
 def _select_deposits(vault: Vault, book: AddressBook, values: Mapping[str, Any]) -> "QuerySet[Deposit]":
@@ -272,26 +320,29 @@ def _describe_transfer(transfer: Transfer, book: AddressBook) -> HistoryRow:
     return HistoryRow(transfer, reverse("admin:transfer", args=[transfer.pk]), line.status, [payment], note)
 
 
-def _describe_request(request: TssRequest, book: AddressBook, values: Mapping[str, Any]) -> HistoryRow | None:
-    """Return the request's row, or None if it only signs text or no payment of it matches the filters."""
-    payments = [each for each in _list_payments(request, book) if _matches(request, each, values)]
-    if not payments:
-        return None
+def _describe_request(request: TssRequest, payments: list[Payment]) -> HistoryRow:
     url, status = reverse("admin:request", args=[request.pk]), request_status(request)
     return HistoryRow(request, url, status, payments, request.description, request.replaces_id is not None)
 
 
-def _list_payments(request: TssRequest, book: AddressBook) -> Iterator[Payment]:
+def _list_payments(request: TssRequest, book: AddressBook, patterns: list[TermPattern]) -> list[Payment]:
+    """Return the payments that match the patterns, or all if only the request as a whole matches."""
     try:
         payloads = parse_intent(request.intent).decoded_payloads
     except (CanonicalError, WireError):
-        yield Payment("The stored documents of this request are corrupt")
-        return
+        return [Payment("The stored documents of this request are corrupt")]
+    effects: list[Effect] = []
     for payload in payloads:
         actions = [effect for effect in payload.effects if not isinstance(effect, TextEffect | DetailEffect)]
         # A transaction that pays only its fee, such as a cancellation, is listed with that fee.
-        for effect in [action for action in actions if not is_fee(action)] or actions:
-            yield _describe_action(effect, book)
+        effects += [action for action in actions if not is_fee(action)] or actions
+    matching = [effect for effect in effects if patterns and _has_all(patterns, effect_terms(effect, book))]
+    return [_describe_action(effect, book) for effect in matching or effects]
+
+
+def _has_all(patterns: list[TermPattern], terms: Iterable[str]) -> bool:
+    known = set(terms)
+    return all(any(map(pattern.matches, known)) for pattern in patterns)
 
 
 def _describe_action(effect: Effect, book: AddressBook) -> Payment:
@@ -321,16 +372,11 @@ def _name(book: AddressBook, chain: str, address: str, token: str = "", memos: t
     return recipient.name if recipient else ""
 
 
-def _matches(request: TssRequest, payment: Payment, values: Mapping[str, Any]) -> bool:
+def _matches(payment: Payment, values: Mapping[str, Any]) -> bool:
     """Return whether a request's payment passes the filters that need its decoded intent."""
-    chain = _COSMOS if payment.chain.endswith(f"({_COSMOS})") else payment.chain.removeprefix("chain ")
-    text = values.get("text", "").casefold()
-    return (
-        values.get("chain", chain) == chain
-        and values.get("asset", payment.symbol).lower() == payment.symbol.lower()
-        and (
-            text in (payment.address.casefold(), request.external_id.casefold(), request.pk)
-            or text in payment.name.casefold()
-            or text in request.description.casefold()
-        )
-    )
+    chain, symbol = _chain_choice(payment.chain), payment.symbol.lower()
+    return (values.get("chain", chain), values.get("asset", symbol).lower()) == (chain, symbol)
+
+
+def _chain_choice(chain: str) -> str:
+    return _COSMOS if chain.endswith(f"({_COSMOS})") else str(evm_chain_id(chain) or chain)

@@ -1,4 +1,7 @@
-"""The search for deposits, in a vault's Transactions tab and beside the search for requests."""
+"""The search for deposits, in a vault's Transactions tab and beside the search for requests.
+
+A deposit has no request, so it is not in the index. Its own columns are searched instead.
+"""
 
 import re
 from collections.abc import Mapping
@@ -11,7 +14,7 @@ from django.db.models import Q, QuerySet
 from chains.addresses import evm_checksum_address
 from chains.amounts import MAX_DECIMALS
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.search.query import parse_identifier
+from quorate.dashboard.search.query import find_named_addresses, parse_identifier
 from quorate.deposits.models import Deposit
 from quorate.payments.models import WatchedAddress
 from vaults.selectors import parse_id
@@ -52,7 +55,7 @@ def _match_text(text: str, book: AddressBook) -> Q:
         # With the ids instead of a join, the database can combine two indexes.
         own = list(WatchedAddress.objects.filter(address=identifier).values_list("pk", flat=True))
         return Q(address__in=own) | Q(sender=evm_checksum_address(bytes.fromhex(identifier[2:])))
-    named = {each.address for each in book.payees if text.casefold() in each.name.casefold()}
+    named = find_named_addresses(book, text)
     of_address = Q(address__external_id=text) | Q(address__label__icontains=text)
     return of_address | Q(pk=parse_id(text)) | Q(sender__in=named) | _match_amount(text)
 

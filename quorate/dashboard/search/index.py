@@ -8,7 +8,7 @@ index are added from the newest to the oldest. Every step is safe to repeat, eve
 from collections import defaultdict
 from datetime import datetime
 
-from django.db.models import Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from foundation.audit import selectors as audit
 from foundation.audit.models import AuditRow, PendingEvent
@@ -17,11 +17,13 @@ from quorate.dashboard.models import SearchProgress, SearchTerm
 from quorate.dashboard.search.terms import request_terms
 from quorate.payments.models import Attempt
 from tss.models import TssRequest
+from vaults.models import Vault
 
 # A request gets its terms when it is created, and its transaction hashes when it succeeds.
 _INDEXED_EVENTS = ("tss_request.created", "tss_request.succeeded")
 # These sizes keep one step short, because the same workers start ceremonies.
 _EVENTS_PER_STEP, _OLD_REQUESTS_PER_STEP = 500, 100
+_REQUESTS_PER_SEARCH = 200
 
 
 def index_next_requests() -> bool:
@@ -48,6 +50,13 @@ def is_up_to_date(visible: Q) -> bool:
         and not PendingEvent.objects.filter(events).exists()
         and not AuditRow.objects.filter(events, sequence__gt=progress.audit_sequence).exists()
     )
+
+
+def index_newest_requests(vault: Vault) -> None:
+    """Add those of a vault's newest requests that no worker has indexed yet, so that a search finds them."""
+    newest = vault.tss_requests.order_by("-created_at").values("pk")[:_REQUESTS_PER_SEARCH]
+    has_terms = Exists(SearchTerm.objects.filter(request=OuterRef("pk")))
+    _store_terms(TssRequest.objects.filter(~has_terms, pk__in=newest))
 
 
 def measure_backlog(now: datetime) -> dict[str, float]:

@@ -1,26 +1,20 @@
 """Search, filters and pagination for the list of requests that the viewer may see."""
 
-import re
-from collections.abc import Iterator
 from dataclasses import dataclass
 
 from django import forms
-from django.db import connection
 from django.db.models import Q, QuerySet
 from django.http import QueryDict
 
 from quorate.dashboard.display.labels import TYPE_LABELS
 from quorate.dashboard.forms.date_range import DateRangeForm
-from quorate.dashboard.models import SearchTerm
 from quorate.dashboard.payments.payment_status import prefetch_transfers
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search import index
-from quorate.dashboard.search.query import term_conditions
+from quorate.dashboard.search.query import match_requests, normalize_query
 from quorate.dashboard.selectors import newest_first
-from tss import selectors
 from tss.models import OPEN_STATES, State, TssRequest
 from vaults.models import Vault
-from wire.typed_input import normalize_text, remove_invisible
 
 PAGE_SIZE = 50
 _STATUS_FILTERS = {
@@ -32,13 +26,6 @@ _STATUS_FILTERS = {
         (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE),
     ),
 }
-# Matches the start of a request id or digest.
-_ID_PREFIX = re.compile(r"[0-9a-f]{6,64}")
-_ID_LENGTH = 32
-# The index of the notes' substrings needs three characters.
-_MIN_SUBSTRING_LENGTH = 3
-# Each word is a subquery. A longer text is searched only as a part of a note, or as a digest.
-_MAX_WORDS = 12
 
 
 class RequestFilterForm(DateRangeForm):
@@ -68,7 +55,7 @@ class RequestFilterForm(DateRangeForm):
         self.fields["vault"].queryset = vaults  # type: ignore[attr-defined]
 
     def clean_text(self) -> str:
-        return normalize_text(" ".join(remove_invisible(self.cleaned_data["text"]).split()))
+        return normalize_query(self.cleaned_data["text"])
 
 
 @dataclass(frozen=True)
@@ -102,7 +89,9 @@ def search_requests(viewer: Viewer, query: QueryDict) -> RequestSearchPage:
         )
     if text := filters.cleaned_data["text"]:
         # Each way to match has its own index, which one query with OR could not use.
-        matches = (newest_first(viewer, each).values_list("pk", flat=True) for each in _matches(rows, text))
+        matches = (
+            newest_first(viewer, each).values_list("pk", flat=True) for each in match_requests(rows, text)
+        )
         rows = rows.filter(pk__in={key for keys in matches for key in keys[: PAGE_SIZE + 1]})
     page_rows = list(newest_first(viewer, rows).prefetch_related(prefetch_transfers())[: PAGE_SIZE + 1])
     return RequestSearchPage(
@@ -126,27 +115,3 @@ def _apply_filters(rows: "QuerySet[TssRequest]", filters: RequestFilterForm) -> 
     if values["until"]:
         rows = rows.filter(created_at__date__lte=values["until"])
     return rows.filter(**{name: values[name] for name in ("type", "vault") if values[name]})
-
-
-def _matches(rows: "QuerySet[TssRequest]", text: str) -> Iterator["QuerySet[TssRequest]"]:
-    """Yield the requests that match the text by their terms, by a part of their note, and by id or digest."""
-    if 0 < len(conditions := term_conditions(text)) <= _MAX_WORDS:
-        yield rows.filter(
-            *(Q(pk__in=SearchTerm.objects.filter(each).values("request")) for each in conditions)
-        )
-    if len(text) >= _MIN_SUBSTRING_LENGTH:
-        # On SQLite, the API's filter matches only the start of a note.
-        is_sqlite = connection.vendor == "sqlite"
-        yield (
-            rows.filter(description__icontains=text)
-            if is_sqlite
-            else selectors.filter_by_description(rows, text)
-        )
-    # Pages and nodes show a digest in groups, so a pasted digest contains spaces.
-    if _ID_PREFIX.fullmatch(prefix := "".join(text.lower().split())):
-        matches = Q(digest__startswith=prefix)
-        if prefix.isdecimal():
-            # Ids are digits, so the primary key finds this range in any collation, without an index for LIKE.
-            ids = prefix.ljust(_ID_LENGTH, "0"), prefix.ljust(_ID_LENGTH, "9")
-            matches |= Q(pk__range=ids, pk__startswith=prefix)
-        yield rows.filter(matches)

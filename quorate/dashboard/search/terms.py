@@ -36,6 +36,7 @@ from mpc.base58 import b58encode
 from mpc.message_hash import hash_message
 from quorate.dashboard.models import MAX_TERM_LENGTH
 from quorate.dashboard.requests.summaries import load_documents
+from quorate.payments.models import Transfer
 from tss.ceremonies import signatures
 from tss.models import RequestType, TssRequest
 from wire.intents.intent import Intent
@@ -77,18 +78,29 @@ def request_terms(request: TssRequest, transfer_texts: Iterable[str]) -> set[str
     return terms
 
 
+def transfer_terms(transfer: Transfer, book: AddressBook) -> Iterator[str]:
+    """Yield the terms that tell a transfer from the others in its request. Prefetch `attempts`."""
+    yield from word_terms(f"{transfer.description} {transfer.external_id}")
+    yield identifier_term(transfer.account.address)
+    for attempt in transfer.attempts.all():
+        yield identifier_term(attempt.transaction_hash)
+        for effect in attempt.transaction.effects():
+            yield from effect_terms(effect, book)
+
+
 def _payload_terms(request: TssRequest) -> Iterator[str]:
     documents = load_documents(request)
     intent = documents.intent
     for payload in intent.decoded_payloads:
         for effect in payload.effects:
-            yield from _effect_terms(effect, documents.book)
+            yield from effect_terms(effect, documents.book)
     for payment in evm_payments(intent):
         yield identifier_term(evm_checksum_address(payment.account))
     yield from map(identifier_term, _transaction_hashes(request, intent))
 
 
-def _effect_terms(effect: Effect, book: AddressBook) -> Iterator[str]:
+def effect_terms(effect: Effect, book: AddressBook) -> Iterator[str]:
+    """Yield the terms of one payment or other effect."""
     match effect:
         case PaymentEffect(asset, amount, to, payer) if to != NETWORK:
             yield from _asset_terms(asset, amount, book)

@@ -111,6 +111,7 @@ def transactions(request: HttpRequest, viewer: Viewer, vault_id: str) -> Templat
         "queues": transfer_pages.load_queues(viewer, vault, book),
         "filters": filters,
         "history": page.rows,
+        "may_be_incomplete": page.may_be_incomplete,
         "older": query.urlencode() if page.next else "",
     }
 

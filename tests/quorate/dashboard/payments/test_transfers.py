@@ -269,6 +269,13 @@ def test_a_batch_has_one_approval_and_pays_once(pipeline, olga):
     assert "1 confirmed, 1 reverted" in words(page(olga, "request", request.id))
 
 
+def test_a_search_finds_only_the_matching_transfer_of_a_batch(pipeline, olga):
+    upload(pipeline, olga, PAYOUT, act="send")
+    for text, nonces in {"20 usdc": [1], "1,5": [0], "rent": [0], "ent": [0], "20 eth": []}.items():
+        history = page(olga, "transfers", pipeline.coordinator.vault.id, text=text).context["history"]
+        assert [row.source.nonce for row in history] == nonces, text
+
+
 def test_errors_of_a_batch_name_the_row_of_the_file(pipeline, olga):
     assert "Row 3: the amount “1,000” is ambiguous" in words(
         upload(pipeline, olga, PAYOUT.replace("1,5", "1,000")), 400

@@ -136,6 +136,7 @@ def test_transfers_and_other_payments_are_one_list(pipeline, olga, monkeypatch):
     )
     assert found() == found(chain=1) == found(state="AwaitingApproval") == [last, raw, first]
     assert found(text="acm") == [last, raw, first]
+    assert found(text="acme 3.0 eth") == found(text=last.attempts.get().request_id) == [last]
     assert found(asset="eth") == [last, first]
     assert found(text="rent") == found(asset="usdc") == [raw]
     assert found(chain="Bitcoin") == found(chain=137) == found(state="Signed") == []

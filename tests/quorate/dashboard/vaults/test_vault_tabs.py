@@ -8,16 +8,21 @@ from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
 from quorate.dashboard.payments import payment_history
+from quorate.dashboard.search import index
 from quorate.dashboard.vaults import policy_overview
 from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
 from tests.quorate.dashboard.browsing import TABS, count_queries, page, words
 from tests.quorate.dashboard.payments.paying import build_psbt, mark_psbt_signed
 from tests.tss.request_helpers import overwrite_policy, replace_holder
 from tests.tss.sign_requests import sign, sign_params
-from tss.models import Freeze, ShareBackup, ShareSet
+from tss.models import Freeze, ShareBackup, ShareSet, TssRequest
 from vaults import services as vaults
 from vaults.models import Node
-from wire.intents.sign_batch import SignBatch, SignPayload
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
+
+
+def found(client, coordinator, **query):
+    return [row.source for row in page(client, "transfers", coordinator.vault.id, **query).context["history"]]
 
 
 def test_the_health_line_names_the_most_urgent_problem(keyed, ann):
@@ -113,13 +118,34 @@ def test_a_bitcoin_payment_is_listed_with_amount_recipient_and_status(keyed, ann
     row = f"0.1 BTC on Bitcoin {psbt.tx.vout[0].script_pubkey.address()} Signed, not broadcast"
     assert row in words(page(ann, "transfers", keyed.vault.id, chain="Bitcoin", state="Signed"))
     assert row not in words(page(ann, "transfers", keyed.vault.id, chain="Solana"))
+    for text in ("0.1 btc", psbt.tx.txid().hex()):
+        assert row in words(page(ann, "transfers", keyed.vault.id, text=text))
+    assert found(ann, keyed, text="0.2 btc") == []
 
 
-def test_a_search_goes_on_where_the_last_page_stopped_decoding(keyed, ann, monkeypatch):
+def test_a_search_shows_only_the_matching_payments_of_a_request_and_knows_todays_names(keyed, ann):
+    items = BatchItem(usdc_transfer(), (0,)), BatchItem(transaction(b"\x11" * 20, b"call"), (1,))
+    request = keyed.request(**sign_params(batch=SignBatch("ecdsa", "keccak256", items)), description="Rent")
+    TssRequest.objects.filter(pk=request.pk).update(external_id="2026.17")
+    for text, count in ((PAYEE.hex(), 1), ("rent", 2), ("2026.17", 2)):
+        response = page(ann, "transfers", keyed.vault.id, text=text)
+        assert [len(row.payments) for row in response.context["history"]] == [count]
+        assert "results may be missing" in words(response)
+    index.index_next_requests()
+    acme = {"name": "Acme", "chain": "chain 1", "address": evm_checksum_address(PAYEE)}
+    overwrite_policy(keyed, book={"payees": [acme], "tokens": []})
+    assert found(ann, keyed, text="acme") == [request]
+    assert "results may be missing" not in words(page(ann, "transfers", keyed.vault.id, text="acme"))
+
+
+def test_a_page_is_empty_before_older_payments_only_if_its_time_is_up(keyed, ann, monkeypatch):
     monkeypatch.setattr(payment_history, "PAGE_SIZE", 1)
     monkeypatch.setattr(payment_history, "_SCAN_FACTOR", 2)
     payment = sign(keyed, usdc_transfer())
     _, second, _ = (sign(keyed, b"Hello") for _ in range(3))
+    assert found(ann, keyed) == found(ann, keyed, chain=1) == [payment]
+    monkeypatch.setattr(payment_history, "_MAX_SCAN_S", 0)
+    assert found(ann, keyed, text=PAYEE.hex()) == [payment]
     first_page = page(ann, "transfers", keyed.vault.id)
     assert "search further back" in words(first_page)
     assert first_page.context["older"] == f"after={second.pk}"
