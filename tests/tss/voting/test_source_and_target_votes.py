@@ -133,7 +133,8 @@ def test_p05_decision_after_the_expiry(
 ) -> None:
     keyed.signers[0].decide(request_)
     TssRequest.objects.filter(pk=request_.pk).update(expires_at=timezone.now() - timedelta(milliseconds=1))
-    assert decision_refusal(keyed.signers[1], keyed.signers[1].decision(request_, decision)) == "closed"
+    late = keyed.signers[1].decision(request_, decision)
+    assert decision_refusal(keyed.signers[1], late, unchanged=[Approval]) == "closed"
     assert state(request_) == "Expired"
 
 
