@@ -12,7 +12,6 @@ from quorate.waas.models import Ceremony, ShareSet, ShareSetState
 from quorate.waas.services import outcomes
 from quorate.waas.services.outcomes import InvalidReportError
 from tss.nodes import handlers, last_seen
-from vaults.errors import invalid
 from vaults.models import Node
 from vaults.selectors import parse_id
 from wire.codec.canonical_json import Json
@@ -76,16 +75,12 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
     Raises `ServiceError` 2006, 2023 or 2024.
     """
     node = handlers.authenticate(request)
-    try:
-        fields = FieldReader(handlers.parse_body(request), "body")
+    with handlers.read_body(request) as fields:
         software = fields.text("software", max_length=32)
         wait_ms = fields.integer("wait_ms", high=MAX_WAIT_MS)
         running = fields.texts("running", max_length=MAX_WALLET_ITEMS)
         activated = fields.hex_list("activated", 32, max_length=MAX_WALLET_ITEMS)
         reports = fields.list("reports", max_length=MAX_WALLET_ITEMS)
-        fields.end()
-    except WireError as error:
-        raise invalid(error.field.removeprefix("body."), error.message) from None
     last_seen.update_last_seen(node, software)
     unseen = ShareSet.objects.filter(wallet__user__environment__signer=node).exclude(activation_token="")
     unseen.filter(certificate_hash__in=[digest.hex() for digest in activated]).update(activation_token="")

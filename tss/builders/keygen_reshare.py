@@ -93,9 +93,9 @@ def build_recovery(params: RequestParams) -> Draft:
     current_set = require_active_set(group, field) if group == main else None
     replaces: tuple[NodeReplacement, ...] = ()
     if current_set is None:
-        manifest, seats = build_first_roster(group), get_holder_info(group)
+        manifest, target_holders = build_first_roster(group), get_holder_info(group)
     else:
-        manifest, seats, replaces = build_roster_with_replacements(current_set)
+        manifest, target_holders, replaces = build_roster_with_replacements(current_set)
         if not replaces:
             raise wrong_state(
                 "No holder of the group is being replaced. First set the node that will replace each lost "
@@ -108,7 +108,7 @@ def build_recovery(params: RequestParams) -> Draft:
     return Draft(
         target=group,
         manifest=manifest,
-        seats=seats,
+        seats=target_holders,
         held=current_set,
         source=choose_source_holders(active_set, params),
         expected=get_expected_keys(active_set),
@@ -155,7 +155,7 @@ def build_refresh(params: RequestParams) -> Draft:
 def build_reshare(params: RequestParams) -> Draft:
     """Draft a change of the holders or the threshold of a group that has shares."""
     active_set = _require_target_share_set(params)
-    manifest, seats, replaces = build_reshare_roster(active_set, params)
+    manifest, target_holders, replaces = build_reshare_roster(active_set, params)
     if active_set.group.type == GroupType.RECOVERY:
         check_overlap(manifest, params)
     if active_set.group.type != GroupType.SIGNING:
@@ -165,7 +165,7 @@ def build_reshare(params: RequestParams) -> Draft:
     return Draft(
         target=active_set.group,
         manifest=manifest,
-        seats=seats,
+        seats=target_holders,
         held=active_set,
         source=choose_source_holders(active_set, params),
         expected=get_expected_keys(active_set),

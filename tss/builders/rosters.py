@@ -44,7 +44,7 @@ def build_roster_with_replacements(
 
     The result also has the holder information by node id, and the list of replacements.
     """
-    cards, seats, replaces, roster = [], {}, [], build_next_roster(active_set)
+    cards, target_holders, replaces, roster = [], {}, [], build_next_roster(active_set)
     holders = load_holders(active_set.group)
     # A remaining holder keeps its name. A replacement gets the name of its own node, because under the old
     # name it would pass for the lost holder.
@@ -58,8 +58,8 @@ def build_roster_with_replacements(
             replaces.append(NodeReplacement(old=node_id, new=holder.replacement.pk))
             card, node_id = HolderCard.from_json(holder.replacement.holder_card), holder.replacement.pk
         cards.append(card)
-        seats[node_id] = HolderInfo(names[holder], holder.signer)
-    return replace(roster, holders=tuple(cards)), seats, tuple(replaces)
+        target_holders[node_id] = HolderInfo(names[holder], holder.signer)
+    return replace(roster, holders=tuple(cards)), target_holders, tuple(replaces)
 
 
 def build_reshare_roster(
@@ -95,18 +95,20 @@ def build_reshare_roster(
         # A remaining holder keeps its name, and a new holder gets the name of its node.
         name_choices[node.pk] = choice.name, old.name if old else node.name
     names = unique_holder_names([*name_choices.values()], "holders")
-    seats = {
+    target_holders = {
         node_id: HolderInfo(name, choice.signer)
         for node_id, name, choice in zip(name_choices, names, params.holders, strict=True)
     }
-    if set(seats) == set(current_holders) and params.threshold == active_set.manifest.threshold:
+    if set(target_holders) == set(current_holders) and params.threshold == active_set.manifest.threshold:
         raise invalid(
             "holders",
             "the holders and the threshold are unchanged; to rotate the key shares, create a Refresh request",
         )
     manifest = replace(build_next_roster(active_set), threshold=params.threshold, holders=tuple(cards))
-    replaces = tuple(NodeReplacement(holder.node_id, new) for new, holder in replaced.items() if new in seats)
-    return manifest, seats, replaces
+    replaces = tuple(
+        NodeReplacement(holder.node_id, new) for new, holder in replaced.items() if new in target_holders
+    )
+    return manifest, target_holders, replaces
 
 
 def check_service_signer(manifest: Manifest, params: RequestParams) -> None:

@@ -1,12 +1,11 @@
 """The endpoint from which nodes download the attachments of a vault policy (`wire.policy.attachments`)."""
 
 from tss.models import Voter
-from tss.nodes.handlers import NodeRequest, authenticate, parse_body
-from vaults.errors import ErrorCode, ServiceError, invalid
+from tss.nodes.handlers import NodeRequest, authenticate, read_body
+from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Holder, Node, PolicyAttachment
 from vaults.selectors import parse_id
 from wire.codec.canonical_json import Json
-from wire.codec.fields import FieldReader, WireError
 
 
 def handle_attachment(request: NodeRequest) -> dict[str, Json]:
@@ -16,12 +15,8 @@ def handle_attachment(request: NodeRequest) -> dict[str, Json]:
     the node has no part in the vault.
     """
     node = authenticate(request)
-    try:
-        fields = FieldReader(parse_body(request), "body")
+    with read_body(request) as fields:
         vault_id, hash = parse_id(fields.identifier("vault_id")), fields.hex("hash", 32)
-        fields.end()
-    except WireError as error:
-        raise invalid(error.field.removeprefix("body."), error.message) from None
     attachment = (
         PolicyAttachment.objects.filter(vault=vault_id, hash=hash.hex()).first() if vault_id else None
     )

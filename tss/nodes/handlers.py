@@ -3,8 +3,8 @@
 They are synchronous and run in a worker thread.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -92,15 +92,11 @@ def handle_enrol(request: NodeRequest) -> dict[str, Json]:
 
     Raises ServiceError 2006 for a bad card, 2023 for a bad signature, or 2025 for a bad code.
     """
-    try:
-        fields = FieldReader(parse_body(request), "body")
+    with read_body(request) as fields:
         code = fields.text("code", max_length=128)
         holder_card = fields.take("holder_card")
         card = HolderCard.from_json(holder_card, "body.holder_card")
         software = fields.text("software", max_length=32)
-        fields.end()
-    except WireError as error:
-        raise _malformed(error) from None
     # Proof of possession: the request must be signed by the key on the submitted card (R4).
     if card.node_id != request.node_id:
         raise _bad_signature()
@@ -149,12 +145,8 @@ def handle_freeze(request: NodeRequest) -> dict[str, Json]:
     Raises ServiceError like `handle_sync` and `tss.services.freeze_vault`.
     """
     node = authenticate(request)
-    try:
-        fields = FieldReader(parse_body(request), "body")
+    with read_body(request) as fields:
         statement = SignedFreeze.from_json(fields.take("freeze"), "body.freeze")
-        fields.end()
-    except WireError as error:
-        raise _malformed(error) from None
     services.freeze_vault(actor=Actor.of_node(node), node=node, word=statement)
     return {}
 
@@ -166,12 +158,8 @@ def handle_anchor(request: NodeRequest) -> dict[str, Json]:
     organisation.
     """
     node = authenticate(request)
-    try:
-        fields = FieldReader(parse_body(request), "body")
+    with read_body(request) as fields:
         vault_id = fields.identifier("vault_id")
-        fields.end()
-    except WireError as error:
-        raise _malformed(error) from None
     share_set = find_first_share_set(node, vault_id)
     if share_set is None:
         raise ServiceError(
@@ -200,17 +188,13 @@ def handle_sync(request: NodeRequest) -> SyncResult:
     Raises ServiceError 2024 for an unknown node, 2023 for a bad signature, or 2006 for a malformed request.
     """
     node = authenticate(request)
-    try:
-        fields = FieldReader(parse_body(request), "body")
+    with read_body(request) as fields:
         software = fields.text("software", max_length=32)
         wait_ms = fields.integer("wait_ms", high=MAX_WAIT_MS)
         cursor = sync_response.SyncCursor.parse(fields)
         audit_cursor = audit_witness.AuditCursor.parse(fields)
         report = backup_status.BackupReport.parse(fields)
         items = {name: fields.list(name, max_length=limit) for name, limit in MAX_SYNC_ITEMS.items()}
-        fields.end()
-    except WireError as error:
-        raise _malformed(error) from None
     with log_context.bind_ids(node_id=node.tss_node_id):
         update_last_seen(node, software)
         errors = _store_items(node, items) + _store_witness_statements(node, audit_cursor)
@@ -227,11 +211,8 @@ def authenticate_empty(request: NodeRequest) -> Node:
     Raises ServiceError like `handle_sync`.
     """
     node = authenticate(request)
-    try:
-        FieldReader(parse_body(request), "body").end()
-    except WireError as error:
-        raise _malformed(error) from None
-    return node
+    with read_body(request):
+        return node
 
 
 def handle_submissions(requests: Sequence[NodeRequest]) -> list[dict[str, Json] | Exception]:
@@ -280,15 +261,11 @@ def _authenticate_from_cache(request: NodeRequest) -> Node | None:
 
 def _parse_items(request: NodeRequest) -> _Items:
     """Parse the decisions, messages and early messages of an `items` request. Raises ServiceError 2006."""
-    try:
-        fields = FieldReader(parse_body(request), "body")
+    with read_body(request) as fields:
         items = {
             name: fields.list(name, max_length=MAX_SYNC_ITEMS[name]) for name in ("decisions", "messages")
         }
         items["early"] = _parse_early_messages(fields, len(items["decisions"]))
-        fields.end()
-    except WireError as error:
-        raise _malformed(error) from None
     return items
 
 
@@ -447,6 +424,17 @@ def _decode_envelope(item: Json) -> bytes:
     return from_base64(item)
 
 
+@contextmanager
+def read_body(request: NodeRequest) -> Iterator[FieldReader]:
+    """Yield the fields of the request's body. Raises ServiceError 2006 for a malformed or unread field."""
+    try:
+        fields = FieldReader(parse_body(request), "body")
+        yield fields
+        fields.end()
+    except WireError as error:
+        raise invalid(error.field.removeprefix("body."), error.message) from None
+
+
 def parse_body(request: NodeRequest) -> Json:
     """Parse the request's JSON body. Raises ServiceError 2006."""
     try:
@@ -480,11 +468,6 @@ def _record_denial(node: Node, item_kind: str, reason: str) -> None:
             detail={"what": item_kind, "reason": reason},
             organisation_id=str(node.organisation_id) if node.organisation_id else "",
         )
-
-
-def _malformed(error: WireError) -> ServiceError:
-    """Convert a parsing error of a request body to ServiceError 2006."""
-    return invalid(error.field.removeprefix("body."), error.message)
 
 
 def _bad_signature() -> ServiceError:

@@ -3,12 +3,11 @@
 import logging
 
 from tss.errors import ItemRefused
-from tss.nodes.handlers import NodeRequest, authenticate, parse_body
+from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.restore import rebuild, verification
-from vaults.errors import invalid
 from vaults.models import Node
 from wire.codec.canonical_json import CanonicalError, Json
-from wire.codec.fields import FieldReader, WireError
+from wire.codec.fields import WireError
 from wire.node_api.node_api_limits import MAX_DIGESTS, MAX_HISTORIC_REQUESTS
 
 logger = logging.getLogger(__name__)
@@ -20,13 +19,9 @@ def handle_history(node_request: NodeRequest) -> dict[str, Json]:
     Raises ServiceError like `tss.nodes.handlers.handle_sync`.
     """
     node = authenticate(node_request)
-    try:
-        fields = FieldReader(parse_body(node_request), "body")
+    with read_body(node_request) as fields:
         digests = fields.hex_list("digests", 32, max_length=MAX_DIGESTS)
         requests = fields.list("requests", max_length=MAX_HISTORIC_REQUESTS)
-        fields.end()
-    except WireError as error:
-        raise invalid(error.field.removeprefix("body."), error.message) from None
     errors: list[Json] = []
     for position, value in enumerate(requests):
         if refused := _restore_one(node, value):

@@ -8,14 +8,12 @@ import logging
 
 from tss.errors import ItemRefused
 from tss.models import OPEN_STATES, Introduction, TssRequest, Voter
-from tss.nodes.handlers import NodeRequest, authenticate, parse_body
+from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.requests.lifecycle import record_event, retry_on_conflict
 from tss.voting.node_decisions import require_voter, require_voter_card
 from vaults.actors import Actor
-from vaults.errors import invalid
 from vaults.models import Node
 from wire.codec.canonical_json import Json
-from wire.codec.fields import FieldReader, WireError
 from wire.holders import introduction
 from wire.node_api.node_api_limits import MAX_INTRODUCTIONS, MAX_KNOWN_REQUESTS
 
@@ -28,16 +26,12 @@ def handle_introductions(request: NodeRequest) -> dict[str, Json]:
     Raises ServiceError like `tss.nodes.handlers.handle_sync`.
     """
     node = authenticate(request)
-    try:
-        fields = FieldReader(parse_body(request), "body")
+    with read_body(request) as fields:
         statements = [
             introduction.SignedIntroduction.from_fields(each)
             for each in fields.objects("introductions", max_length=MAX_INTRODUCTIONS)
         ]
         digests = fields.hex_list("digests", 32, max_length=MAX_KNOWN_REQUESTS)
-        fields.end()
-    except WireError as error:
-        raise invalid(error.field.removeprefix("body."), error.message) from None
     for statement in statements:
         try:
             _accept_introduction(node, statement)

@@ -11,12 +11,10 @@ from django.db import transaction
 from django.utils import timezone
 
 from tss.models import OPEN_STATES, PairingSlot, ShareSet, TssRequest
-from tss.nodes.handlers import NodeRequest, authenticate, authenticate_empty, parse_body
-from vaults.errors import invalid
+from tss.nodes.handlers import NodeRequest, authenticate, authenticate_empty, read_body
 from vaults.models import Group, GroupStatus, Node, Vault
 from vaults.services import lock_vault
 from wire.codec.canonical_json import Json
-from wire.codec.fields import FieldReader, WireError
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import MAX_PARTICIPANTS, Manifest
 from wire.holders.pairing import MAX_PROPOSALS, PairingEntry, PairingMessage, PairingProposal
@@ -43,13 +41,9 @@ def handle_pair(request: NodeRequest) -> dict[str, Json]:
     Raises ServiceError like `handlers.handle_sync`.
     """
     node = authenticate(request)
-    try:
-        fields = FieldReader(parse_body(request), "body")
+    with read_body(request) as fields:
         proposal_hash = fields.hex("proposal", 32)
         message = PairingMessage(fields.hex("commitment", 32), fields.optional_hex("nonce", 32))
-        fields.end()
-    except WireError as error:
-        raise invalid(error.field.removeprefix("body."), error.message) from None
     proposal = next((each for each in _list_proposals(node) if each.hash() == proposal_hash), None)
     if proposal is None:
         return {"messages": []}

@@ -12,14 +12,13 @@ from tss import proofs
 from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, PolicyStatement, RequestType, ShareSet, TssRequest
 from tss.nodes import erase_delivery
-from tss.nodes.handlers import NodeRequest, authenticate, parse_body
+from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.sync import policy_updates
 from vaults import services as vaults
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Node, Vault
 from vaults.selectors import parse_id
 from wire.codec.canonical_json import Json
-from wire.codec.fields import FieldReader, WireError
 from wire.intents.intent import POLICY_CHANGE
 from wire.policy import policy_statement
 
@@ -34,14 +33,10 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
     held a share.
     """
     node = authenticate(request)
-    try:
-        fields = FieldReader(parse_body(request), "body")
+    with read_body(request) as fields:
         statement = policy_statement.SignedPolicyStatement.from_json(
             fields.take("statement"), "body.statement"
         )
-        fields.end()
-    except WireError as error:
-        raise invalid(error.field.removeprefix("body."), error.message) from None
     if statement.node_id != node.pk or not statement.verify(bytes.fromhex(node.signing_key)):
         raise invalid("statement.signature", "is not a valid signature from this node")
     vault = _require_held_vault(node, statement.vault_id)
