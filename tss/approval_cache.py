@@ -3,23 +3,23 @@
 from collections.abc import Sequence
 from operator import attrgetter
 
-from foundation.db import BoundQuery, CompiledQuery
+from foundation.db import Batched, CompiledQuery, run_batched
 from tss.models import Approval, TssRequest, Voter
 
 _APPROVALS = CompiledQuery(lambda requests: Approval.objects.filter(request__id__in=requests).order_by("pk"))
 _VOTERS = CompiledQuery(lambda request: Voter.objects.filter(request=request))
 
 
-def approvals_query(requests: Sequence[str]) -> BoundQuery:
-    """Return the query that `load_approvals` runs for these request ids, in this order."""
-    return _APPROVALS.bind(requests=list(requests))
-
-
-def load_approvals(*requests: TssRequest) -> None:
-    """Load the approvals of these requests in one query, and cache them for `get_approvals`."""
-    rows = _APPROVALS(requests=[request.pk for request in requests]) if requests else []
+def read_with_approvals(
+    query: CompiledQuery[TssRequest], ids: Sequence[str], **values: object
+) -> Batched[list[TssRequest]]:
+    """Read the requests that `query` finds for the parameter `requests=ids`, and cache their approvals."""
+    # The requests are read first. A decision that commits in between changes the version, so a
+    # compare-and-swap notices it.
+    requests, rows = yield [query.bind(requests=list(ids), **values), _APPROVALS.bind(requests=list(ids))]
     for request in requests:
         cache_approvals(request, [row for row in rows if row.request_id == request.pk])
+    return requests
 
 
 def get_approvals(request: TssRequest) -> list[Approval]:
@@ -35,19 +35,17 @@ def cache_approvals(request: TssRequest, rows: list[Approval] | None) -> None:
     vars(request)["_approvals"] = rows
 
 
-def has_cached_approvals(request: TssRequest) -> bool:
-    return vars(request).get("_approvals") is not None
-
-
-def voters_queries(request: TssRequest) -> list[BoundQuery]:
-    """Return the query that `get_voters` runs, or none if the voters are cached."""
-    return [] if _get_cached_voters(request) is not None else [_VOTERS.bind(request=request.pk)]
+def read_voters(request: TssRequest) -> Batched[dict[str, Voter]]:
+    """Read the request's voters and notified holders by node id. They never change, so they are cached."""
+    if (cached := _get_cached_voters(request)) is not None:
+        return cached
+    [rows] = yield [_VOTERS.bind(request=request.pk)]
+    return cache_voters(request, rows)
 
 
 def get_voters(request: TssRequest) -> dict[str, Voter]:
-    """Return the request's voters and notified holders by node id. They never change, so they are cached."""
-    cached = _get_cached_voters(request)
-    return cache_voters(request, _VOTERS(request=request.pk)) if cached is None else cached
+    """Return the request's voters and notified holders by node id, from the cache or the database."""
+    return run_batched(read_voters(request))
 
 
 def cache_voters(request: TssRequest, rows: Sequence[Voter]) -> dict[str, Voter]:

@@ -7,7 +7,6 @@ cached. That is safe because the texts never change after a request is created.
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 
-from foundation.db import CompiledQuery
 from mpc.certificate import Certificate, Statement
 from mpc.dealing_rules import Source
 from mpc.session import SessionContext
@@ -22,12 +21,6 @@ from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
 from wire.policy.required_approvals import RequiredVote, required_votes
 from wire.votes.vote_checks import holder_cards
-
-_CERTIFICATE = CompiledQuery(
-    lambda certificate_hash: ShareSet.objects.filter(certificate_hash=certificate_hash).values_list(
-        "certificate", flat=True
-    )
-)
 
 
 @lru_cache(maxsize=512)
@@ -154,7 +147,7 @@ def load_certificate(certificate_hash: str) -> Certificate:
 
     Raises ShareSet.DoesNotExist, or WireError or EncodingError if the row is corrupt.
     """
-    rows = _CERTIFICATE(certificate_hash=certificate_hash)
+    rows = ShareSet.objects.filter(certificate_hash=certificate_hash).values_list("certificate", flat=True)
     if not rows:
         raise ShareSet.DoesNotExist(f"no share set has the certificate hash {certificate_hash}")
     certificate = parse_certificate(bytes(rows[0]))

@@ -2,38 +2,19 @@
 
 import uuid
 from collections.abc import Collection
-from datetime import datetime
 from typing import Any
 
-from django.db.models import Max, OuterRef, QuerySet, Subquery
+from django.db.models import Max, QuerySet
 from django.utils import timezone
 
-from foundation.db import BoundQuery, CompiledQuery
 from foundation.events import outbox
 from tss.documents import parse_intent
 from tss.models import Freeze, Refusal, RequestType, ShareSet, State, TssRequest
 from tss.proofs import load_certificate_chain, load_governance_changes, to_base64
-from vaults.errors import wrong_state
-from vaults.models import Group, Holder, Node, Vault
+from tss.vault_state import select_active_freezes
+from vaults.models import Group, Node, Vault
 from wire.intents.intent import Intent
 from wire.votes.freeze import SignedFreeze
-
-_VAULT_FREEZES = CompiledQuery(
-    lambda vault: Freeze.objects.filter(vault=vault, lifted_at=None).select_related("node").order_by("time")
-)
-
-
-def _select_node_freezes(node: Any) -> "QuerySet[Freeze, tuple[int, datetime]]":
-    """Select the id and time of the active freezes of the node's vaults."""
-    # The subquery makes the database start from the few freezes. With a join it may start from all the node's
-    # groups.
-    place = Holder.objects.filter(group__vault=OuterRef("vault"), node=node).values("pk")[:1]
-    rows = Freeze.objects.alias(place=Subquery(place)).filter(lifted_at=None, place__isnull=False)
-    return rows.values_list("pk", "time")
-
-
-# This query runs in every sync request.
-_NODE_FREEZES = CompiledQuery(_select_node_freezes)
 
 
 def lift_freezes(vault: Vault, change: Intent) -> None:
@@ -45,7 +26,7 @@ def lift_freezes(vault: Vault, change: Intent) -> None:
 
 def list_active_freezes(vault_id: uuid.UUID) -> list[SignedFreeze]:
     """Return the signed statements of the vault's active freezes, oldest first."""
-    return [SignedFreeze.from_json(row.word) for row in vault_freezes_query(vault_id)()]
+    return [SignedFreeze.from_json(row.word) for row in select_active_freezes(vault_id)]
 
 
 def is_reported_by_nodes(vault: Vault) -> bool:
@@ -71,28 +52,9 @@ def select_freezing_nodes(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":
     return Node.objects.filter(holders__group__in=groups).distinct()
 
 
-def vault_freezes_query(vault_id: uuid.UUID) -> BoundQuery:
-    """Return the query that `find_active_freeze` runs, for `preload`."""
-    return _VAULT_FREEZES.bind(vault=vault_id)
-
-
 def find_active_freeze(vault_id: uuid.UUID) -> Freeze | None:
     """Return the vault's oldest active freeze, or None if the vault is not frozen."""
-    return next(iter(vault_freezes_query(vault_id)()), None)
-
-
-def check_not_frozen(vault: Vault) -> None:
-    """Raise ServiceError 2029 if the vault is frozen."""
-    if (freeze := find_active_freeze(vault.pk)) is not None:
-        raise wrong_state(
-            f"The vault was frozen by {freeze.node.name}. To unfreeze it, the Main group must approve a "
-            "policy change."
-        )
-
-
-def node_freezes_query(node: Node) -> BoundQuery:
-    """Return the query for the id and time of the active freezes of the node's vaults."""
-    return _NODE_FREEZES.bind(node=node.pk)
+    return select_active_freezes(vault_id).select_related("node").first()
 
 
 def serialize_freezes(freeze_ids: Collection[int]) -> list[dict[str, Any]]:

@@ -11,21 +11,14 @@ from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
-from django.db.models import prefetch_related_objects
 
-from foundation.db import BoundQuery, CompiledQuery
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_manifest
 from tss.errors import ItemRefused
-from tss.models import RequestType, ShareSet, State, TssRequest
+from tss.models import RequestType, ShareSet, TssRequest
+from tss.vault_state import select_governance_changes
 from wire.intents.intent import Intent
 
-_GOVERNANCE_TYPES = (RequestType.POLICY_CHANGE, RequestType.ROLE_CHANGE, RequestType.RECOVERY)
-_GOVERNANCE_CHANGES = CompiledQuery(
-    lambda vault, since: TssRequest.objects.filter(
-        vault=vault, type__in=_GOVERNANCE_TYPES, state=State.SUCCEEDED, updated_at__gte=since
-    )
-)
 # Each step is an index lookup, so the cost depends on the new certificates and not on the vault's age.
 _CERTIFICATE_CHAIN = """
 WITH RECURSIVE path(id, previous_hash) AS (
@@ -50,29 +43,33 @@ class VerifiedHistory:
     sets: frozenset[str] = frozenset()
     changes_until: datetime = datetime(1, 1, 1, tzinfo=UTC)
 
+    @classmethod
+    def of(cls, rows: Collection[tuple[str, datetime]]) -> "VerifiedHistory":
+        """Return the history that a node's `ProvedSet` rows, each a certificate hash and a time, cover."""
+        return cls(frozenset(each for each, _ in rows), max(until for _, until in rows)) if rows else cls()
+
     def __bool__(self) -> bool:
         return bool(self.sets)
 
 
 NOTHING_VERIFIED = VerifiedHistory()
+_END_OF_TIME = datetime.max.replace(tzinfo=UTC)
 
 
-def governance_changes_query(request: TssRequest, verified: VerifiedHistory) -> BoundQuery:
-    """Return the query that `build_documents` runs for every request that has a source group."""
-    return _GOVERNANCE_CHANGES.bind(vault=request.vault_id, since=verified.changes_until)
-
-
-def build_documents(request: TssRequest, verified: VerifiedHistory = NOTHING_VERIFIED) -> dict[str, Any]:
+def build_documents(
+    request: TssRequest,
+    verified: VerifiedHistory = NOTHING_VERIFIED,
+    last_change: datetime | None = _END_OF_TIME,
+) -> dict[str, Any]:
     """Return everything that a node needs to verify the request, except the history that it has `verified`.
 
-    See docs/reference/protocol.md, section 5.
+    Passing `VaultState.last_change` saves a query if the node has all governance changes. See
+    docs/reference/protocol.md, section 5.
     """
-    governance_changes = (
-        load_governance_changes(request.vault_id, verified.changes_until)
-        if parse_intent(request.intent).source
-        else []
-    )
-    return _assemble_documents(request, add_confirmation(governance_changes), verified)
+    changes = []
+    if request.source_group_id and last_change and last_change >= verified.changes_until:
+        changes = add_confirmation(load_governance_changes(request.vault_id, verified.changes_until))
+    return _assemble_documents(request, changes, verified)
 
 
 def build_historic_documents(request: TssRequest) -> dict[str, Any]:
@@ -161,11 +158,10 @@ def load_governance_changes(
     vault_id: uuid.UUID, since: datetime = NOTHING_VERIFIED.changes_until
 ) -> list[TssRequest]:
     """Return the requests that changed the vault's policy or Main group, oldest first (R12, R16)."""
-    succeeded = _GOVERNANCE_CHANGES(vault=vault_id, since=since)
-    prefetch_related_objects(succeeded, "approvals", "events")
+    succeeded = select_governance_changes(vault_id).filter(updated_at__gte=since)
     changes = [
         request
-        for request in succeeded
+        for request in succeeded.prefetch_related("approvals", "events")
         if _succeeded_at(request) >= since and not _is_in_place_recovery(parse_intent(request.intent))
     ]
     return sorted(changes, key=lambda request: (_succeeded_at(request), request.pk))

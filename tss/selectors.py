@@ -1,21 +1,25 @@
 """Read queries for requests. Each is scoped to an organisation, so other tenants' requests are not found."""
 
 import uuid
+from typing import Any
 
 from django.db import connection
 from django.db.models import BooleanField, Func, QuerySet, Value
 from django.db.models.functions import StrIndex, Upper
 
-from foundation.db import BoundQuery, CompiledQuery, preload
+from foundation.db import Batched, CompiledQuery, run_batched
 from tss import approval_cache
-from tss.models import COMPATIBLE_TYPES, ShareSet, State, TssRequest
+from tss.models import COMPATIBLE_TYPES, ShareSet, SigningResult, State, TssRequest
 from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Holder, HolderStatus, Node, Organisation, Vault
 from wire.intents.intent import RECOVERY, RESHARE, Intent
 
-_REQUEST = CompiledQuery(
-    lambda organisation, request: TssRequest.objects.filter(organisation=organisation, pk=request)
+_REQUESTS = CompiledQuery(
+    lambda organisation, requests: TssRequest.objects.filter(organisation=organisation, pk__in=requests)
+)
+_SIGNATURES = CompiledQuery(
+    lambda request: SigningResult.objects.filter(request=request).values_list("signatures", flat=True)
 )
 
 
@@ -30,25 +34,26 @@ def select_requests(organisation: Organisation) -> "QuerySet[TssRequest]":
     return rows.prefetch_related("approvals", "voters")
 
 
-def request_queries(organisation: Organisation, request_id: str) -> list[BoundQuery]:
-    """Return the queries that `get_request` runs, for `preload`."""
-    return [
-        _REQUEST.bind(organisation=organisation.pk, request=request_id),
-        approval_cache.approvals_query([request_id]),
-    ]
-
-
 def get_request(*, organisation: Organisation, request_id: str) -> TssRequest:
     """Return a request of any type, with its approvals cached. Raises ServiceError 2028."""
-    bound_queries = request_queries(organisation, request_id)
-    with preload(*bound_queries):
-        requests, approval_rows = (query() for query in bound_queries)
-    if not requests:
-        raise not_found("TSS request")
-    request: TssRequest = requests[0]
+    return run_batched(read_request(organisation, request_id))
+
+
+def read_request(organisation: Organisation, request_id: str) -> Batched[TssRequest]:
+    """Read a request of any type, with its approvals. Raises ServiceError 2028."""
     # The voters are loaded later, because they matter only if a member created the request (R14).
-    approval_cache.cache_approvals(request, approval_rows)
-    return request
+    found = yield from approval_cache.read_with_approvals(
+        _REQUESTS, [request_id], organisation=organisation.pk
+    )
+    if not found:
+        raise not_found("TSS request")
+    return found[0]
+
+
+def read_signatures(request_id: str) -> Batched[list[dict[str, Any]]]:
+    """Read the stored signatures of a request, or []. The caller must check access to the request."""
+    [found] = yield [_SIGNATURES.bind(request=request_id)]
+    return found[0] if found else []
 
 
 def get_compatible_request(*, vault: Vault, request_id: str) -> TssRequest:

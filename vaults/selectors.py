@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from django.db.models import Model, Prefetch, Q, QuerySet, Sum
 
-from foundation.db import BoundQuery, CompiledQuery
+from foundation.db import Batched, CompiledQuery, run_batched
 from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Group, GroupStatus, Holder, Node, NodeKind, Organisation, Project, Vault
@@ -56,19 +56,21 @@ def vaults(
     return rows if project is None else rows.filter(project=project)
 
 
-def vault_queries(organisation: Organisation, vault_id: str) -> list[BoundQuery]:
-    """Return the queries that `get_vault` runs, for `preload`."""
-    key = parse_id(vault_id)
-    return [_VAULT.bind(organisation=organisation.pk, vault=key)] if key else []
+def read_vault(organisation: Organisation, vault_id: str) -> Batched[Vault | None]:
+    """Read the organisation's vault with this id, or None."""
+    if (key := parse_id(vault_id)) is None:
+        return None
+    [found] = yield [_VAULT.bind(organisation=organisation.pk, vault=key)]
+    for vault in found:
+        vault.organisation = organisation
+    return found[0] if found else None
 
 
 def get_vault(*, organisation: Organisation, vault_id: str) -> Vault:
     """Return the organisation's vault with this id. Raises ServiceError 2028 if there is none."""
-    key = parse_id(vault_id)
-    vault = next(iter(_VAULT(organisation=organisation.pk, vault=key)), None) if key else None
+    vault = run_batched(read_vault(organisation, vault_id))
     if vault is None:
         raise not_found("vault")
-    vault.organisation = organisation
     return vault
 
 

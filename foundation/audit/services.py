@@ -16,7 +16,7 @@ from foundation.audit.hash_chain import GENESIS, entry_hash, verify_chain
 from foundation.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness, PendingEvent
 from foundation.audit.selectors import head, iter_entries, newest_checkpoint, row_to_entry, verify
 from foundation.audit.sequencer import append_pending
-from foundation.db import WriteQueue, WriteSteps, insert_sql
+from foundation.db import Batched, WriteQueue, insert_sql
 from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint, WitnessStatement
 from wire.codec.canonical_json import canonical_bytes, check_value
 
@@ -57,7 +57,7 @@ def record(
     _EVENTS.add(PendingEvent(time=time.time_ns() // 1_000_000, **texts))
 
 
-def _insert_events(events: list[PendingEvent]) -> WriteSteps:
+def _insert_events(events: list[PendingEvent]) -> Batched[None]:
     yield [insert_sql(events)]
 
 

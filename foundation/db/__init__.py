@@ -4,29 +4,23 @@ All other code uses the plain ORM. docs/development/database-access.md explains 
 package.
 """
 
-from foundation.db.compiled_queries import BoundQuery, CompiledQuery, execute_batch, execute_deferred, preload
+from foundation.db.batched import Batched, gather, run_batched
+from foundation.db.compiled_queries import CompiledQuery, execute_batch, execute_deferred
 from foundation.db.raw_sql import BinarySql, RawSql
-from foundation.db.write_batch import (
-    WriteQueue,
-    WriteSteps,
-    batched_writes,
-    insert_if_sql,
-    insert_sql,
-    update_sql,
-)
+from foundation.db.write_batch import WriteQueue, batched_writes, insert_if_sql, insert_sql, update_sql
 
 __all__ = [
+    "Batched",
     "BinarySql",
-    "BoundQuery",
     "CompiledQuery",
     "RawSql",
     "WriteQueue",
-    "WriteSteps",
     "batched_writes",
     "execute_batch",
     "execute_deferred",
+    "gather",
     "insert_if_sql",
     "insert_sql",
-    "preload",
+    "run_batched",
     "update_sql",
 ]

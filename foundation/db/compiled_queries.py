@@ -7,11 +7,9 @@ This module uses private attributes of Django's SQL compiler, so requirements/ru
 version.
 """
 
-import re
-from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
-from contextvars import ContextVar
-from functools import cache, partial
+from collections.abc import Callable, Collection, Sequence
+from contextlib import nullcontext
+from functools import cache
 from operator import itemgetter
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -30,19 +28,6 @@ from foundation.db.raw_sql import RawSql
 
 Row = TypeVar("Row")
 
-_WRITES_NOTHING = ("SELECT", "SAVEPOINT", "RELEASE")
-_WRITTEN_TABLE = re.compile(r'(?:INSERT INTO|UPDATE|DELETE FROM) "?(\w+)')
-
-
-class _Result(NamedTuple):
-    """The rows of a preloaded query, and its SQL, which names the tables that the rows come from."""
-
-    sql: str
-    rows: list[Any]
-
-
-_preloaded: ContextVar[dict[Hashable, _Result] | None] = ContextVar("preloaded results", default=None)
-
 
 class CompiledQuery(Generic[Row]):
     """A queryset with named parameters. Calling it with keyword arguments returns all its rows as a list.
@@ -58,16 +43,10 @@ class CompiledQuery(Generic[Row]):
         self._plans: dict[frozenset[tuple[str, int]], _Plan | None] = {}
 
     def __call__(self, **values: Any) -> list[Row]:
-        query = self.bind(**values)
-        if not _is_postgres():
-            # SQLite's fields convert their values (UUIDs, times), which a compiled plan would skip.
-            return list(_supported(self._build(**values)))
-        if (results := _preloaded.get()) and (result := results.get(query.key)):
-            return result.rows
-        return execute_batch(query)[0]
+        return execute_batch(self.bind(**values))[0]
 
     def bind(self, **values: Any) -> "BoundQuery":
-        """Return the query with these values without running it, for `preload` or `execute_batch`."""
+        """Return the query with these values without running it, for a batch."""
         if any(value is None for value in values.values()):
             raise TypeError("a parameter cannot be None, because no comparison with NULL is true")
         return BoundQuery(self, values)
@@ -94,33 +73,24 @@ class CompiledQuery(Generic[Row]):
 
 
 class BoundQuery(NamedTuple):
-    """A compiled query together with the values of its parameters. Calling it returns the rows."""
+    """A compiled query together with the values of its parameters."""
 
     query: CompiledQuery[Any]
     values: dict[str, Any]
-
-    def __call__(self) -> list[Any]:
-        return self.query(**self.values)
-
-    @property
-    def key(self) -> Hashable:
-        """Return the key under which `preload` caches the rows."""
-        named = sorted(self.values.items())
-        return self.query, *(tuple(each) if isinstance(each, list) else each for _, each in named)
 
 
 def execute_batch(*statements: BoundQuery | RawSql) -> list[list[Any]]:
     """Run the statements in order, in one round trip on Postgres, and return the rows of each statement.
 
     The batch is atomic on both databases, also outside a transaction: if one statement fails, none takes
-    effect. Each statement sees the writes of those before it. Preloaded results are not used.
+    effect. Each statement sees the writes of those before it.
     """
     if _is_postgres():
-        return [result.rows for result in _execute_on_postgres(statements)]
+        return _execute_on_postgres(statements)
     # A SQLite transaction takes the write lock, so a batch that only reads does not open one.
     may_write = any(isinstance(each, RawSql) for each in statements)
     with transaction.atomic(savepoint=False) if may_write else nullcontext():
-        return [each() if isinstance(each, BoundQuery) else _execute_raw(each) for each in statements]
+        return [_execute_on_sqlite(each) for each in statements]
 
 
 def execute_deferred(statement: RawSql) -> None:
@@ -134,51 +104,12 @@ def execute_deferred(statement: RawSql) -> None:
         execute_batch(statement)
 
 
-@contextmanager
-def preload(*queries: BoundQuery, first: Sequence[BoundQuery | RawSql] = ()) -> Iterator[list[list[Any]]]:
-    """Run the queries in one round trip and cache their rows until the block ends.
-
-    In the block, a call of a compiled query with the same values returns the cached rows. A write to a table
-    drops the cached rows of every query that reads the table, so the block always sees its own writes. It
-    does not see what other transactions commit meanwhile: take a lock where that matters.
-
-    `first` holds statements, such as that lock, that run before the queries in the same round trip. The
-    context manager yields their rows.
-    """
-    if not queries or not _is_postgres():
-        yield execute_batch(*first)
-        return
-    outer = _preloaded.get() or {}
-    wanted = {query.key: query for query in queries}
-    if not first:  # otherwise the outer block's rows are from before the lock
-        wanted = {key: query for key, query in wanted.items() if key not in outer}
-    found = _execute_on_postgres([*first, *wanted.values()])
-    results = outer | dict(zip(wanted, found[len(first) :], strict=True))
-    token = _preloaded.set(results)
-    try:
-        with connection.execute_wrapper(partial(_invalidate, results)):
-            yield [result.rows for result in found[: len(first)]]
-    finally:
-        _preloaded.reset(token)
-
-
-def _invalidate(results: dict[Hashable, _Result], execute: Callable[..., Any], sql: str, *rest: Any) -> Any:
-    """Drop the preloaded results that this SQL may change, then execute it. This is an execute wrapper."""
-    for statement in map(str.lstrip, sql.split(raw_sql.SEPARATOR)):
-        if written := _WRITTEN_TABLE.match(statement):
-            for key in [key for key, result in results.items() if f'"{written[1]}"' in result.sql]:
-                del results[key]
-        elif not statement.startswith(_WRITES_NOTHING):
-            results.clear()  # for example a rollback to a savepoint
-    return execute(sql, *rest)
-
-
 @cache
 def _is_postgres() -> bool:
     return connection.vendor == "postgresql"
 
 
-def _execute_on_postgres(statements: Sequence[BoundQuery | RawSql]) -> list[_Result]:
+def _execute_on_postgres(statements: Sequence[BoundQuery | RawSql]) -> list[list[Any]]:
     plans = [None if isinstance(each, RawSql) else each.query._plan(each.values) for each in statements]
     # An entry is None for a query that no row can match; that query is not sent.
     sql = [
@@ -187,12 +118,15 @@ def _execute_on_postgres(statements: Sequence[BoundQuery | RawSql]) -> list[_Res
     ]
     rows = iter(raw_sql.send([each for each in sql if each]) if any(sql) else ())
     return [
-        _Result(each.sql, plan.convert(next(rows)) if plan else next(rows)) if each else _Result("", [])
+        (plan.convert(next(rows)) if plan else next(rows)) if each else []
         for each, plan in zip(sql, plans, strict=True)
     ]
 
 
-def _execute_raw(statement: RawSql) -> list[Any]:
+def _execute_on_sqlite(statement: BoundQuery | RawSql) -> list[Any]:
+    if isinstance(statement, BoundQuery):
+        # SQLite's fields convert their values (UUIDs, times), which a compiled plan would skip.
+        return list(_supported(statement.query._build(**statement.values)))
     with connection.cursor() as cursor:
         cursor.execute(*statement)
         return cursor.fetchall() if cursor.description else []

@@ -3,22 +3,19 @@
 The SQL builders do not call `save()` or `pre_save()` and send no signals.
 """
 
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
 from contextvars import ContextVar
 from functools import cache
-from itertools import chain
 from typing import Any, Generic, TypeVar
 
 from django.db import DEFAULT_DB_ALIAS, connections, transaction
 from django.db.models import BooleanField, CharField, DateTimeField, IntegerField, Model, TextField, UUIDField
 
-from foundation.db.compiled_queries import BoundQuery, execute_batch
+from foundation.db.batched import Batched, gather, run_batched
 from foundation.db.raw_sql import RawSql
 
 T = TypeVar("T")
-# A generator that yields the statements of each round trip, and is sent the rows of each statement.
-WriteSteps = Generator[Sequence[BoundQuery | RawSql], list[list[Any]], None]
 # psycopg takes the values of these fields without conversion.
 _NATIVE_FIELDS = (CharField, TextField, IntegerField, BooleanField, DateTimeField, UUIDField)
 _pending: ContextVar[dict["WriteQueue[Any]", list[Any]] | None] = ContextVar("pending writes", default=None)
@@ -31,7 +28,9 @@ class WriteQueue(Generic[T]):
     `atomic`, an item that is added outside `batched_writes` is written in a transaction.
     """
 
-    def __init__(self, write: Callable[[list[T]], WriteSteps], *, order: int, atomic: bool = False) -> None:
+    def __init__(
+        self, write: Callable[[list[T]], Batched[None]], *, order: int, atomic: bool = False
+    ) -> None:
         self.write = write
         self.order = order
         self._atomic = atomic
@@ -41,14 +40,14 @@ class WriteQueue(Generic[T]):
         pending = _pending.get()
         if pending is None:
             with transaction.atomic(savepoint=False) if self._atomic else nullcontext():
-                _run([self.write([item])])
+                run_batched(self.write([item]))
         else:
             pending.setdefault(self, []).append(item)
 
     def flush(self) -> None:
         """Write the items that were queued in the innermost block now."""
         if items := (_pending.get() or {}).pop(self, None):
-            _run([self.write(items)])
+            run_batched(self.write(items))
 
 
 @contextmanager
@@ -65,22 +64,11 @@ def batched_writes() -> Iterator[bool]:
     finally:
         _pending.reset(token)
     if outer is None:
-        _run([queue.write(own[queue]) for queue in sorted(own, key=lambda queue: queue.order)])
+        queues = sorted(own, key=lambda queue: queue.order)
+        run_batched(gather(*(queue.write(own[queue]) for queue in queues)))
         return
     for queue, items in own.items():
         outer.setdefault(queue, []).extend(items)
-
-
-def _run(writers: Sequence[WriteSteps]) -> None:
-    """Run the generators side by side: the next statements of all of them share one round trip."""
-    steps = [(writer, next(writer)) for writer in writers]
-    while steps:
-        results = execute_batch(*chain.from_iterable(statements for _, statements in steps))
-        current, steps = steps, []
-        for writer, statements in current:
-            own, results = results[: len(statements)], results[len(statements) :]
-            with suppress(StopIteration):
-                steps.append((writer, writer.send(own)))
 
 
 def insert_sql(rows: Sequence[Model], suffix: str = "", stored: Sequence[Mapping[str, Any]] = ()) -> RawSql:

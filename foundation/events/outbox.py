@@ -4,7 +4,7 @@ import uuid
 from collections.abc import Iterable
 from typing import Any
 
-from foundation.db import CompiledQuery, RawSql, WriteQueue, WriteSteps, insert_sql
+from foundation.db import Batched, CompiledQuery, RawSql, WriteQueue, insert_sql
 from foundation.events import event_templates
 from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import Delivery, EndpointStatus, EventTemplate, OutboxEvent, WebhookEndpoint
@@ -39,7 +39,7 @@ def emit(
     return event
 
 
-def _insert_events(events: list[OutboxEvent]) -> WriteSteps:
+def _insert_events(events: list[OutboxEvent]) -> Batched[None]:
     """Insert the events, and create their deliveries for the active endpoints that subscribe to them."""
     organisations = list(dict.fromkeys(str(event.organisation_id) for event in events))
     active = (_ACTIVE.bind(organisation=organisation) for organisation in organisations)

@@ -26,7 +26,7 @@ from redis.asyncio.client import PubSub
 from redis.exceptions import RedisError
 
 from foundation.app_settings import app_settings
-from foundation.db import WriteQueue, WriteSteps
+from foundation.db import Batched, WriteQueue
 from foundation.runtime.redis_client import redis_client, subscriber_client
 
 logger = logging.getLogger(__name__)
@@ -176,7 +176,7 @@ def publish(payloads: Mapping[str, str]) -> None:
         )
 
 
-def _publish_on_commit(wakeups: list[Sequence[Wakeup]]) -> WriteSteps:
+def _publish_on_commit(wakeups: list[Sequence[Wakeup]]) -> Batched[None]:
     """Combine all wake-ups of a transaction into one message, which is published after the commit."""
     selected = tuple(dict.fromkeys(chain.from_iterable(wakeups)))
     transaction.on_commit(lambda: _publish_now(selected), robust=True)

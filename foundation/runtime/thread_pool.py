@@ -2,8 +2,7 @@
 
 The most recently used thread takes the next job, and it still holds its database connection. That saves a
 checkout from the connection pool, and the job finds its statements prepared and the processor's caches warm.
-`ThreadPoolExecutor` and psycopg's pool both choose the one that has been idle longest instead;
-docs/development/database-access.md gives the difference in throughput.
+`ThreadPoolExecutor` and psycopg's pool both choose the one that has been idle longest instead.
 """
 
 import asyncio

@@ -209,7 +209,7 @@ def _mark_request_known(node: SignerNode, request: TssRequest) -> None:
     """Store the request on the node, and record at the coordinator that the node has verified it."""
     _store_request(node, request)
     Voter.objects.filter(request=request, node=node.identity.node_id).update(proofs=Proofs.SOME)
-    proof_cache.confirm_sent_proofs(_row(node), [request.digest])
+    proof_cache.confirm_sent_proofs(request.voters.filter(node=node.identity.node_id))
 
 
 def _store_request(node: SignerNode, request: TssRequest) -> None:

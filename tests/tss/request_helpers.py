@@ -13,6 +13,7 @@ from tss.documents import parse_intent
 from tss.job_queue import JobKind
 from tss.models import Approval, ShareSet, TssRequest, Voter
 from tss.nodes import sync_response
+from tss.nodes.sync_rows import SyncCursor
 from tss.reports.explanation import explain_request
 from tss.services import guarded_group_changes
 from vaults import services as vaults
@@ -113,9 +114,7 @@ def apply_change(coordinator: SimulatedCoordinator, group: Group | None = None, 
 
 def sync_response_for(signer: SimulatedSigner, *known: str, **passkeys: str) -> sync_response.SyncResponse:
     """Return what the coordinator sends to a node that already knows these digests and votes."""
-    return sync_response.build_sync_response(
-        signer.row, sync_response.SyncCursor(frozenset(known), {}, {}, passkeys)
-    )
+    return sync_response.build_sync_response(signer.row, SyncCursor(frozenset(known), {}, {}, passkeys))
 
 
 def anchor_of(key_gen: TssRequest) -> str:

@@ -10,6 +10,7 @@ from tests.tss.simulation import SimulatedCoordinator
 from tss import job_queue, selectors, tasks
 from tss.models import Ceremony, TssRequest
 from tss.nodes import sync_response
+from tss.nodes.sync_rows import SyncCursor
 from tss.sync import reported_epochs
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired, pytest.mark.timeout(600)]
@@ -71,7 +72,7 @@ def test_t07_call_of_a_node_that_has_signed_for_years(coordinator: SimulatedCoor
             WHERE past.state = 'succeeded'"""
         )
     analyse()
-    ask = sync_response.SyncCursor(frozenset({ceremony.request.digest}), {ceremony.session_id: 0}, {})
+    ask = SyncCursor(frozenset({ceremony.request.digest}), {ceremony.session_id: 0}, {})
     large = {"tss_ceremony", "tss_participant"}
     assert (
         count_queries_and_scans(
@@ -105,7 +106,7 @@ def check_node_sync(coordinator: SimulatedCoordinator) -> None:
     alice, _, carol = coordinator.signers
     for signer in (alice, carol):
         for known in (frozenset[str](), frozenset(f"{n:064d}" for n in range(1, 1000))):
-            ask = sync_response.SyncCursor(known, {}, {})
+            ask = SyncCursor(known, {}, {})
             throttle.reset()
             queries, scanned = count_queries_and_scans(
                 lambda: sync_response.build_sync_response(signer.row, ask)  # noqa: B023

@@ -20,7 +20,8 @@ from tests.tss.simulation import SimulatedCoordinator, reload_request, submit_en
 from tss import metrics, retention, tasks
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, Message, RequestEvent
-from tss.nodes.sync_response import SyncCursor, build_sync_response
+from tss.nodes.sync_response import build_sync_response
+from tss.nodes.sync_rows import SyncCursor
 from tss.reports.verification_documents import build_export_package, build_receipt
 from vaults.models import SignedRequest
 

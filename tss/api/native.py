@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, cast
 
-from foundation.db import BoundQuery, preload
+from foundation.db import Batched, gather, run_batched
 from tss import responses, selectors, services
 from tss.api import filters
 from tss.api.cobo_compatible import parse_description
@@ -25,7 +25,7 @@ from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, invalid
-from vaults.selectors import get_vault, vault_queries
+from vaults.selectors import get_vault
 from vaults.services import HolderChoice
 from wire.codec.client_fields import read_external_id
 from wire.codec.record import Record, text
@@ -51,9 +51,6 @@ class _ReshareHolder(Record):
 
 
 class VaultRequestListView(PreparingApiView[list[str]]):
-    def preload_queries(self, request: ApiRequest, **ids: str) -> Sequence[BoundQuery]:
-        return vault_queries(request.organisation, ids["vault_id"])
-
     @ApiOperation(_READ_SCOPE, "List a vault's requests", "Requests", LIST_PARAMETERS)
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.RequestPage:
         vault = require_vault(request, ids["vault_id"])
@@ -111,7 +108,7 @@ class VaultRequestListView(PreparingApiView[list[str]]):
         )
         tss_request = services.create_request(params, savepoint=False)
         request.listen(end_wakeup_key(tss_request.pk))
-        _wait_until_ended(request, tss_request.pk, warnings)
+        request.wait_until_final(_READ_SCOPE, lambda: _read_response(request, tss_request.pk, warnings))
         return _with_warnings(_serialize_with_notes(tss_request), warnings)
 
 
@@ -164,41 +161,26 @@ class RequestDetailView(ApiView):
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
         request_id = ids["tss_request_id"]
         request.listen(end_wakeup_key(request_id))
-        with preload(*_request_queries(request, request_id)):
-            result, ended = _load_request(request, request_id)
+        result, ended = run_batched(_read_response(request, request_id))
         if not ended:
-            _wait_until_ended(request, request_id)
+            request.wait_until_final(_READ_SCOPE, lambda: _read_response(request, request_id))
         return result
 
 
-def _request_queries(request: ApiRequest, request_id: str) -> list[BoundQuery]:
-    """Return the queries that `_load_request` runs, for `preload`."""
-    return [
-        *selectors.request_queries(request.organisation, request_id),
-        signatures.signatures_query(request_id),
-    ]
-
-
-def _load_request(request: ApiRequest, request_id: str) -> tuple[responses.TSSRequest, bool]:
-    """Return the request with its signatures, and whether the request has ended."""
-    tss_request = selectors.get_request(organisation=request.organisation, request_id=request_id)
+def _read_response(
+    request: ApiRequest, request_id: str, warnings: Sequence[str] = ()
+) -> Batched[tuple[responses.TSSRequest, bool]]:
+    """Read the request with its signatures, and return its JSON and whether it has ended."""
+    tss_request, rows = yield from gather(
+        selectors.read_request(request.organisation, request_id), selectors.read_signatures(request_id)
+    )
     ended = tss_request.state not in OPEN_STATES
     if tss_request.type != RequestType.SIGN:
-        return serialize_request(tss_request), ended
-    stored = signatures.serialize_signatures(tss_request)
+        return _with_warnings(serialize_request(tss_request), warnings), ended
+    stored = signatures.serialize_signatures(tss_request, rows)
     # The decoders in `chains` and `wire` build these entries, and cannot import the response type.
     signed = cast(list[responses.Signed], signatures.assemble_signed_payloads(tss_request, stored))
     return {**_serialize_with_notes(tss_request), "signatures": stored, "signed": signed}, ended
-
-
-def _wait_until_ended(request: ApiRequest, request_id: str, warnings: Sequence[str] = ()) -> None:
-    """Delay the response until the TSS request has ended, if the client sent `Prefer: wait`."""
-
-    def poll() -> tuple[responses.TSSRequest, bool]:
-        result, ended = _load_request(request, request_id)
-        return _with_warnings(result, warnings), ended
-
-    request.wait_until_final(_READ_SCOPE, poll, _request_queries(request, request_id))
 
 
 def _serialize_with_notes(tss_request: TssRequest) -> responses.TSSRequest:

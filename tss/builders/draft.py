@@ -12,11 +12,12 @@ from wire.intents.sign_batch import SignBatch
 
 @dataclass(frozen=True)
 class ActiveShareSet:
-    """The share set that a group currently uses, with the manifest of its holders."""
+    """The share set that a group currently uses, with its manifest and the holders in index order."""
 
     group: Group
     share_set: ShareSet
     manifest: Manifest
+    holders: Sequence[Holder]
 
     @property
     def certificate_hash(self) -> bytes:

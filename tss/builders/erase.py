@@ -34,7 +34,7 @@ def build_erase(params: RequestParams) -> Draft:
         )
     if problem := find_unfinished_dealing(group):
         raise wrong_state(f"The group cannot be erased yet: {problem}.", params.names.target)
-    erased_set = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest))
+    erased_set = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest), load_holders(group))
     return Draft(
         target=group,
         manifest=erased_set.manifest,
@@ -44,7 +44,7 @@ def build_erase(params: RequestParams) -> Draft:
         expected=get_expected_keys(erased_set),
         retires=(erased_set.retired(),),
         # An older node cannot read the request. It receives the Erase once it is upgraded.
-        told={holder.node_id: holder.name for holder in load_holders(group) if supports_erase(holder.node)},
+        told={holder.node_id: holder.name for holder in erased_set.holders if supports_erase(holder.node)},
         remaining_recovery=_find_remaining_recovery(group) if erased_set.manifest.role == "recovery" else b"",
     )
 

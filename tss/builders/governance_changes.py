@@ -40,7 +40,7 @@ def build_role_change(params: RequestParams) -> Draft:
     return Draft(
         target=group,
         manifest=active_set.manifest,
-        seats=get_holder_info(group),
+        seats=get_holder_info(active_set.holders),
         held=active_set,
         source=source,
         expected=get_expected_keys(active_set),

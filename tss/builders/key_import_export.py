@@ -44,7 +44,7 @@ def build_export(params: RequestParams) -> Draft:
     return Draft(
         target=main,
         manifest=active_set.manifest,
-        seats=get_holder_info(main),
+        seats=get_holder_info(active_set.holders),
         held=active_set,
         source=select_all_voters(active_set, params),
         expected=get_expected_keys(active_set),

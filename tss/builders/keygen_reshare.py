@@ -51,7 +51,7 @@ def build_key_gen(params: RequestParams) -> Draft:
     manifest = build_first_roster(group)
     check_service_signer(manifest, params)
     check_enough_approvers(manifest, params)
-    return Draft(target=group, manifest=manifest, seats=get_holder_info(group))
+    return Draft(target=group, manifest=manifest, seats=get_holder_info(load_holders(group)))
 
 
 def build_key_gen_from_key_group(params: RequestParams) -> Draft:
@@ -74,7 +74,7 @@ def build_key_gen_from_key_group(params: RequestParams) -> Draft:
     return Draft(
         target=group,
         manifest=manifest,
-        seats=get_holder_info(group),
+        seats=get_holder_info(load_holders(group)),
         source=choose_source_holders(active_set, params),
         expected=get_expected_keys(active_set),
     )
@@ -93,7 +93,7 @@ def build_recovery(params: RequestParams) -> Draft:
     current_set = require_active_set(group, field) if group == main else None
     replaces: tuple[NodeReplacement, ...] = ()
     if current_set is None:
-        manifest, target_holders = build_first_roster(group), get_holder_info(group)
+        manifest, target_holders = build_first_roster(group), get_holder_info(load_holders(group))
     else:
         manifest, target_holders, replaces = build_roster_with_replacements(current_set)
         if not replaces:
@@ -132,7 +132,7 @@ def build_refresh(params: RequestParams) -> Draft:
             "must be omitted, because every holder takes part in a key share rotation",
         )
     active_set = _require_target_share_set(params)
-    leaving = [holder.name for holder in load_holders(active_set.group) if holder.replacement_id]
+    leaving = [holder.name for holder in active_set.holders if holder.replacement_id]
     if leaving:
         raise wrong_state(
             f"The key shares cannot be rotated while a holder is being replaced ({', '.join(leaving)}). "
@@ -144,7 +144,7 @@ def build_refresh(params: RequestParams) -> Draft:
     return Draft(
         target=active_set.group,
         manifest=manifest,
-        seats=get_holder_info(active_set.group),
+        seats=get_holder_info(active_set.holders),
         held=active_set,
         source=rank_all_holders(active_set),
         expected=get_expected_keys(active_set),

@@ -1,20 +1,13 @@
 """Safety checks on a new roster: the operators needed to use the key, quorum overlap and approvers (R29)."""
 
-import uuid
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any
 
-from django.db.models import Count, F, Q, QuerySet
-
-from foundation.db import BoundQuery, CompiledQuery
 from tss.builders.params import RequestParams
 from tss.documents import parse_manifest
-from tss.models import ShareSet
 from vaults.errors import invalid
-from vaults.models import Node, NodeKind, Vault
+from vaults.models import Node, NodeKind
 from vaults.recovery_overlap import overlap_warning
-from wire.ceremonies.share_set_statement import ERASED
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
 from wire.policy.required_approvals import check_enough_holders
@@ -22,23 +15,9 @@ from wire.policy.required_approvals import check_enough_holders
 _SERVICE = "service"
 
 
-def _select_unerased_sets(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
-    """Select the manifest of each share set of the vault, and how many holders have erased it."""
-    erased = Count("ceremony__statements", filter=Q(ceremony__statements__state=ERASED))
-    sets = ShareSet.objects.filter(group__vault=vault).annotate(erased=erased)
-    # Most old sets are fully erased. Skipping them avoids loading years of manifests.
-    return sets.filter(erased__lt=F("ceremony__participants")).values_list("manifest", "erased")
-
-
-_UNERASED_SETS = CompiledQuery(_select_unerased_sets)
-
-
-def unerased_sets_query(vault_id: uuid.UUID) -> BoundQuery:
-    """Return the query that `count_operators_needed` runs, for `preload`."""
-    return _UNERASED_SETS.bind(vault=vault_id)
-
-
-def count_operators_needed(vault: Vault, manifest: Manifest, loaded: Mapping[str, Node]) -> int:
+def count_operators_needed(
+    unerased_sets: Sequence[tuple[str, int]], manifest: Manifest, loaded: Mapping[str, Node]
+) -> int:
     """Return the smallest number of operators that could use the key once the new share set exists.
 
     The minimum is taken over all usable share sets. A set that was superseded, or whose group was deleted,
@@ -47,7 +26,7 @@ def count_operators_needed(vault: Vault, manifest: Manifest, loaded: Mapping[str
     """
     rosters = [
         roster
-        for text, erased in unerased_sets_query(vault.pk)()
+        for text, erased in unerased_sets
         if (roster := parse_manifest(text)).participants - erased >= roster.threshold
     ]
     rosters.append(manifest)

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from tss.builders.draft import ActiveShareSet, HolderInfo
 from tss.builders.params import RequestParams
-from tss.builders.source_holders import load_holders
 from tss.documents import parse_manifest
 from vaults.errors import ErrorCode, ServiceError, invalid, missing
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, NodeKind
@@ -21,9 +20,9 @@ from wire.holders.manifest import MAX_PARTICIPANTS, Manifest
 from wire.intents.intent import NodeReplacement
 
 
-def get_holder_info(group: Group) -> dict[str, HolderInfo]:
-    """Return the name and signer flag of each current holder of the group, by node id."""
-    return {holder.node_id: HolderInfo(holder.name, holder.signer) for holder in load_holders(group)}
+def get_holder_info(holders: Sequence[Holder]) -> dict[str, HolderInfo]:
+    """Return the name and signer flag of each holder, by node id."""
+    return {holder.node_id: HolderInfo(holder.name, holder.signer) for holder in holders}
 
 
 def build_first_roster(group: Group) -> Manifest:
@@ -45,7 +44,7 @@ def build_roster_with_replacements(
     The result also has the holder information by node id, and the list of replacements.
     """
     cards, target_holders, replaces, roster = [], {}, [], build_next_roster(active_set)
-    holders = load_holders(active_set.group)
+    holders = active_set.holders
     # A remaining holder keeps its name. A replacement gets the name of its own node, because under the old
     # name it would pass for the lost holder.
     ranked = sorted(holders, key=lambda holder: holder.replacement is not None)
@@ -77,7 +76,7 @@ def build_reshare_roster(
     if not 2 <= len(params.holders) <= MAX_PARTICIPANTS:
         raise invalid("holders", f"must have between 2 and {MAX_PARTICIPANTS} entries")
     check_threshold(len(params.holders), params.threshold)
-    current_holders = {holder.node_id: holder for holder in load_holders(active_set.group)}
+    current_holders = {holder.node_id: holder for holder in active_set.holders}
     replaced = {holder.replacement_id: holder for holder in current_holders.values() if holder.replacement_id}
     nodes = Node.objects.in_bulk([choice.tss_node_id for choice in params.holders])
     cards, name_choices = [], dict[str, tuple[str, str]]()

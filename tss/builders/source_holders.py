@@ -1,9 +1,7 @@
 """The source of a request: a group's active share set, and the holders that may vote and deal (R21)."""
 
-import uuid
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
-from foundation.db import BoundQuery, CompiledQuery
 from tss.builders.draft import ActiveShareSet, SourceHolders
 from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
 from tss.builders.params import RequestParams
@@ -17,23 +15,22 @@ from wire.intents.intent import ExpectedKey
 from wire.intents.payloads import DecodedPayload
 from wire.policy.required_approvals import source_approvals_needed
 
-_ACTIVE_SET = CompiledQuery(lambda group: ShareSet.objects.filter(group=group, active=True))
-_HOLDERS = CompiledQuery(
-    lambda group: Holder.objects.filter(group=group).select_related("node", "replacement").order_by("index")
-)
-
-
-def group_queries(group_id: uuid.UUID) -> tuple[BoundQuery, BoundQuery]:
-    """Return the queries that `require_active_set` and `load_holders` run, for `preload`."""
-    return _ACTIVE_SET.bind(group=group_id), _HOLDERS.bind(group=group_id)
-
 
 def require_active_set(group: Group, field: str) -> ActiveShareSet:
     """Return the active share set of a Valid group. Raises ServiceError 2029 for `field` if there is none."""
-    share_set = next(iter(_ACTIVE_SET(group=group.pk)), None)
+    return build_active_set(
+        group, ShareSet.objects.filter(group=group, active=True), load_holders(group), field
+    )
+
+
+def build_active_set(
+    group: Group, active_sets: Iterable[ShareSet], holders: Sequence[Holder], field: str
+) -> ActiveShareSet:
+    """Return the group's active share set from loaded rows. Raises like `require_active_set`."""
+    share_set = next((each for each in active_sets if each.group_id == group.pk), None)
     if group.status != GroupStatus.VALID or share_set is None:
         raise wrong_state(f"The group has no active key shares (its status is {group.status}).", field)
-    return ActiveShareSet(group, share_set, parse_manifest(group.manifest))
+    return ActiveShareSet(group, share_set, parse_manifest(group.manifest), holders)
 
 
 def get_expected_keys(active_set: ActiveShareSet) -> tuple[ExpectedKey, ...]:
@@ -44,13 +41,12 @@ def get_expected_keys(active_set: ActiveShareSet) -> tuple[ExpectedKey, ...]:
 
 def load_holders(group: Group) -> list[Holder]:
     """Return the group's holders in index order, with their nodes loaded."""
-    return _HOLDERS(group=group.pk)
+    return list(Holder.objects.filter(group=group).select_related("node", "replacement").order_by("index"))
 
 
 def rank_all_holders(active_set: ActiveShareSet) -> SourceHolders:
     """Return all holders in order of preference: the service signer, then routine signers, then by index."""
-    order = load_holders(active_set.group)
-    order.sort(key=lambda h: (h.node.kind != NodeKind.SERVICE, not h.signer, h.index))
+    order = sorted(active_set.holders, key=lambda h: (h.node.kind != NodeKind.SERVICE, not h.signer, h.index))
     return SourceHolders(active_set, order)
 
 
@@ -99,7 +95,7 @@ def find_required_decoding(
     """Return the decoder feature that this group's nodes need for a Sign request, or "" if none."""
     if not payloads or not params.vault_policy.spending:
         return ""
-    nodes = (holder.node for holder in load_holders(active_set.group))
+    nodes = (holder.node for holder in active_set.holders)
     return find_decoding_feature(params.vault_policy, payloads, active_set.manifest.threshold, nodes)
 
 
@@ -118,7 +114,7 @@ def _validate_named_holders(
 ) -> list[Holder]:
     """Return the holders with these node ids. Raises ServiceError 2006 unless they are t valid holders."""
     field, threshold = params.names.source_nodes, active_set.manifest.threshold
-    by_id = {holder.node_id: holder for holder in load_holders(active_set.group)}
+    by_id = {holder.node_id: holder for holder in active_set.holders}
     for position, node_id in enumerate(node_ids):
         holder = by_id.get(node_id)
         if holder is None:

@@ -82,12 +82,12 @@ def _conclude_complete(complete: Sequence[Mailbox]) -> dict[str, Exception]:
     Signatures are combined in this process. A worker builds certificates, and also completes an Erase,
     because that locks the vault.
     """
-    signing = []
+    signing = {}
     for mailbox in complete:
         if mailbox.ceremony.changes_shares or mailbox.ceremony.protocol == KEY_PROOF:
             job_queue.enqueue_on_commit(job_queue.JobKind.DRIVE_CEREMONY, mailbox.ceremony.session_id)
         else:
-            signing.append(mailbox.ceremony)
+            signing[mailbox.ceremony] = mailbox.broadcasts
     return supervisor.conclude_signings(signing)
 
 

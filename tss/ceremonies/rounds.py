@@ -5,8 +5,18 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from django.db import connection
+from django.db.models import F
 
-from foundation.db import BinarySql, CompiledQuery, RawSql, execute_batch, insert_if_sql
+from foundation.db import (
+    Batched,
+    BinarySql,
+    CompiledQuery,
+    RawSql,
+    execute_batch,
+    gather,
+    insert_if_sql,
+    run_batched,
+)
 from foundation.runtime import db_clock
 from mpc.dealing_messages import ROUND_ACTIVATED
 from mpc.signing import SCHEMES, RoundDelivery
@@ -53,20 +63,25 @@ _ROUND_ENVELOPES = CompiledQuery(
         .values_list("envelope", flat=True)
     )
 )
-_BROADCAST_ENVELOPES = CompiledQuery(
-    lambda ceremony: (
-        Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, recipient=0)
-        .order_by("round", "sender")
-        .values_list("envelope", flat=True)
-    )
+_BROADCASTS = (
+    Message.objects.filter(type=ROUND_MESSAGE, recipient=0)
+    .order_by("round", "sender")
+    .values_list("envelope", flat=True)
+)
+_BROADCASTS_IF_COMPLETE = CompiledQuery(
+    lambda ceremony: _BROADCASTS.filter(ceremony=ceremony, ceremony__round__gte=F("ceremony__rounds"))
 )
 
 
 class Mailbox(NamedTuple):
-    """A ceremony and its participants. `members` maps each node id to the participant's index."""
+    """A ceremony and its participants. `members` maps each node id to the participant's index.
+
+    `broadcasts` has the broadcast envelopes of a signing ceremony that `store_and_advance` has completed.
+    """
 
     ceremony: Ceremony
     members: dict[str, int]
+    broadcasts: Sequence[bytes] = ()
 
 
 def load_mailboxes(session_ids: Iterable[str]) -> dict[str, Mailbox]:
@@ -112,34 +127,38 @@ def store_and_advance(
     locks = (
         [RawSql(_LOCK_CEREMONIES, [sorted(each.ceremony.pk for each in unfinished)])] if needs_lock else []
     )
-    advances = (
-        statement
-        for each in unfinished
-        for statement in (_build_advance_sql(each.ceremony), _PROGRESS.bind(ceremony=each.ceremony.pk))
-    )
-    results = iter(
-        execute_batch(*locks, *(_build_insert_sql(*each) for each in new_messages), *advances)[len(locks) :]
-    )
-    stored = [bool(next(results)) for _ in new_messages]
     oversized = {
         (box.ceremony.pk, each.round) for box, each in new_messages if len(each.body) > MAX_PUSHED_ROUND_BYTES
     }
-    outdated = []
-    for mailbox, advanced, [progress] in zip(unfinished, results, results, strict=True):
+
+    def store() -> Batched[list[bool]]:
+        results = yield [*locks, *(_build_insert_sql(*each) for each in new_messages)]
+        return [bool(inserted) for inserted in results[len(locks) :]]
+
+    def advance(mailbox: Mailbox) -> Batched[None]:
         ceremony, round_number = mailbox.ceremony, mailbox.ceremony.round
+        may_end_signing = not ceremony.changes_shares and round_number + 1 == ceremony.rounds
+        advanced, [progress], *broadcasts = yield [
+            _build_advance_sql(ceremony),
+            _PROGRESS.bind(ceremony=ceremony.pk),
+            *([_BROADCASTS_IF_COMPLETE.bind(ceremony=ceremony.pk)] if may_end_signing else []),
+        ]
         # This is also updated if another process advanced the ceremony, so that the driver does not consider
         # it overdue.
         ceremony.state, ceremony.round, ceremony.progress_at = progress
         ended = ceremony.round >= ceremony.rounds
         if advanced:
-            complete += [mailbox] if ended else []
+            if ended:
+                complete.append(Mailbox(ceremony, mailbox.members, *broadcasts))
             # Signers do not need the last round, because they have nothing more to send.
             if ceremony.changes_shares or not ended:
                 _push_round(mailbox, round_number, oversized=(ceremony.pk, round_number) in oversized)
         elif new_messages and ceremony.round > round_number and not ended:
             # The new messages may belong to the later round that the ceremony has reached in the meantime.
-            outdated.append(mailbox)
-    return complete + (store_and_advance(outdated)[0] if outdated else []), stored
+            yield from advance(mailbox)
+
+    stored, *_ = run_batched(gather(store(), *map(advance, unfinished)))
+    return complete, stored
 
 
 def build_message_row(ceremony: Ceremony, envelope: Envelope) -> Message:
@@ -160,7 +179,7 @@ def _build_insert_sql(mailbox: Mailbox, envelope: Envelope) -> RawSql:
 
 def _push_round(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
     """Push a complete round to the participants, or only wake them if the round is too large."""
-    ceremony, members = mailbox
+    ceremony, members = mailbox.ceremony, mailbox.members
     if oversized:
         notify_nodes.wake_nodes(members)
         return
@@ -201,10 +220,13 @@ def find_silent_participants(ceremony: Ceremony) -> list[int]:
     return [index for index in indices if received[index] < per_sender]
 
 
-def load_transcript(ceremony: Ceremony) -> dict[int, dict[int, bytes]]:
-    """Return the bodies of the broadcast messages so far: round -> sender -> body."""
+def load_transcript(ceremony: Ceremony, broadcasts: Sequence[bytes] = ()) -> dict[int, dict[int, bytes]]:
+    """Return the bodies of the broadcast messages so far: round -> sender -> body.
+
+    Passing `Mailbox.broadcasts` saves the query.
+    """
     bodies: dict[int, dict[int, bytes]] = {number: {} for number in range(ceremony.rounds)}
-    for data in _BROADCAST_ENVELOPES(ceremony=ceremony.pk):
+    for data in broadcasts or _BROADCASTS.filter(ceremony=ceremony):
         message = Envelope.parse(bytes(data))
         bodies[message.round][message.sender] = message.body
     return bodies

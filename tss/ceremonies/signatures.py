@@ -1,10 +1,10 @@
 """The signatures of a Sign request: combining them from the public messages, storing and serializing them."""
 
-from typing import cast
+from collections.abc import Sequence
+from typing import Any, cast
 
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
-from foundation.db import BoundQuery, CompiledQuery
 from mpc import schemes
 from mpc.signing import SCHEMES, Signature
 from mpc.xpub import path_text
@@ -15,10 +15,8 @@ from tss.models import Ceremony, SigningResult, State, TssRequest
 from tss.requests.lifecycle import defer_insert
 from wire.codec.fields import WireError
 
-_RESULT = CompiledQuery(lambda request: SigningResult.objects.filter(request=request))
 
-
-def combine_signatures(ceremony: Ceremony) -> tuple[Signature, ...]:
+def combine_signatures(ceremony: Ceremony, broadcasts: Sequence[bytes] = ()) -> tuple[Signature, ...]:
     """Combine the messages of a complete ceremony into one verified signature for each item.
 
     Raises ProtocolAbort if they yield no valid signature, or FaultyParticipant if they prove who is at fault.
@@ -27,7 +25,9 @@ def combine_signatures(ceremony: Ceremony) -> tuple[Signature, ...]:
     statement = load_source_statement(ceremony)
     if statement is None:
         raise WireError("intent.source", "is missing")
-    return schemes.combine(get_signing_context(ceremony), statement, rounds.load_transcript(ceremony))
+    return schemes.combine(
+        get_signing_context(ceremony), statement, rounds.load_transcript(ceremony, broadcasts)
+    )
 
 
 def store_signatures(request: TssRequest, signatures: tuple[Signature, ...]) -> None:
@@ -43,22 +43,22 @@ def store_signatures(request: TssRequest, signatures: tuple[Signature, ...]) -> 
     defer_insert(SigningResult(request=request, signatures=rows))
 
 
-def signatures_query(request_id: str) -> BoundQuery:
-    """Return the query that `serialize_signatures` runs. Preload it after the query for the request."""
-    return _RESULT.bind(request=request_id)
+def serialize_signatures(
+    request: TssRequest, stored: Sequence[dict[str, Any]] | None = None
+) -> list[responses.Signature]:
+    """Return the request's signatures, each with its derivation path, or [] if it has none yet.
 
-
-def serialize_signatures(request: TssRequest) -> list[responses.Signature]:
-    """Return the request's signatures, each with its derivation path, or [] if it has none yet."""
+    `stored` is `SigningResult.signatures`, if the caller has read it after the request.
+    """
     if request.state != State.SUCCEEDED:
         return []
-    result = next(iter(_RESULT(request=request.pk)), None)
-    batch = parse_intent(request.intent).sign if result else None
-    if result is None or batch is None:
+    if stored is None:
+        stored = SigningResult.objects.filter(request=request).values_list("signatures", flat=True).first()
+    if not stored or (batch := parse_intent(request.intent).sign) is None:
         return []
     return [
         cast(responses.Signature, {"path": path_text(item.path), **signature})
-        for item, signature in zip(batch.items, result.signatures, strict=True)
+        for item, signature in zip(batch.items, stored, strict=True)
     ]
 
 

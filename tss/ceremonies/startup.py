@@ -4,21 +4,20 @@ A Sign starts in the process that receives its last approval. A worker starts al
 lock the vault.
 """
 
-from collections.abc import Mapping, Sequence
+import uuid
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from itertools import chain
-from typing import Any
+from itertools import starmap
 
 from django.db import IntegrityError, transaction
 from django.db.models import Q
 
 from foundation.app_settings import app_settings
-from foundation.db import BoundQuery, CompiledQuery, preload
-from foundation.runtime import db_clock
+from foundation.db import Batched, CompiledQuery, gather, run_batched
 from mpc.signing import EARLY
 from tss import job_queue, proofs
-from tss.approval_cache import get_approvals, get_voters, voters_queries
+from tss.approval_cache import get_approvals, get_voters
 from tss.ceremonies import presence, rounds
 from tss.ceremonies.early_round import FirstRound, find_early_round
 from tss.documents import build_dealing_context, build_signing_context, parse_intent
@@ -30,18 +29,15 @@ from tss.models import (
     RequestType,
     State,
     TssRequest,
-    Voter,
 )
-from tss.requests import expiry, governance_changes, preconditions
+from tss.requests import expiry, governance_changes
 from tss.requests.lifecycle import defer_insert, retry_on_conflict, transition
 from tss.requests.preconditions import find_unsatisfiable_reason
-from tss.sync import notify_nodes, push_events, reported_epochs
+from tss.sync import notify_nodes, push_events
+from tss.vault_state import VaultState, read_vault_state
 from vaults import services as vaults
 from vaults.actors import Actor
-from vaults.models import Vault
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
-from wire.codec.canonical_json import CanonicalError
-from wire.codec.fields import WireError
 from wire.intents.intent import Intent
 
 _DRIVER = Actor.system("driver")
@@ -50,17 +46,45 @@ _DRIVER = Actor.system("driver")
 _WAIT_S = 5
 # A request may wait for an offline node for days. That node's return triggers an earlier check.
 _OFFLINE_WAIT_S = 30
-# This selects the request's own ceremonies, and any open ceremony that changes the vault's shares.
 _RELATED_CEREMONIES = CompiledQuery(
     lambda request, vault: Ceremony.objects.filter(
         Q(request=request) | Q(vault=vault, state=CeremonyState.OPEN, changes_shares=True)
     )
 )
-_DATABASE_TIME = CompiledQuery(
-    lambda vault: (
-        Vault.objects.filter(pk=vault).annotate(now=db_clock.now_column()).values_list("now", flat=True)
-    )
-)
+
+
+@dataclass(frozen=True)
+class StartContext:
+    """A request with the rows that decide how it starts.
+
+    `ceremonies` has the request's own ceremonies, and any open ceremony that changes the vault's shares.
+    """
+
+    request: TssRequest
+    vault: VaultState
+    ceremonies: Sequence[Ceremony]
+
+    @property
+    def earlier(self) -> list[Ceremony]:
+        """Return the request's previous ceremonies."""
+        return [each for each in self.ceremonies if each.request_id == self.request.pk]
+
+
+def read_start_contexts(requests: Sequence[TssRequest]) -> Batched[list[StartContext]]:
+    """Read the start context of each request. The caller must have locked their vaults."""
+    by_vault: dict[uuid.UUID, list[TssRequest]] = {}
+    for request in requests:
+        by_vault.setdefault(request.vault_id, []).append(request)
+
+    def read_ceremonies() -> Batched[list[list[Ceremony]]]:
+        return (yield [_RELATED_CEREMONIES.bind(request=each.pk, vault=each.vault_id) for each in requests])
+
+    ceremonies, *states = yield from gather(read_ceremonies(), *starmap(read_vault_state, by_vault.items()))
+    state_of = dict(zip(by_vault, states, strict=True))
+    return [
+        StartContext(request, state_of[request.vault_id], related)
+        for request, related in zip(requests, ceremonies, strict=True)
+    ]
 
 
 def start_request(request_id: str) -> datetime | None:
@@ -72,13 +96,30 @@ def start_request(request_id: str) -> datetime | None:
     return retry_on_conflict(request_id, _start_if_approved, locks=lock(vault_id))
 
 
-def start_sign_requests(requests: Sequence[TssRequest]) -> None:
-    """Start Sign requests in the transaction that stores their last approvals.
+def start_approved(start: StartContext) -> datetime | None:
+    """Start, expire or end an approved request, and return a retry time if it must wait.
 
-    The caller must hold shared locks on their vaults, and must have locked the request rows.
+    Call it in the transaction that has read the context.
     """
-    for request, conditions in zip(requests, _load_all_conditions(requests), strict=True):
-        _proceed(request, conditions)
+    request, vault = start.request, start.vault
+    intent = parse_intent(request.intent)
+    stalled = next((each for each in start.earlier if each.state == CeremonyState.STALLED), None)
+    if stalled is None:
+        if expiry.expire_if_overdue(request):
+            return None
+        if problem := find_unsatisfiable_reason(request, vault):
+            _mark_unsatisfiable(request, problem)
+            return None
+    is_busy = any(each.state == CeremonyState.OPEN for each in start.ceremonies)
+    if vault.is_behind or (is_busy and waits_for_share_changes(intent)):
+        return vault.now + timedelta(seconds=_WAIT_S)
+    if stalled is not None:
+        _reopen_ceremony(request, stalled, vault.now)
+    elif intent.runs_ceremony:
+        return _start_attempt(start)
+    else:
+        _apply_governance_change(request)
+    return None
 
 
 def waits_for_share_changes(intent: Intent) -> bool:
@@ -104,136 +145,44 @@ def restart_timeouts(ceremony: Ceremony, now: datetime) -> datetime:
 
 
 def _start_if_approved(request: TssRequest) -> datetime | None:
-    return _proceed(request, _load_all_conditions([request])[0]) if request.state == State.APPROVED else None
+    if request.state != State.APPROVED:
+        return None
+    [start] = run_batched(read_start_contexts([request]))
+    return start_approved(start)
 
 
-@dataclass(frozen=True)
-class _StartConditions:
-    """The state that decides how an approved request starts.
-
-    `now` is the database's time, and `earlier` has the request's previous ceremonies. `busy` is true if the
-    request must wait. `problem` is the reason why it can no longer succeed, or "". `documents` are sent to
-    the participants.
-    """
-
-    now: datetime
-    voters: Mapping[str, Voter]
-    earlier: Sequence[Ceremony]
-    busy: bool
-    problem: str
-    documents: Mapping[str, Any]
-
-    @property
-    def stalled(self) -> Ceremony | None:
-        """Return the request's stalled ceremony, or None if it has none."""
-        return next((each for each in self.earlier if each.state == CeremonyState.STALLED), None)
-
-
-def _load_all_conditions(requests: Sequence[TssRequest]) -> list[_StartConditions]:
-    """Load the start conditions of all requests in one batch of queries, before anything is changed."""
-    with preload(*start_queries(requests)):
-        return [_load_conditions(request) for request in requests]
-
-
-def start_queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
-    """Return the queries that starting these requests will run, or none if an intent is damaged."""
-    try:
-        return list(chain.from_iterable(map(_request_queries, requests)))
-    except (CanonicalError, WireError):
-        return []
-
-
-def _request_queries(request: TssRequest) -> list[BoundQuery]:
-    """Return the queries that `_load_conditions` runs, for `preload`."""
-    intent = parse_intent(request.intent)
-    return [
-        _RELATED_CEREMONIES.bind(request=request.pk, vault=request.vault_id),
-        _DATABASE_TIME.bind(vault=request.vault_id),
-        *voters_queries(request),
-        reported_epochs.missing_sets_query(request.vault_id),
-        proofs.governance_changes_query(request, proofs.history_verified_with(request)),
-        *preconditions.precondition_queries(request, intent),
-    ]
-
-
-def _load_conditions(request: TssRequest) -> _StartConditions:
-    intent = parse_intent(request.intent)
-    ceremonies = _RELATED_CEREMONIES(request=request.pk, vault=request.vault_id)
-    [now] = _DATABASE_TIME(vault=request.vault_id)
-    earlier = [ceremony for ceremony in ceremonies if ceremony.request_id == request.pk]
-    stalled = any(other.state == CeremonyState.STALLED for other in earlier)
-    busy = waits_for_share_changes(intent) and any(other.state == CeremonyState.OPEN for other in ceremonies)
-    problem = "" if stalled else find_unsatisfiable_reason(request)
-    documents = (
-        {}
-        if problem or not intent.runs_ceremony
-        else proofs.build_documents(request, proofs.history_verified_with(request))
-    )
-    return _StartConditions(
-        now,
-        get_voters(request),
-        earlier,
-        busy=busy or bool(reported_epochs.explain_database_behind(request.vault_id)),
-        problem=problem,
-        documents=documents,
-    )
-
-
-def _proceed(request: TssRequest, conditions: _StartConditions) -> datetime | None:
-    """Start, expire or end the request as its conditions require. Return a retry time if it must wait."""
-    stalled = conditions.stalled
-    if stalled is None:
-        if expiry.expire_if_overdue(request):
-            return None
-        if conditions.problem:
-            _mark_unsatisfiable(request, conditions.problem)
-            return None
-    if conditions.busy:
-        return conditions.now + timedelta(seconds=_WAIT_S)
-    if stalled is not None:
-        _reopen_ceremony(request, stalled, conditions.now)
-    elif parse_intent(request.intent).runs_ceremony:
-        return _start_attempt(request, conditions)
-    else:
-        _apply_governance_change(request)
-    return None
-
-
-def _start_attempt(request: TssRequest, conditions: _StartConditions) -> datetime | None:
+def _start_attempt(start: StartContext) -> datetime | None:
     """Open the next ceremony or mark the request Unsatisfiable. Return a retry time if a node is offline."""
-    early = None if conditions.earlier else find_early_round(request)
+    request, earlier, now = start.request, start.earlier, start.vault.now
+    early = None if earlier else find_early_round(request)
     lineup = (
-        presence.Lineup(early.signers, awaited=())
-        if early
-        else presence.choose_lineup(request, conditions.earlier, conditions.now)
+        presence.Lineup(early.signers, awaited=()) if early else presence.choose_lineup(request, earlier, now)
     )
     # R20: the attempt number only increases, even if the ceremony that was to be resumed has been abandoned.
-    last = max((ceremony.attempt for ceremony in conditions.earlier), default=0)
+    last = max((ceremony.attempt for ceremony in earlier), default=0)
     if lineup.dealers is None:
         _mark_unsatisfiable(request, "too few of the holders who approved can still take part")
     elif last >= MAX_ATTEMPTS:
         _mark_unsatisfiable(request, f"the request has used all of its {MAX_ATTEMPTS} attempts")
     elif lineup.awaited:
-        return conditions.now + timedelta(seconds=_OFFLINE_WAIT_S)
+        return now + timedelta(seconds=_OFFLINE_WAIT_S)
     else:
         if last >= request.attempt:
             request.attempt = last + 1
             TssRequest.objects.filter(pk=request.pk).update(attempt=request.attempt)
-        _open_ceremony(request, lineup.dealers, conditions, early)
+        _open_ceremony(start, lineup.dealers, early)
     return None
 
 
-def _open_ceremony(
-    request: TssRequest,
-    dealers: tuple[str, ...],
-    conditions: _StartConditions,
-    early: FirstRound | None,
-) -> None:
+def _open_ceremony(start: StartContext, dealers: tuple[str, ...], early: FirstRound | None) -> None:
     """Create the ceremony and its participants, move the request to Running, and notify the nodes."""
+    request, now, voters = start.request, start.vault.now, get_voters(start.request)
+    documents = proofs.build_documents(
+        request, proofs.history_verified_with(request), start.vault.last_change
+    )
     makes_shares = parse_intent(request.intent).makes_shares
     context_for = build_dealing_context if makes_shares else build_signing_context
     context = context_for(request, EARLY if early else request.attempt, dealers)
-    now = conditions.now
     ceremony = Ceremony(
         session_id=context.session_id().hex(),
         request=request,
@@ -256,7 +205,7 @@ def _open_ceremony(
             ceremony_id=ceremony.pk,
             node_id=node_id,
             index=index,
-            name=conditions.voters[node_id].name,
+            name=voters[node_id].name,
         )
         for node_id, index in members.items()
     ]
@@ -278,9 +227,7 @@ def _open_ceremony(
                 defer_insert(each)
         if parse_intent(request.intent).export is not None:
             vaults.mark_exported(request.vault)
-        notify_nodes.wake_nodes(
-            members, push_events.build_start_events(ceremony, conditions.documents, members)
-        )
+        notify_nodes.wake_nodes(members, push_events.build_start_events(ceremony, documents, members))
         for approval in get_approvals(request):
             approval.early = ""  # This clears the approvals that this transaction has not written yet.
         if first_envelopes:

@@ -4,10 +4,9 @@ The coordinator checks only public data: the certificate against the request, an
 """
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from itertools import chain
 
 from django.db.models import Q
 from django.utils import timezone
@@ -20,7 +19,7 @@ from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import KEY_PROOF, RoundDelivery, Signature
 from tss import job_queue
-from tss.approval_cache import get_voters, voters_queries
+from tss.approval_cache import get_voters
 from tss.ceremonies import attempts, blame, certificates, presence, publish, rounds, signatures
 from tss.ceremonies.attempts import NextAttempt
 from tss.ceremonies.startup import get_next_check_time, restart_timeouts
@@ -149,14 +148,14 @@ def _conclude_erase(ceremony: Ceremony) -> None:
 
 def conclude_signing(ceremony: Ceremony) -> None:
     """Conclude one signing ceremony as `conclude_signings` does, and raise its error if there is one."""
-    for fault in conclude_signings([ceremony]).values():
+    for fault in conclude_signings({ceremony: ()}).values():
         raise fault
 
 
-def conclude_signings(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
+def conclude_signings(ceremonies: Mapping[Ceremony, Sequence[bytes]]) -> dict[str, Exception]:
     """Conclude signing ceremonies that have all their messages: store the signatures, or fail with a reason.
 
-    Returns the errors by session id.
+    Each ceremony is given with its `Mailbox.broadcasts`. Returns the errors by session id.
     """
     results: dict[Ceremony, tuple[Signature, ...]] = {}
     aborts: dict[str, ProtocolAbort] = {}
@@ -164,7 +163,7 @@ def conclude_signings(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
     # All processes lock ceremony rows in this order, which prevents deadlocks.
     for each in sorted(ceremonies, key=lambda each: each.pk):
         try:
-            results[each] = signatures.combine_signatures(each)
+            results[each] = signatures.combine_signatures(each, ceremonies[each])
         except ProtocolAbort as error:
             aborts[each.pk] = error
         except ITEM_ERRORS as error:
@@ -187,7 +186,7 @@ def conclude_signings(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
                 )
 
     if requests := [each.request for each in results]:
-        lock_and_retry(requests, step, queries=list(chain.from_iterable(map(voters_queries, requests))))
+        lock_and_retry(requests, step)
     for ceremony in ceremonies:
         if ceremony.pk in aborts:
             try:

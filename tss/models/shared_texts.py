@@ -13,7 +13,6 @@ from django.db import models
 from django.db.models import Expression, OuterRef, Subquery, lookups
 from django.db.models.functions import Coalesce, Length
 
-from foundation.db import CompiledQuery
 from tss.models import packing
 
 if TYPE_CHECKING:
@@ -41,9 +40,6 @@ class SharedText(models.Model):
 
     def __str__(self) -> str:
         return self.key
-
-
-_TEXT = CompiledQuery(lambda key: SharedText.objects.filter(key=key).values_list("text", flat=True))
 
 
 class TextPacker:
@@ -103,7 +99,7 @@ def whole_length(field: str) -> Expression:
 
 
 def _load(key: str) -> str:
-    text = next(iter(_TEXT(key=key)), None)
+    text = SharedText.objects.filter(key=key).values_list("text", flat=True).first()
     if text is None or packing.compute_key(text) != key:
         raise ValueError("its row in tss_sharedtext is missing or was changed")
     return _remember(key, text)

@@ -8,37 +8,19 @@ import uuid
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from django.db.models import Exists, OuterRef, Q, Subquery
+from django.db.models import Exists, OuterRef, Subquery
 from django.utils import timezone
 
 from foundation.audit import throttle
-from foundation.db import BoundQuery, CompiledQuery
 from tss import proofs
 from tss.builders.node_versions import supports_erase
 from tss.models import Erasure, NodeEpoch, SetStatement, ShareSet
-from vaults.models import Holder, Node, Vault
-from vaults.selectors import parse_id
+from vaults.models import Node, Vault
 from wire.ceremonies.share_set_statement import ERASED
 from wire.node_api.node_api_limits import MAX_EPOCHS
 
-# This query runs in every sync request with a full report. The table has one row for each Erase, so the query
-# is cheap.
-_CURRENT = CompiledQuery(
-    lambda node, groups, now: (
-        Erasure.objects.filter(valid_until__gt=now)
-        .filter(Q(group__id__in=groups) | Q(group__in=Holder.objects.filter(node=node).values("group")))
-        .order_by("pk")
-        .values_list("group", "pk")
-    )
-)
 # Each Erase comes with the vault's whole chain of certificates.
 _MAX_PER_RESPONSE = 2
-
-
-def current_erasures_query(node: Node, epochs: Mapping[str, int]) -> BoundQuery:
-    """Return the query for the current Erase requests of the node's groups."""
-    groups = sorted(str(key) for text in epochs if (key := parse_id(text)) is not None)
-    return _CURRENT.bind(node=node.pk, groups=groups, now=timezone.now())
 
 
 def find_pending_erasures(node: Node) -> list[tuple[Erasure, int | None]]:

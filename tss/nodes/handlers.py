@@ -21,6 +21,7 @@ from tss.ceremonies.early_round import MAX_EARLY_LENGTH
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.nodes import audit_witness, backup_status, cards, sync_response
 from tss.nodes.last_seen import update_last_seen
+from tss.nodes.sync_rows import SyncCursor
 from tss.proofs import from_base64, to_base64
 from tss.representation import milliseconds
 from tss.selectors import find_first_share_set, list_replaced_nodes
@@ -72,7 +73,7 @@ class SyncResult:
     """
 
     node: Node
-    cursor: sync_response.SyncCursor
+    cursor: SyncCursor
     wait_ms: int
     errors: list[dict[str, str]]
     audit: dict[str, Json] | None
@@ -191,7 +192,7 @@ def handle_sync(request: NodeRequest) -> SyncResult:
     with read_body(request) as fields:
         software = fields.text("software", max_length=32)
         wait_ms = fields.integer("wait_ms", high=MAX_WAIT_MS)
-        cursor = sync_response.SyncCursor.parse(fields)
+        cursor = SyncCursor.parse(fields)
         audit_cursor = audit_witness.AuditCursor.parse(fields)
         report = backup_status.BackupReport.parse(fields)
         items = {name: fields.list(name, max_length=limit) for name, limit in MAX_SYNC_ITEMS.items()}
@@ -297,9 +298,7 @@ def _store_witness_statements(node: Node, cursor: audit_witness.AuditCursor) -> 
     )
 
 
-def _store_state(
-    node: Node, cursor: sync_response.SyncCursor, backups: backup_status.BackupReport
-) -> str | None:
+def _store_state(node: Node, cursor: SyncCursor, backups: backup_status.BackupReport) -> str | None:
     """Store the epochs and backups of a sync request, and return `SyncResult.backups_position`."""
     if cursor.changes is not None:
         report = epoch_copies.load_report(node)

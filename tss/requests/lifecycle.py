@@ -17,15 +17,15 @@ from django.db.models import Model
 from django.utils import timezone
 
 from foundation.db import (
-    BoundQuery,
+    Batched,
     CompiledQuery,
     RawSql,
     WriteQueue,
-    WriteSteps,
     batched_writes,
     execute_batch,
+    gather,
     insert_sql,
-    preload,
+    run_batched,
     update_sql,
 )
 from foundation.events import outbox
@@ -34,6 +34,7 @@ from tss import approval_cache, job_queue, signals
 from tss.errors import StaleRowError
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
 from tss.representation import compatible_status, serialize_request
+from tss.responses import TSSRequest
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
@@ -82,16 +83,12 @@ _MAX_TRIES = 64
 _FRESH_REQUESTS = CompiledQuery(
     lambda requests: TssRequest.objects.select_related("target_group").filter(pk__in=requests)
 )
-# These columns show whether a request has changed since it was read. The time is included because a database
-# restored from an older dump reuses version numbers.
-_STAMP = ("id", "version", "updated_at")
-_GROUP_STAMP = ("status", "type", "manifest_hash", "retired_at")
-_LOCK_AND_READ_STAMPS = CompiledQuery(
+_LOCK_REQUESTS = CompiledQuery(
     lambda requests: (
-        TssRequest.objects.select_for_update(of=["self"], no_key=True)
+        TssRequest.objects.select_for_update(no_key=True)
         .filter(pk__in=requests)
         .order_by("pk")
-        .values_list(*_STAMP, *(f"target_group__{name}" for name in _GROUP_STAMP))
+        .values_list("pk")
     )
 )
 # This holds the ids of the requests whose rows the current transaction has locked.
@@ -138,7 +135,7 @@ def transition(
         )
         detail = {"from": current, "reason": reason[:_MAX_REASON]}
         _add_timeline_event(request, kind="transition", actor=actor, detail=detail)
-        _emit_webhook(request, _END_EVENTS.get(to, "updated"))
+        _emit_webhook(request, _END_EVENTS.get(to, "updated"), serialize_request(request))
         if to in _END_EVENTS:
             pubsub.notify([end_wakeup_key(request.pk)])
             signals.send_on_commit_if_sign(request)
@@ -161,11 +158,11 @@ def end_wakeup_key(request_id: str) -> str:
     return f"end:{request_id}"
 
 
-def record_creation(request: TssRequest, actor: Actor) -> None:
+def record_creation(request: TssRequest, actor: Actor, serialized: TSSRequest) -> None:
     """Write the timeline, webhook and audit events of a new request, in the transaction that creates it."""
     with batched_writes():
         _add_timeline_event(request, kind="created", actor=actor, detail={})
-        _emit_webhook(request, "created")
+        _emit_webhook(request, "created", serialized)
         _record_audit_event(request, actor, "created", {"type": request.type, "digest": request.digest})
 
 
@@ -197,7 +194,7 @@ def record_event(*, request: TssRequest, kind: str, actor: Actor, detail: dict[s
     with transaction.atomic(savepoint=False), _batch_writes_for(request):
         _compare_and_swap(request)
         _add_timeline_event(request, kind=kind, actor=actor, detail=detail)
-        _emit_webhook(request, "updated")
+        _emit_webhook(request, "updated", serialize_request(request))
         _record_audit_event(request, actor, kind, {"version": request.version, **detail})
     return request
 
@@ -216,49 +213,40 @@ def retry_on_conflict(
     """
 
     def read_and_step() -> T:
-        rows = _FRESH_REQUESTS.bind(requests=[request_id])
-        *_, requests, approval_rows = execute_batch(
-            *locks, rows, approval_cache.approvals_query([request_id])
-        )
-        if not requests:
-            raise TssRequest.DoesNotExist
-        approval_cache.cache_approvals(requests[0], approval_rows)
-        return step(requests[0])
+        _, fresh = run_batched(gather(_take_locks(locks), _read_fresh([request_id])))
+        return step(fresh[request_id])
 
     return _retry_transaction(read_and_step)
 
 
 def lock_and_retry(
     requests: Collection[TssRequest],
-    step: Callable[[], T],
-    *,
+    step: Callable[..., T],
+    *reads: Callable[[], Batched[Any]],
     shared_vaults: Collection[uuid.UUID] = (),
-    queries: Sequence[BoundQuery] = (),
 ) -> T:
     """Lock already loaded requests and run `step` in a transaction, retrying like `retry_on_conflict`.
 
-    Requests that changed since they were read are reloaded in place. On a database with row locks, concurrent
-    steps on one request wait for each other instead of conflicting. The vaults in `shared_vaults` get a
-    shared lock, and the `queries` that the step will run are preloaded.
+    The requests are reloaded in place, with their approvals and voters. On a database with row locks,
+    concurrent steps on one request wait for each other instead of conflicting. The vaults in `shared_vaults`
+    get a shared lock. The `reads` run under these locks, and their results are the step's arguments.
 
     The step must not lock a vault exclusively, because other transactions lock the vault before the request.
     """
     locks = [statement for each in sorted(shared_vaults) for statement in vaults.lock_vault_shared_sql(each)]
     ids = sorted({each.pk for each in requests})
 
-    def compare_and_step() -> T:
-        # A request without cached approvals will be reloaded in any case.
-        incomplete = [each for each in requests if not approval_cache.has_cached_approvals(each)]
-        expected = (*queries, *_fresh_queries(incomplete))
-        with preload(*expected, first=(*locks, _LOCK_AND_READ_STAMPS.bind(requests=ids))) as (*_, stamps):
-            _reload_in_place([each for each in requests if _get_stamp(each) not in stamps])
-            return step()
+    def lock_and_step() -> T:
+        _, _, *loaded = run_batched(
+            gather(_take_locks(locks, ids), _reload_in_place(requests), *(read() for read in reads))
+        )
+        return step(*loaded)
 
     def clear_cached_approvals() -> None:
         for each in requests:
             approval_cache.cache_approvals(each, None)
 
-    return _retry_transaction(compare_and_step, locked_ids=ids, on_rollback=clear_cached_approvals)
+    return _retry_transaction(lock_and_step, locked_ids=ids, on_rollback=clear_cached_approvals)
 
 
 def _retry_transaction(
@@ -284,35 +272,27 @@ def _retry_transaction(
     )
 
 
-def _get_stamp(request: TssRequest) -> tuple[Any, ...] | None:
-    """Return the values that show whether the request has changed, or None without cached approvals."""
-    if not approval_cache.has_cached_approvals(request):
-        return None
-    group = request.target_group
-    return *(getattr(request, name) for name in _STAMP), *(getattr(group, name) for name in _GROUP_STAMP)
+def _take_locks(vault_locks: Sequence[RawSql], request_ids: Sequence[str] = ()) -> Batched[None]:
+    """Lock the vaults and then the requests. Only later statements see all that the last holder committed."""
+    yield [*vault_locks, _LOCK_REQUESTS.bind(requests=list(request_ids))]
 
 
-def _fresh_queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
-    """Return the queries that `_reload_in_place` runs for these requests."""
-    ids = sorted({each.pk for each in requests})
-    return [_FRESH_REQUESTS.bind(requests=ids), approval_cache.approvals_query(ids)] if ids else []
+def _read_fresh(ids: Collection[str]) -> Batched[dict[str, TssRequest]]:
+    """Read requests by id, with their target groups and approvals. Raises TssRequest.DoesNotExist."""
+    requests = yield from approval_cache.read_with_approvals(_FRESH_REQUESTS, sorted(ids))
+    if len(requests) < len(ids):
+        raise TssRequest.DoesNotExist
+    return {each.pk: each for each in requests}
 
 
-def _reload_in_place(requests: Sequence[TssRequest]) -> None:
+def _reload_in_place(requests: Collection[TssRequest]) -> Batched[None]:
     """Reload the requests in place, so that all references see them. Raises TssRequest.DoesNotExist."""
-    if not requests:
-        return
-    queries = _fresh_queries(requests)
-    with preload(*queries):
-        fresh_requests, approval_rows = (query() for query in queries)
-    rows = {each.pk: each for each in fresh_requests}
+    voters = map(approval_cache.read_voters, requests)
+    fresh, *_ = yield from gather(_read_fresh({each.pk for each in requests}), *voters)
     for request in requests:
-        if request.pk not in rows:
-            raise TssRequest.DoesNotExist
-        vars(request).update(vars(rows[request.pk]))
-        approval_cache.cache_approvals(
-            request, [each for each in approval_rows if each.request_id == request.pk]
-        )
+        vars(request).update(vars(fresh[request.pk]))
+        for approval in approval_cache.get_approvals(request):
+            approval.request = request
 
 
 @dataclass
@@ -358,7 +338,7 @@ def _batch_writes_for(request: TssRequest) -> AbstractContextManager[object]:
     return batched_writes() if request.pk in _locked_request_ids.get() else batched_request_writes()
 
 
-def _write_changes(changes: "list[_Change]") -> WriteSteps:
+def _write_changes(changes: "list[_Change]") -> Batched[None]:
     """Write the queued changes: one UPDATE per request, one INSERT per model, and other statements."""
     swaps: dict[str, _RequestUpdate] = {}
     rows: dict[type[Model], list[Model]] = {}
@@ -399,13 +379,13 @@ def _add_timeline_event(request: TssRequest, *, kind: str, actor: Actor, detail:
     )
 
 
-def _emit_webhook(request: TssRequest, action: str) -> None:
+def _emit_webhook(request: TssRequest, action: str, serialized: TSSRequest) -> None:
     # Webhook consumers written for Cobo know only its three request types.
     family = "wallets.mpc" if request.type in COMPATIBLE_TYPES else "quorate"
     outbox.emit(
         organisation_id=str(request.organisation_id),
         type=f"{family}.tss_request.{action}",
-        data={"data_type": "TSSRequest", **serialize_request(request)},
+        data={"data_type": "TSSRequest", **serialized},
         resource_version=request.version,
     )
 

@@ -2,12 +2,11 @@
 
 import uuid
 
-from foundation.db import BoundQuery, CompiledQuery
-from tss import freezes
 from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, State, TssRequest
+from tss.vault_state import VaultState, load_vault_state
 from tss.vote_tally import tally_votes
-from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey, Vault
+from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import Intent
@@ -23,51 +22,30 @@ _SOURCE_GROUP_TYPES = {
     RequestType.ERASE: (GroupType.MAIN,),
 }
 
-_ACTIVE_SETS = CompiledQuery(
-    lambda groups: ShareSet.objects.filter(group__id__in=groups, active=True).values_list(
-        "group", "certificate_hash"
-    )
-)
-_POLICY_UNCHANGED = CompiledQuery(
-    lambda vault, policy: Vault.objects.filter(pk=vault, policy=policy).values_list("pk")
-)
-_VALID_HOLDERS = CompiledQuery(
-    lambda group: Holder.objects.filter(group=group, status=HolderStatus.VALID).values_list("node", flat=True)
-)
 
-
-def find_unsatisfiable_reason(request: TssRequest) -> str:
+def find_unsatisfiable_reason(request: TssRequest, vault: VaultState | None = None) -> str:
     """Return why the request can no longer be carried out, or "" if it still can.
 
     Share sets and keys are checked until the result is published. Freezes, policy, roster and votes are
     checked only until the ceremony runs, because the nodes have then verified them themselves.
     """
+    vault = vault or load_vault_state(request)
     try:
         intent = parse_intent(request.intent)
-        state_problem = _find_share_set_problem(request, intent) or _find_group_problem(request, intent)
+        state_problem = _find_share_set_problem(request, intent, vault) or _find_group_problem(
+            request, intent
+        )
         if state_problem or request.state == State.RUNNING:
             return state_problem
         problem = (
-            _find_freeze_problem(request)
-            or _find_policy_problem(request)
+            _find_freeze_problem(request, vault)
+            or _find_policy_problem(request, vault)
             or _find_roster_problem(request, intent)
-            or _find_vote_problem(request)
+            or _find_vote_problem(request, vault)
         )
         return "" if problem and is_past_commit_point(request) else problem
     except (CanonicalError, WireError) as error:
         return f"the request's stored documents are corrupt: {error}"
-
-
-def precondition_queries(request: TssRequest, intent: Intent) -> list[BoundQuery]:
-    """Return the queries that `find_unsatisfiable_reason` runs for every request, for `preload`."""
-    common = [
-        _ACTIVE_SETS.bind(groups=list(_list_named_sets(request, intent))),
-        _POLICY_UNCHANGED.bind(vault=request.vault_id, policy=request.policy),
-        freezes.vault_freezes_query(request.vault_id),
-    ]
-    return (
-        [*common, _VALID_HOLDERS.bind(group=request.source_group_id)] if request.source_group_id else common
-    )
 
 
 def load_root_keys(vault_id: uuid.UUID) -> dict[str, str]:
@@ -116,10 +94,10 @@ def _list_named_sets(request: TssRequest, intent: Intent) -> dict[str, tuple[str
     return named
 
 
-def _find_share_set_problem(request: TssRequest, intent: Intent) -> str:
+def _find_share_set_problem(request: TssRequest, intent: Intent, vault: VaultState) -> str:
     """Return a reason if a share set that the intent names has been superseded, else "" (test 47)."""
     named = _list_named_sets(request, intent)
-    active = {str(group_id): hash for group_id, hash in _ACTIVE_SETS(groups=list(named))}
+    active = dict(vault.active_sets)
     if intent.type == RequestType.ERASE:
         # A retired group has no active set, and its nodes may still hold the last one.
         sets = ShareSet.objects.filter(group=request.target_group_id).order_by("-epoch")
@@ -175,14 +153,14 @@ def _find_source_problem(request: TssRequest, intent: Intent) -> str:
     return ""
 
 
-def _find_freeze_problem(request: TssRequest) -> str:
-    freeze = freezes.find_active_freeze(request.vault_id) if request.type in FROZEN_TYPES else None
-    return f"{freeze.node.name} has frozen the vault" if freeze else ""
+def _find_freeze_problem(request: TssRequest, vault: VaultState) -> str:
+    is_frozen = vault.frozen_by is not None and request.type in FROZEN_TYPES
+    return f"{vault.frozen_by} has frozen the vault" if is_frozen else ""
 
 
-def _find_policy_problem(request: TssRequest) -> str:
+def _find_policy_problem(request: TssRequest, vault: VaultState) -> str:
     # P12: an approval is valid only under the policy that the intent names.
-    unchanged = _POLICY_UNCHANGED(vault=request.vault_id, policy=request.policy)
+    unchanged = vault.policy == request.policy
     return "" if unchanged else "the vault policy has changed since the request was created"
 
 
@@ -216,15 +194,12 @@ def _find_roster_problem(request: TssRequest, intent: Intent) -> str:
     return f"node {min(still_listed)} is now being replaced" if still_listed else ""
 
 
-def _find_vote_problem(request: TssRequest) -> str:
+def _find_vote_problem(request: TssRequest, vault: VaultState) -> str:
     """Return a reason if too few holders remain to win one of the request's votes, else ""."""
-    valid: set[str] | None = None
     for tally in tally_votes(request):
         usable = tally.counting
         if tally.vote.side == SOURCE:
-            if valid is None:
-                valid = set(_VALID_HOLDERS(group=request.source_group_id))
-            usable = tuple(node_id for node_id in usable if node_id in valid)
+            usable = tuple(each for each in usable if (request.source_group_id, each) in vault.valid_holders)
         if len(usable) < tally.vote.needed:
             return (
                 f"the request needs the approval of {tally.vote.needed} of {len(tally.vote.node_ids)} "

@@ -1,16 +1,18 @@
 """Creation of a request: its parameters are validated and stored as an intent, with a row for each voter."""
 
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
-from django.db import transaction
+from django.db import IntegrityError, transaction
 
-from foundation.db import RawSql, insert_sql, preload
+from foundation.db import RawSql, execute_deferred, insert_sql
 from tss import freezes
-from tss.approval_cache import cache_approvals, cache_voters, get_voters
+from tss.approval_cache import cache_approvals, cache_voters
 from tss.builders import BUILDERS, Draft, RequestParams, quorum_safety, signing
+from tss.builders.context import CreationContext, lock_and_load_context
 from tss.builders.node_versions import FEATURE_VERSIONS, NAMED_FREEZES, RequestVoters, find_newest_feature
 from tss.builders.source_holders import find_required_decoding, is_own_node
 from tss.documents import parse_policy
@@ -25,15 +27,14 @@ from tss.models import (
 )
 from tss.models.requests import SHARED_DOCUMENTS
 from tss.models.shared_texts import TextPacker
-from tss.representation import milliseconds
+from tss.representation import milliseconds, serialize_new_request
 from tss.requests.lifecycle import batched_request_writes, defer_insert, record_creation
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.selectors import count_scope
 from tss.services.signed_requests import encode_signed_request
-from tss.sync import notify_nodes, proof_cache, push_events
+from tss.sync import notify_nodes, push_events
 from tss.vote_tally import count_minimum_voters
 from vaults import row_counts, upgrades
-from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, missing, wrong_state
 from vaults.models import Node, NodeKind
@@ -58,7 +59,7 @@ _MAX_REQUESTER = 64
 def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest:
     """Create a request from the parameters in `wish`, and notify the holders that must approve its intent.
 
-    Pass `savepoint=False` to save a round trip if the caller rolls back its whole transaction on any error.
+    Pass `savepoint=False` to save a savepoint if the caller rolls back its whole transaction on any error.
     Raises ServiceError 2003 or 2006 for invalid input, 2025 if R14 or the vault's policy forbids the request,
     2028 for an unknown group, and 2029 if the state of the group, the vault or another request prevents it.
     """
@@ -71,39 +72,34 @@ def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest
     for field, value in (("sign", wish.batch), ("export", wish.recipient), ("import", wish.brought)):
         if value is not None and wish.type.lower() != field:
             raise invalid(field, f"is not allowed in a request of type {wish.type}")
-    is_sign = wish.type == RequestType.SIGN
     with transaction.atomic(savepoint=savepoint):
-        # The vault's lock keeps its groups, share sets and policy unchanged until the request is stored.
-        shared_locks = vaults.lock_vault_shared_sql(wish.vault.pk) if is_sign else ()
-        if not shared_locks:
-            (vaults.lock_vault_shared if is_sign else vaults.lock_vault)(wish.vault)
-        return _validate_and_create(wish, shared_locks)
+        return _validate_and_create(wish, lock_and_load_context(wish))
 
 
-def _validate_and_create(params: RequestParams, shared_locks: Sequence[RawSql]) -> TssRequest:
-    """Take the `shared_locks`, check the request against the vault's state, and build and store it."""
-    vault_id = params.vault.pk
-    sign_queries = signing.expected_sign_queries(vault_id) if params.type == RequestType.SIGN else ()
-    queries = (
-        freezes.vault_freezes_query(vault_id),
-        quorum_safety.unerased_sets_query(vault_id),
-        proof_cache.vault_histories_query(vault_id),
-        *sign_queries,
-    )
-    with preload(*queries, first=shared_locks) as shared:
-        for [(policy,)] in shared:
-            params.vault.policy = policy
-        _check_creator(params)
-        if params.type in FROZEN_TYPES:
-            freezes.check_not_frozen(params.vault)
-        draft = BUILDERS[RequestType(params.type)](params)
-        if _has_open_request(params, draft):
-            raise _another_open_error(params)
-        _check_stalled(params, draft)
-        for _ in range(_ID_TRIES):
-            request = _save_request(params, draft)
-            if request is not None:
-                return request
+def _validate_and_create(params: RequestParams, context: CreationContext) -> TssRequest:
+    """Check the request against the state of its locked vault, and build and store it."""
+    _check_creator(params)
+    if params.type in FROZEN_TYPES and context.vault.frozen_by is not None:
+        raise wrong_state(
+            f"The vault was frozen by {context.vault.frozen_by}. To unfreeze it, the Main group must approve "
+            "a policy change."
+        )
+    builders = BUILDERS | {RequestType.SIGN: partial(signing.build_sign, rows=context.signing)}
+    draft = builders[RequestType(params.type)](params)
+    _check_no_open_request(params, draft)
+    _check_stalled(params, draft)
+    for _ in range(_ID_TRIES):
+        request, request_voters = _build_request(params, draft, context)
+        voters = _build_voter_rows(request, params, draft, request_voters)
+        try:
+            _store_request(request, voters, request_voters.votes, params.actor, context)
+        except IntegrityError:
+            # The unique constraints decide between concurrent callers, whichever of them checked first.
+            _check_no_open_request(params, draft)
+            if not TssRequest.objects.filter(pk=request.pk).exists():
+                raise
+        else:
+            return request
     raise ServiceError(
         ErrorCode.INTERNAL, "The coordinator could not generate an unused request id. Try again."
     )
@@ -142,34 +138,40 @@ def _check_stalled(params: RequestParams, draft: Draft) -> None:
             )
 
 
-def _has_open_request(params: RequestParams, draft: Draft) -> bool:
-    """Return whether another open request changes the target group. Sign requests never conflict."""
+def _check_no_open_request(params: RequestParams, draft: Draft) -> None:
+    """Raise ServiceError 2029 if an open request changes the target group. Sign requests never conflict."""
     if params.type == RequestType.SIGN:
-        return False
-    return (
-        TssRequest.objects.filter(target_group=draft.target, state__in=OPEN_STATES)
-        .exclude(type=RequestType.SIGN)
-        .exists()
-    )
+        return
+    others = TssRequest.objects.filter(target_group=draft.target, state__in=OPEN_STATES)
+    if others.exclude(type=RequestType.SIGN).exists():
+        raise wrong_state(
+            "The group already has an open request. Wait until that request ends, or cancel it.",
+            params.names.target,
+        )
 
 
-def _save_request(params: RequestParams, draft: Draft) -> TssRequest | None:
-    """Store the request with all its rows, or return None if its random id is already in use."""
-    request, intent, request_voters = _build_request(params, draft)
-    voter_rows = _build_voter_rows(request, params, draft, request_voters)
-    request.approvals_needed = count_minimum_voters(request_voters.votes)
-    request.protocol_minimum = count_minimum_voters(
-        [_without_policy(vote, intent) for vote in request_voters.votes]
-    )
+def _store_request(
+    request: TssRequest,
+    voters: Sequence[Voter],
+    votes: Sequence[RequiredVote],
+    actor: Actor,
+    context: CreationContext,
+) -> None:
+    """Store the request with its voters and events, and notify the nodes. Raises IntegrityError."""
     inserts = _build_inserts(request)
-    cache_voters(request, voter_rows)
-    with preload(*push_events.new_request_queries(request), first=inserts) as [_, inserted]:
-        if inserted:
-            _finish_creation(request, params, voter_rows, request_voters.nodes)
-            return request
-    if _has_open_request(params, draft):
-        raise _another_open_error(params)
-    return None
+    node_ids = cache_voters(request, voters)
+    cache_approvals(request, [])
+    events = push_events.prepare_request_events(request, voters, context.histories, context.vault.last_change)
+    serialized = serialize_new_request(request, votes)
+    with transaction.atomic(), batched_request_writes():
+        for insert in inserts:
+            execute_deferred(insert)
+        if request.type in COMPATIBLE_TYPES:
+            row_counts.increment(count_scope(request.target_group_id))
+        notify_nodes.wake_nodes(node_ids, events)
+        for voter in voters:
+            defer_insert(voter)
+        record_creation(request, actor, serialized)
 
 
 def _build_inserts(request: TssRequest) -> tuple[RawSql, RawSql]:
@@ -180,25 +182,8 @@ def _build_inserts(request: TssRequest) -> tuple[RawSql, RawSql]:
     """
     packer = TextPacker()
     packed = {name: packer.pack(getattr(request, name)) for name in SHARED_DOCUMENTS}
-    # The database's unique constraints decide between concurrent callers, whichever of them checked first.
-    insert = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id", stored=[packed])
     packer.cache()
-    return insert_sql(packer.rows(), "ON CONFLICT DO NOTHING"), insert
-
-
-def _finish_creation(
-    request: TssRequest, params: RequestParams, voter_rows: Sequence[Voter], nodes: Mapping[str, Node]
-) -> None:
-    """Store the voters of a new request, notify their nodes, and record the creation events."""
-    cache_approvals(request, [])
-    events = push_events.prepare_request_events(request, nodes)
-    with batched_request_writes():
-        for voter in voter_rows:
-            defer_insert(voter)
-        if request.type in COMPATIBLE_TYPES:
-            row_counts.increment(count_scope(request.target_group_id))
-        notify_nodes.wake_nodes(get_voters(request), events)
-        record_creation(request, params.actor)
+    return insert_sql(packer.rows(), "ON CONFLICT DO NOTHING"), insert_sql([request], stored=[packed])
 
 
 def _generate_id(now: datetime) -> str:
@@ -206,7 +191,9 @@ def _generate_id(now: datetime) -> str:
     return f"{now:%Y%m%d%H%M%S}{now.microsecond // 1000:03d}{secrets.randbelow(10**15):015d}"
 
 
-def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Intent, RequestVoters]:
+def _build_request(
+    params: RequestParams, draft: Draft, context: CreationContext
+) -> tuple[TssRequest, RequestVoters]:
     """Build the intent, the unsaved request row and the voters from a draft."""
     now = datetime.now(UTC)
     # The intent has milliseconds, and the row must have exactly the same expiry.
@@ -228,7 +215,7 @@ def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Int
         original_main=draft.original_main,
         remaining_recovery=draft.remaining_recovery,
         operators_needed=quorum_safety.count_operators_needed(
-            params.vault, draft.manifest, _get_loaded_nodes(draft)
+            context.unerased_sets, draft.manifest, _get_loaded_nodes(draft)
         ),
         overlap_accepted=params.accept_overlap,
         curves=tuple(key.curve for key in draft.expected) or CURVES,
@@ -289,11 +276,15 @@ def _build_request(params: RequestParams, draft: Draft) -> tuple[TssRequest, Int
         source_manifest=source.active_set.group.manifest if source else "",
         policy=params.vault.policy,
         new_policy=draft.new_policy,
+        approvals_needed=count_minimum_voters(request_voters.votes),
+        protocol_minimum=count_minimum_voters(
+            [_without_policy(vote, intent) for vote in request_voters.votes]
+        ),
         created_at=now,
         updated_at=now,
         expires_at=expires,
     )
-    return request, intent, request_voters
+    return request, request_voters
 
 
 def _get_loaded_nodes(draft: Draft) -> dict[str, Node]:
@@ -341,7 +332,7 @@ def _build_voter_rows(
     return [
         Voter(
             request_id=request.pk,
-            node_id=node_id,
+            node=nodes[node_id],
             name=request_voters.names[node_id],
             source=node_id in sides[SOURCE],
             target=node_id in sides[TARGET],
@@ -370,10 +361,3 @@ def _build_requester(actor: Actor) -> IntentRequester:
     if kind in _SERVICE_ACTOR_KINDS:
         return IntentRequester(kind=_SERVICE_ACCOUNT, id=id[:_MAX_REQUESTER], api_key="")
     raise ServiceError(ErrorCode.FORBIDDEN, "Only a member or an API key can create a request.")
-
-
-def _another_open_error(params: RequestParams) -> ServiceError:
-    return wrong_state(
-        "The group already has an open request. Wait until that request ends, or cancel it.",
-        params.names.target,
-    )

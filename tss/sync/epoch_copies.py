@@ -12,26 +12,18 @@ from datetime import UTC, datetime, timedelta
 from django.db import transaction
 from django.utils import timezone
 
-from foundation.db import BoundQuery, CompiledQuery
+from foundation.db import CompiledQuery
 from tss.models import NodeEpoch, NodeReport, ShareSet
 from vaults.models import Group, Holder, Node
 from vaults.selectors import parse_id
-from wire.node_api.node_api_limits import MAX_EPOCHS
 from wire.node_api.state_changes import StateChanges
 
 # This time is due by the clock of every host.
 _AT_ONCE = datetime(2000, 1, 1, tzinfo=UTC)
 _RECHECK_INTERVAL = timedelta(minutes=1)
 
-# These queries run in every sync request. The due rows are one page of answers, and the next page to ask for.
+# This query runs in every sync request.
 _REPORT = CompiledQuery(lambda node: NodeReport.objects.filter(node=node))
-_DUE = CompiledQuery(
-    lambda node, now: (
-        NodeEpoch.objects.filter(node=node, check_at__lte=now)
-        .order_by("check_at", "pk")
-        .values_list("group", "epoch")[: 2 * MAX_EPOCHS]
-    )
-)
 
 
 def load_report(node: Node) -> NodeReport:
@@ -97,11 +89,6 @@ def check_vaults(node: Node, vault_ids: Collection[uuid.UUID]) -> None:
     """
     if vault_ids:
         NodeEpoch.objects.filter(node=node, group__vault__in=vault_ids).update(check_at=_AT_ONCE)
-
-
-def due_groups_query(node: Node) -> BoundQuery:
-    """Return the query for the id and epoch of the node's groups that are due. An unknown epoch is None."""
-    return _DUE.bind(node=node.pk, now=timezone.now())
 
 
 @dataclass(frozen=True)

@@ -2,18 +2,9 @@
 
 import uuid
 
-from foundation.db import BoundQuery, CompiledQuery
 from tss.models import PolicyStatement
 from tss.sync import notify_nodes
-from vaults.models import Holder, Node
-
-# The query runs in every sync request. A node learns of further vaults after it has fetched these.
-_MAX_ANNOUNCED = 64
-_ANNOUNCED = CompiledQuery(
-    lambda node: PolicyStatement.objects.filter(node=node, has_news=True).values_list("vault", flat=True)[
-        :_MAX_ANNOUNCED
-    ]
-)
+from vaults.models import Holder
 
 
 def announce_governance_change(vault_id: uuid.UUID) -> None:
@@ -28,8 +19,3 @@ def announce_governance_change(vault_id: uuid.UUID) -> None:
 def mark_policy_update(vault_id: uuid.UUID) -> None:
     """Flag an update for the nodes' next sync, without waking them. The caller must lock the vault."""
     PolicyStatement.objects.filter(vault=vault_id).update(has_news=True)
-
-
-def policy_updates_query(node: Node) -> BoundQuery:
-    """Return the query for the ids of the vaults that have policy updates for the node."""
-    return _ANNOUNCED.bind(node=node.pk)

@@ -11,12 +11,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from django.db.models import Exists, Q, QuerySet
+from django.db.models import Q
 
-from foundation.db import BoundQuery, CompiledQuery
 from tss.documents import parse_intent
 from tss.models import Decision, Proofs, ProvedSet, ShareSet, State, TssRequest, Voter
-from tss.proofs import NOTHING_VERIFIED, VerifiedHistory, build_documents
+from tss.proofs import VerifiedHistory, build_documents
 from vaults.models import Node
 
 # A node refuses a request with these codes if it lacks part of the vault's history (`signers.checks`).
@@ -35,68 +34,6 @@ _MISSING_PROOF_CODES = (
 MAX_CERTIFICATES, _MAX_GOVERNANCE_CHANGES = 1024, 256
 # This limits the Base64 certificates and the documents of one page.
 _MAX_PAGE_BYTES = 8 << 20
-
-
-def _select_verified_sets(node: Any, request: Any, vault: Any) -> "QuerySet[ProvedSet, tuple[str, datetime]]":
-    lacked = Voter.objects.filter(node=node, request=request, proofs=Proofs.LACKING)
-    rows = ProvedSet.objects.filter(~Exists(lacked), node=node, group__vault=vault)
-    return rows.values_list("share_set__certificate_hash", "decrees_until")
-
-
-_VERIFIED_SETS = CompiledQuery(_select_verified_sets)
-_BY_NODE = CompiledQuery(
-    lambda vault: ProvedSet.objects.filter(group__vault=vault).values_list(
-        "node", "share_set__certificate_hash", "decrees_until"
-    )
-)
-# This query runs in every sync request of a node that knows open requests.
-_VOTERS_WITH_PROOFS = CompiledQuery(
-    lambda node, known: Voter.objects.filter(
-        node=node,
-        proofs__in=(Proofs.SOME, Proofs.PAGE, Proofs.ALL, Proofs.LACKING),
-        request__digest__in=known,
-    ).select_related("request")
-)
-
-
-def verified_history_query(node: Node, request_id: str, vault_id: uuid.UUID) -> BoundQuery:
-    """Return the query that `load_verified_history` runs, for `preload`."""
-    return _VERIFIED_SETS.bind(node=node.pk, request=request_id, vault=vault_id)
-
-
-def load_verified_history(node: Node, request: TssRequest) -> VerifiedHistory:
-    """Return the history of the request's vault that the node has verified.
-
-    The result is empty if the node has refused this request for missing proofs.
-    """
-    if request.source_group_id is None:
-        return NOTHING_VERIFIED
-    rows = _VERIFIED_SETS(node=node.pk, request=request.pk, vault=request.vault_id)
-    if not rows:
-        return NOTHING_VERIFIED
-    return VerifiedHistory(frozenset(each for each, _ in rows), max(until for _, until in rows))
-
-
-def vault_histories_query(vault_id: uuid.UUID) -> BoundQuery:
-    """Return the query that `group_by_history` runs, for `preload`."""
-    return _BY_NODE.bind(vault=vault_id)
-
-
-def group_by_history(
-    node_ids: Collection[str], vault_id: uuid.UUID
-) -> list[tuple[VerifiedHistory, list[str]]]:
-    """Group the nodes by the share sets that they have verified. Return each history with its node ids."""
-    sets: dict[str, set[str]] = {}
-    until: dict[str, datetime] = {}
-    for node_id, certificate_hash, decrees_until in vault_histories_query(vault_id)():
-        if node_id not in node_ids:
-            continue
-        sets.setdefault(node_id, set()).add(certificate_hash)
-        until[node_id] = max(until.get(node_id, decrees_until), decrees_until)
-    groups: dict[frozenset[str], list[str]] = {}
-    for node_id, hashes in sets.items():
-        groups.setdefault(frozenset(hashes), []).append(node_id)
-    return [(VerifiedHistory(each, min(map(until.__getitem__, ids))), ids) for each, ids in groups.items()]
 
 
 def load_verified_epochs(node: Node, group_ids: Collection[uuid.UUID]) -> dict[uuid.UUID, int]:
@@ -120,13 +57,14 @@ class ProofBundle:
     items_sent: int = 0
 
 
-def build_proof_bundle(node: Node, request: TssRequest) -> ProofBundle:
+def build_proof_bundle(
+    node: Node, request: TssRequest, verified: VerifiedHistory, last_change: datetime | None
+) -> ProofBundle:
     """Return the documents and proofs to send to the node now.
 
     Call `record_sent_proofs` when they are sent.
     """
-    verified = load_verified_history(node, request)
-    request_documents = build_documents(request, verified)
+    request_documents = build_documents(request, verified, last_change)
     if _fits_one_response(request_documents):
         has_proofs = bool(request_documents["certificates"] or request_documents["decrees"])
         return ProofBundle(
@@ -174,19 +112,14 @@ def _take_page(certificates: list[str], changes: list[dict[str, Any]]) -> list[A
     return items
 
 
-def sent_proofs_query(node: Node, known: Iterable[str]) -> BoundQuery:
-    """Return the query that `confirm_sent_proofs` runs, for `preload`."""
-    return _VOTERS_WITH_PROOFS.bind(node=node.pk, known=sorted(known))
-
-
-def confirm_sent_proofs(node: Node, known: Iterable[str]) -> list[str]:
-    """Record that the node has verified the proofs of the requests whose digests it reports in `known`.
+def confirm_sent_proofs(voters: Iterable[Voter]) -> list[str]:
+    """Record that a node has verified the proofs in these `Voter` rows, because it knows their requests.
 
     Returns the digests of the requests that the node must forget, so that it receives them again with more
     proofs.
     """
     resend = []
-    for voter in _VOTERS_WITH_PROOFS(node=node.pk, known=sorted(known)):
+    for voter in voters:
         if voter.proofs == Proofs.LACKING:
             resend.append(voter.request.digest)
         else:

@@ -5,17 +5,14 @@ lost if the node is not listening, and a sync request returns the same data from
 """
 
 from collections.abc import Iterable, Mapping
+from datetime import datetime
 from typing import Any
 
 import msgspec
 
-from foundation.db import BoundQuery
 from tss import proofs
-from tss.approval_cache import get_voters
-from tss.models import Ceremony, CeremonyState, Proofs, TssRequest
+from tss.models import Ceremony, CeremonyState, Proofs, TssRequest, Voter
 from tss.proofs import VerifiedHistory, to_base64
-from tss.sync import proof_cache
-from vaults.models import Node
 from vaults.representation import is_online
 from wire.ceremonies.envelope import Envelope
 
@@ -23,47 +20,35 @@ from wire.ceremonies.envelope import Envelope
 _MAX_PUSHED_CERTIFICATES = 1 << 17
 
 
-def new_request_queries(request: TssRequest) -> list[BoundQuery]:
-    """Return the queries that `prepare_request_events` runs, for `preload`."""
-    return [proofs.governance_changes_query(request, verified) for verified, _ in _group_voters(request)]
-
-
-def _group_voters(request: TssRequest) -> list[tuple[VerifiedHistory, list[str]]]:
-    """Group the request's voters by their verified history. A request without a source has no groups."""
-    return (
-        proof_cache.group_by_history(get_voters(request), request.vault_id) if request.source_group_id else []
-    )
-
-
-def prepare_request_events(request: TssRequest, nodes: Mapping[str, Node]) -> dict[str, str]:
+def prepare_request_events(
+    request: TssRequest,
+    voters: Iterable[Voter],
+    histories: Mapping[str, VerifiedHistory],
+    last_change: datetime | None,
+) -> dict[str, str]:
     """Return the event for a new request by node id, and note on the unsaved voters which proofs they get.
 
-    `nodes` has the voters' nodes by id. A node that lacks a governance change gets no event: it must first
-    verify any Erase that preceded the change, and only a sync response has those.
+    `histories` has what each node has verified. A node that lacks a governance change gets no event: it must
+    first verify any Erase that preceded the change, and only a sync response has those.
     """
-    voters = get_voters(request)
+    groups: dict[frozenset[str], list[tuple[Voter, datetime]]] = {}
+    for voter in voters:
+        history = histories.get(voter.node_id, proofs.NOTHING_VERIFIED)
+        # An offline node without any history is left out, or every request would load the whole history.
+        if history or is_online(voter.node):
+            groups.setdefault(history.sets, []).append((voter, history.changes_until))
     events: dict[str, str] = {}
-    for verified, node_ids in _group_recipients(request, nodes):
-        documents = proofs.build_documents(request, verified)
+    for sets, recipients in groups.items():
+        verified = VerifiedHistory(sets, min(until for _, until in recipients))
+        documents = proofs.build_documents(request, verified, last_change)
         if documents["decrees"] or sum(map(len, documents["certificates"])) > _MAX_PUSHED_CERTIFICATES:
             continue
-        events |= dict.fromkeys(node_ids, _encode_event(requests=[{"documents": documents}]))
-        for node_id in node_ids if documents["certificates"] else ():
-            voters[node_id].proofs = Proofs.SOME if verified else Proofs.ALL
+        event = _encode_event(requests=[{"documents": documents}])
+        for voter, _ in recipients:
+            events[voter.node_id] = event
+            if documents["certificates"]:
+                voter.proofs = Proofs.SOME if verified else Proofs.ALL
     return events
-
-
-def _group_recipients(
-    request: TssRequest, nodes: Mapping[str, Node]
-) -> list[tuple[VerifiedHistory, list[str]]]:
-    """Group the voters that may get an event by their verified history.
-
-    An offline node without any history is left out, or every request would load the whole history for it.
-    """
-    groups = _group_voters(request)
-    grouped = {node_id for _, node_ids in groups for node_id in node_ids}
-    newcomers = [each for each in get_voters(request) if each not in grouped and is_online(nodes[each])]
-    return [*groups, (proofs.NOTHING_VERIFIED, newcomers)] if newcomers else groups
 
 
 def build_passkey_events(node_id: str, vote: Mapping[str, Any]) -> dict[str, str]:

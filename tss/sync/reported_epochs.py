@@ -10,29 +10,23 @@ being replaced is ignored, so that it cannot block its own replacement.
 
 import uuid
 from collections.abc import Mapping
-from typing import Any
 
-from django.db.models import Exists, F, Max, OuterRef, Q, QuerySet
+from django.db.models import Exists, Max, OuterRef, Q
 from django.db.models.functions import Coalesce
 
 from foundation.audit import throttle
-from foundation.db import BoundQuery, CompiledQuery
 from tss.models import Ceremony, CeremonyState, ReportedSet
 from tss.sync import proof_cache
+from tss.vault_state import select_epochs_ahead
 from vaults.actors import Actor
-from vaults.models import Group, Holder, HolderStatus, Node
+from vaults.models import Group, Node
 from vaults.selectors import parse_id
 from wire.node_api.node_api_limits import MAX_EPOCHS
 
 
-def missing_sets_query(vault_id: uuid.UUID) -> BoundQuery:
-    """Return the query that `explain_database_behind` runs, for `preload`."""
-    return _EPOCHS_AHEAD.bind(vault=vault_id)
-
-
 def explain_database_behind(vault_id: uuid.UUID) -> str:
     """Return a message if a holder reports a later share set of the vault than the database has, else ""."""
-    for epoch, stored_epoch, _ in missing_sets_query(vault_id)():
+    for epoch, stored_epoch, _ in select_epochs_ahead(vault_id):
         return (
             f"the nodes have newer key shares (epoch {epoch}) than the coordinator's database records "
             f"(epoch {stored_epoch}), and the coordinator is restoring the missing records from the nodes"
@@ -42,7 +36,7 @@ def explain_database_behind(vault_id: uuid.UUID) -> str:
 
 def list_nodes_ahead(vault_id: uuid.UUID) -> list[str]:
     """Return the ids of the nodes that report a later share set of the vault than the database has."""
-    return sorted({node_id for _, _, node_id in missing_sets_query(vault_id)()})
+    return sorted({node_id for _, _, node_id in select_epochs_ahead(vault_id)})
 
 
 def compare_epochs(node: Node, epochs: Mapping[str, int], *, partial: bool = False) -> set[uuid.UUID]:
@@ -95,15 +89,3 @@ def _record_reported_epoch(node: Node, group: Group, epoch: int, stored_epoch: i
             {"epoch": epoch, "known": stored_epoch},
             group.vault.organisation_id,
         )
-
-
-def _select_epochs_ahead(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
-    """Select the reported epoch, stored epoch and node id of the reports that are ahead, highest first."""
-    stored_epoch = Coalesce(Max("group__share_sets__epoch"), 0)
-    holds = Holder.objects.filter(group=OuterRef("group"), node=OuterRef("node"), status=HolderStatus.VALID)
-    rows = ReportedSet.objects.filter(Exists(holds), group__vault=vault, group__retired_at=None)
-    rows = rows.annotate(known=stored_epoch).filter(epoch__gt=F("known"))
-    return rows.order_by("-epoch").values_list("epoch", "known", "node")
-
-
-_EPOCHS_AHEAD = CompiledQuery(_select_epochs_ahead)

@@ -1,7 +1,6 @@
 """Vote counting: the effect of a verified decision on its request, whether a node or a passkey signed it."""
 
 import logging
-from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
@@ -108,41 +107,33 @@ def count_decisions(votes: Sequence[tuple[Voter, VerifiedDecision]]) -> list[Exc
 
 def _run_and_start_approved(voters: Sequence[Voter], step: Callable[[], T]) -> T:
     """Lock the voters' requests, run `step`, and start the Sign requests that it has approved."""
-    new_decisions = Counter(voter.request for voter in voters)
-    sign_requests = [request for request in new_decisions if request.type == RequestType.SIGN]
-    # This is only a guess at which requests will start, so that preloading their queries saves a round trip.
-    likely_to_start = [
-        request
-        for request in sign_requests
-        if request.state == State.AWAITING_APPROVAL
-        and len(get_approvals(request)) + new_decisions[request] >= request.approvals_needed
-    ]
+    requests = list(dict.fromkeys(voter.request for voter in voters))
+    sign_requests = [request for request in requests if request.type == RequestType.SIGN]
+    # A request that was already running or had ended is left to a worker, should it be approved again.
+    waiting = [request for request in sign_requests if request.state in CANCELLABLE_STATES]
 
-    def step_and_start() -> T:
-        not_yet_approved = [request for request in sign_requests if request.state != State.APPROVED]
+    def step_and_start(contexts: Sequence[startup.StartContext]) -> T:
+        not_yet_approved = [each for each in contexts if each.request.state != State.APPROVED]
         outcome = step()
-        if approved := [request for request in not_yet_approved if request.state == State.APPROVED]:
-            _start_approved(approved)
+        _start_approved([each for each in not_yet_approved if each.request.state == State.APPROVED])
         return outcome
 
     try:
         vault_ids = {request.vault_id for request in sign_requests}
         return lock_and_retry(
-            new_decisions,
-            step_and_start,
-            shared_vaults=vault_ids,
-            queries=startup.start_queries(likely_to_start),
+            requests, step_and_start, lambda: startup.read_start_contexts(waiting), shared_vaults=vault_ids
         )
     except _StartFailedError:
-        return lock_and_retry(new_decisions, step)
+        return lock_and_retry(requests, step)
 
 
-def _start_approved(approved: Sequence[TssRequest]) -> None:
+def _start_approved(approved: Sequence[startup.StartContext]) -> None:
     try:
-        startup.start_sign_requests(approved)
+        for context in approved:
+            startup.start_approved(context)
     except Exception as error:
         # A worker retries the start until the request expires.
-        ids = ", ".join(each.pk for each in approved)
+        ids = ", ".join(each.request.pk for each in approved)
         logger.exception(
             "these requests could not start with their last approval, and a worker will retry: %s", ids
         )

@@ -7,13 +7,12 @@ from django.utils import timezone
 
 from foundation.audit import throttle
 from foundation.db import CompiledQuery, execute_batch
-from tss.approval_cache import cache_approvals, cache_voters, get_voters
+from tss.approval_cache import cache_voters, get_voters
 from tss.ceremonies import supervisor
 from tss.documents import get_holder_cards
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import (
     OPEN_STATES,
-    Approval,
     Ceremony,
     CeremonyState,
     Refusal,
@@ -47,11 +46,8 @@ _VOTER = CompiledQuery(
         node=node, request=TssRequest.objects.filter(digest=digest).values("pk")[:1]
     )
 )
-_REQUEST = CompiledQuery(
-    lambda digest: TssRequest.objects.select_related("target_group").filter(digest=digest)
-)
+_REQUEST = CompiledQuery(lambda digest: TssRequest.objects.filter(digest=digest))
 _VOTERS = CompiledQuery(lambda digest: Voter.objects.filter(request__digest=digest))
-_APPROVALS = CompiledQuery(lambda digest: Approval.objects.filter(request__digest=digest).order_by("pk"))
 
 
 def accept_decisions(
@@ -91,17 +87,14 @@ def accept_decisions(
 
 
 def _load_requests(digests: Iterable[str]) -> dict[str, TssRequest]:
-    """Return the requests that exist, by digest, each with its voters and approvals."""
-    # The request is read first. A decision that commits in between changes its version, and is therefore
-    # noticed.
+    """Return the requests that exist, by digest, each with its voters."""
     results = execute_batch(
-        *(query.bind(digest=digest) for digest in digests for query in (_REQUEST, _VOTERS, _APPROVALS))
+        *(query.bind(digest=digest) for digest in digests for query in (_REQUEST, _VOTERS))
     )
     requests = {}
-    for matches, voters, approvals in zip(results[::3], results[1::3], results[2::3], strict=True):
+    for matches, voters in zip(results[::2], results[1::2], strict=True):
         for request in matches:
             cache_voters(request, voters)
-            cache_approvals(request, approvals)
             requests[request.digest] = request
     return requests
 

@@ -17,7 +17,7 @@ from rest_framework.authentication import BaseAuthentication
 from rest_framework.request import Request
 
 from foundation.app_settings import app_settings
-from foundation.db import BoundQuery, CompiledQuery
+from foundation.db import Batched, CompiledQuery, run_batched
 from vaults.actors import Actor
 from vaults.api import denial_audit
 from vaults.api.signatures import SignedRequestParts, find_signed_message
@@ -96,17 +96,15 @@ def authenticate(request: ASGIRequest) -> ApiCredential:
     return ApiCredential(api_key, sha256(signature).hexdigest(), SignedHttpRequest(message, signature))
 
 
-def api_key_query(api_key: ApiKey) -> BoundQuery:
-    """Return the query that `reload_api_key` runs.
-
-    Run it last, so that a revoked key learns nothing newer.
-    """
-    return _API_KEY_QUERY.bind(public_key=api_key.public_key)
-
-
 def reload_api_key(api_key: ApiKey, request: ASGIRequest) -> ApiKey:
     """Reload the API key during a long-running request. Raises ServiceError 2024 if it is now unusable."""
-    current: ApiKey | None = next(iter(api_key_query(api_key)()), None)
+    return run_batched(read_api_key(api_key, request))
+
+
+def read_api_key(api_key: ApiKey, request: ASGIRequest) -> Batched[ApiKey]:
+    """Read the API key's current row. Raises ServiceError 2024 if the key is now unusable."""
+    [found] = yield [_API_KEY_QUERY.bind(public_key=api_key.public_key)]
+    current: ApiKey | None = next(iter(found), None)
     if current is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "The API key is not registered.")
     _check_usable(current, request)

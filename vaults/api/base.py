@@ -1,6 +1,6 @@
 """The base view of the /v2 API, which handles authentication, rate limits, scopes, idempotency and ETags."""
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection
 from typing import Any, Generic, TypeVar
 
 from django.http import HttpResponse
@@ -8,7 +8,7 @@ from rest_framework.exceptions import MethodNotAllowed
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from foundation.db import BoundQuery, preload
+from foundation.db import Batched, gather, run_batched
 from foundation.runtime import prefer_wait
 from vaults.actors import Actor
 from vaults.api import authentication, denial_audit, etags, idempotency, rate_limit
@@ -18,18 +18,25 @@ from vaults.api.errors import SerializedResponse, as_service_error
 from vaults.api.operations import OperationsMixin
 from vaults.api.query_names import refuse_unknown_parameters
 from vaults.errors import ErrorCode, ServiceError, invalid
-from vaults.models import Organisation
+from vaults.models import Organisation, Vault
 from vaults.scopes import has_scope
+from vaults.selectors import read_vault
 
 T = TypeVar("T")
+# A response body, and whether it is final.
+Polled = tuple[Any, bool]
 
 SUCCESS_STATUS = {"GET": 200, "HEAD": 200, "PUT": 200, "POST": 201}
 
 
 class ApiRequest:
-    """An authenticated API request, with its actor and typed access to its body and query parameters."""
+    """An authenticated API request, with its actor and typed access to its body and query parameters.
 
-    def __init__(self, request: Request) -> None:
+    `vault` is the vault in the URL of a POST or PUT, as it was when the transaction began.
+    """
+
+    def __init__(self, request: Request, vault: Vault | None = None) -> None:
+        self.vault = vault
         self._request = request
         self.credential = get_credential(request)
         self.actor = Actor.of_api_key(self.credential.api_key)
@@ -80,13 +87,10 @@ class ApiRequest:
         if waiter := prefer_wait.get_prefer_wait(self._request._request):
             waiter.listen(key)
 
-    def wait_until_final(
-        self, scope: str, poll: Callable[[], tuple[Any, bool]], queries: Sequence[BoundQuery]
-    ) -> None:
+    def wait_until_final(self, scope: str, poll: Callable[[], Polled | Batched[Polled]]) -> None:
         """Delay the response until `poll` reports a final result, if the client sent `Prefer: wait`.
 
-        `poll` returns the response body and whether it is final. `queries` are the queries that it runs,
-        which are preloaded in one round trip. The request waits only while the API key has `scope`.
+        The request waits only while the API key has `scope`.
         """
         request, api_key = get_asgi_request(self._request), self.credential.api_key
         waiter = prefer_wait.get_prefer_wait(request)
@@ -95,11 +99,15 @@ class ApiRequest:
 
         def poll_again() -> prefer_wait.PollResult | None:
             try:
-                with preload(*queries, authentication.api_key_query(api_key)):
-                    value, final = poll()
-                    if not has_scope(authentication.reload_api_key(api_key, request), scope):
-                        return None
+                # The key is read last, so that a revoked key learns nothing newer.
+                polled, read_key = poll(), authentication.read_api_key(api_key, request)
+                if isinstance(polled, tuple):
+                    (value, final), current_key = polled, run_batched(read_key)
+                else:
+                    (value, final), current_key = run_batched(gather(polled, read_key))
             except ServiceError:  # the client gets the error on its next request
+                return None
+            if not has_scope(current_key, scope):
                 return None
             serialized = SerializedResponse.from_json(SUCCESS_STATUS[request.method or ""], value)
             response = (
@@ -146,30 +154,24 @@ class ApiView(OperationsMixin, APIView):
         serialized = idempotency.run_once(
             get_asgi_request(request),
             get_credential(request),
-            lambda: self._run(request, ids),
+            lambda vault: self._run(request, ids, vault),
             check=lambda: self.check_permissions(request),
-            queries=self.preload_queries(ApiRequest(request), **ids),
+            read=lambda: read_vault(get_credential(request).api_key.organisation, ids.get("vault_id", "")),
         )
         return serialized.to_http_response()
 
     put = post
     head = get
 
-    def preload_queries(self, request: ApiRequest, **ids: str) -> Sequence[BoundQuery]:
-        """Return the queries to preload for a POST or PUT.
-
-        Their results show the state at the start of the request, so list only queries for which that is
-        sufficient.
-        """
-        return ()
-
-    def _run(self, request: Request, ids: dict[str, str]) -> SerializedResponse:
+    def _run(self, request: Request, ids: dict[str, str], vault: Vault | None = None) -> SerializedResponse:
         """Check the scope and the query, call the handler for the HTTP method and serialize its result."""
         self.check_permissions(request)
         refuse_unknown_parameters(request._request)
         method = self._method(request)
         handler = getattr(self, f"handle_{method.lower()}")
-        return SerializedResponse.from_json(SUCCESS_STATUS[method], handler(ApiRequest(request), **ids))
+        return SerializedResponse.from_json(
+            SUCCESS_STATUS[method], handler(ApiRequest(request, vault), **ids)
+        )
 
     @staticmethod
     def _method(request: Request) -> str:

@@ -7,19 +7,26 @@ signature check and never replaces it: a captured request with a different heade
 """
 
 import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from hashlib import sha256
 from http import HTTPStatus
+from typing import TypeVar
 
 from django.core.handlers.asgi import ASGIRequest
 from django.db import transaction
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
-from foundation.db import BoundQuery, execute_deferred, insert_sql, preload, update_sql
+from foundation.db import (
+    Batched,
+    execute_deferred,
+    gather,
+    insert_sql,
+    run_batched,
+    update_sql,
+)
 from mpc.encoding import tagged_hash
 from vaults.api import denial_audit
 from vaults.api.authentication import ApiCredential
@@ -28,6 +35,7 @@ from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey, SignedRequest
 from wire.signing.signed_request import EXPECTED_GROUP
 
+T = TypeVar("T")
 logger = logging.getLogger("quorate.api")
 
 
@@ -88,14 +96,14 @@ class _RequestClaim:
 def run_once(
     request: ASGIRequest,
     credential: ApiCredential,
-    handler: Callable[[], SerializedResponse],
+    handler: Callable[[T], SerializedResponse],
     check: Callable[[], None],
-    queries: Sequence[BoundQuery] = (),
+    read: Callable[[], Batched[T]],
 ) -> SerializedResponse:
     """Run `handler` and store its response in the same transaction, or return the response stored earlier.
 
     `check` raises an exception if the client lacks permission, so that only a client that still has it gets a
-    stored response (A15). `queries` are preloaded for `handler`.
+    stored response (A15). `handler` receives the result of `read`, which runs in the first round trip.
 
     A repeat that arrives while the first request is running waits for it at the unique constraint. Error
     responses are stored too, so that a rejected request cannot succeed when it is replayed after something
@@ -104,7 +112,7 @@ def run_once(
     """
     for attempt in range(_MAX_TRIES):
         try:
-            return _try_run_once(request, credential, handler, check, queries, repeated=attempt > 0)
+            return _try_run_once(request, credential, handler, check, read, repeated=attempt > 0)
         except _DuplicateRequest:  # an identical request came first, and its response is stored by now
             continue
     raise ServiceError(ErrorCode.INTERNAL, "Too many identical requests arrived at once. Retry later.")
@@ -113,9 +121,9 @@ def run_once(
 def _try_run_once(
     request: ASGIRequest,
     credential: ApiCredential,
-    handler: Callable[[], SerializedResponse],
+    handler: Callable[[T], SerializedResponse],
     check: Callable[[], None],
-    queries: Sequence[BoundQuery],
+    read: Callable[[], Batched[T]],
     *,
     repeated: bool,
 ) -> SerializedResponse:
@@ -137,12 +145,11 @@ def _try_run_once(
             check()
         if stored_response and not claims:
             return stored_response
-        with (
-            transaction.atomic(),
-            _insert_claims(claims, stored_response or SerializedResponse(0, b""), queries) as rows,
-        ):
+        with transaction.atomic():
+            insert = _insert_claims(claims, stored_response or SerializedResponse(0, b""))
+            rows, loaded = run_batched(gather(insert, read()))
             if stored_response is None:
-                response = handler()
+                response = handler(loaded)
                 _store_response(dict(zip(rows, claims, strict=True)), response)
         return stored_response or response
     except _DuplicateRequest:
@@ -152,27 +159,22 @@ def _try_run_once(
         if error.status >= 500:
             raise
         response = serialize_error(error, where=describe_request(request))
-        with transaction.atomic(), _insert_claims(claims, response):
+        with transaction.atomic():
+            run_batched(_insert_claims(claims, response))
             if denial_audit.is_denial(error):
                 denial_audit.record(credential.api_key, request, error)
         return response
 
 
-@contextmanager
-def _insert_claims(
-    claims: Sequence[_RequestClaim], response: SerializedResponse, queries: Sequence[BoundQuery] = ()
-) -> Iterator[list[int]]:
-    """Insert a row for each claim, preload `queries`, and yield the row ids.
-
-    Raises `_DuplicateRequest` if one of the claims already exists.
-    """
+def _insert_claims(claims: Sequence[_RequestClaim], response: SerializedResponse) -> Batched[list[int]]:
+    """Insert a row for each claim, and return the row ids. Raises `_DuplicateRequest` if a claim exists."""
+    if not claims:
+        return []
     rows = [SignedRequest(**vars(claim), status=response.status, body=response.body) for claim in claims]
-    inserts = [insert_sql(rows, "ON CONFLICT DO NOTHING RETURNING id")] if rows else []
-    with preload(*queries, first=inserts) as results:
-        row_ids = [row for result in results for (row,) in result]
-        if len(row_ids) < len(rows):
-            raise _DuplicateRequest
-        yield row_ids
+    [inserted] = yield [insert_sql(rows, "ON CONFLICT DO NOTHING RETURNING id")]
+    if len(inserted) < len(rows):
+        raise _DuplicateRequest
+    return [row_id for (row_id,) in inserted]
 
 
 def _store_response(claims: Mapping[int, _RequestClaim], response: SerializedResponse) -> None:

@@ -209,6 +209,8 @@ class ApiKeyInfoView(ApiView):
 
 def require_vault(request: ApiRequest, vault_id: str) -> Vault:
     """Return the vault if it belongs to the client's organisation. Raises ServiceError 2028."""
+    if request.vault is not None and str(request.vault.pk) == vault_id:
+        return request.vault
     return selectors.get_vault(organisation=request.organisation, vault_id=vault_id)
 
 

@@ -266,5 +266,5 @@ def _respond(request: ApiRequest, transfer: Transfer, *, is_current: bool = Fals
     # The transfer is read after subscribing, so that no wake-up is lost.
     result, is_final = (serialize_transfer(transfer), not transfer.is_open) if is_current else poll()
     if not is_final:
-        request.wait_until_final(_READ_SCOPE, poll, ())
+        request.wait_until_final(_READ_SCOPE, poll)
     return result

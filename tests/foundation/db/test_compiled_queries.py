@@ -3,11 +3,18 @@
 from typing import Any
 
 import pytest
-from django.db import connection, transaction
+from django.db import connection
 from django.db.models import F, QuerySet
 from django.test.utils import CaptureQueriesContext
 
-from foundation.db import CompiledQuery, RawSql, execute_batch, execute_deferred, insert_sql, preload
+from foundation.db import (
+    CompiledQuery,
+    RawSql,
+    execute_batch,
+    gather,
+    insert_sql,
+    run_batched,
+)
 from tests.fixture_cache import cached_setup
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest, Voter
@@ -51,7 +58,7 @@ def test_the_same_rows_by_the_same_sql(db: None) -> None:
                 )
 
 
-def test_what_is_asked_ahead_goes_in_one_message(db: None) -> None:
+def test_a_batch_of_queries_takes_one_round_trip(db: None) -> None:
     coordinator = cached_setup(SimulatedCoordinator.make)
     digests = [coordinator.request().digest]
     bound = [
@@ -59,13 +66,13 @@ def test_what_is_asked_ahead_goes_in_one_message(db: None) -> None:
         CompiledQuery(of_vault).bind(vault=coordinator.vault.pk, digests=[]),
         CompiledQuery(of_voters).bind(node=coordinator.signers[1].node_id, digests=[]),
     ]
-    expected = [query() for query in bound]
+    expected = [query(**values) for query, values in bound]
     assert list(map(len, expected)) == [1, 1, 0]
-    with CaptureQueriesContext(connection) as queries, preload(*bound):
-        assert [query() for query in bound] == expected
+    with CaptureQueriesContext(connection) as queries:
+        assert execute_batch(*bound) == expected
     assert len(queries) == (1 if connection.vendor == "postgresql" else 2)
     coordinator.request(coordinator.new_group())
-    assert len(bound[1]()) == 2, "behind the block it is asked again"
+    assert len(execute_batch(*bound)[1]) == 2, "nothing is cached"
 
 
 def test_what_cannot_be_put_into_sql_before_is_refused(db: None) -> None:
@@ -89,35 +96,27 @@ def test_an_unsupported_query_raises_on_both_databases(db, build, values, messag
         CompiledQuery(build)(**values)
 
 
-NAMES = CompiledQuery(lambda: Organisation.objects.order_by("name").values_list("name", flat=True))
-REQUESTS = CompiledQuery(lambda: TssRequest.objects.values_list("pk", flat=True))
-WRITES = {
-    "update": (lambda: Organisation.objects.update(name="new"), ["new"]),
-    "create": (lambda: Organisation.objects.create(name="new"), ["new", "old"]),
-    "delete": (lambda: execute_batch(RawSql("DELETE FROM vaults_organisation")), []),
-    "deferred": (lambda: execute_deferred(insert_sql([Organisation(name="new")])), ["new", "old"]),
-    "batch": (lambda: execute_batch(NAMES.bind(), insert_sql([Organisation(name="new")])), ["new", "old"]),
-}
+def echo(*words):
+    """Send each word through the database in a round trip of its own."""
+    heard = ""
+    for word in words:
+        [[(reply,)]] = yield [RawSql("SELECT %s", [word])]
+        heard += reply
+    return heard
 
 
-@pytest.mark.parametrize("write", WRITES)
-def test_a_preloaded_query_sees_the_writes_of_its_block(db, write):
-    change, expected = WRITES[write]
-    Organisation.objects.create(name="old")
-    with preload(NAMES.bind()):
-        with preload(REQUESTS.bind()):
-            assert NAMES() == ["old"]
-            change()
-            assert NAMES() == expected
-            with CaptureQueriesContext(connection) as queries:
-                assert REQUESTS() == []
-            assert len(queries) == (connection.vendor != "postgresql"), "other tables stay cached"
-        assert NAMES() == expected
+def test_gathered_operations_share_round_trips_and_get_their_own_rows(db):
+    with CaptureQueriesContext(connection) as queries:
+        results = run_batched(gather(echo("a", "b"), echo(), gather(echo("c"), echo("d", "e"))))
+    assert results == ["ab", "", ["c", "de"]]
+    assert len(queries) == (2 if connection.vendor == "postgresql" else 5)
 
 
-def test_a_preloaded_query_does_not_return_rows_that_were_rolled_back(db):
-    savepoint = transaction.savepoint()
-    Organisation.objects.create(name="undone")
-    with preload(NAMES.bind()):
-        transaction.savepoint_rollback(savepoint)
-        assert NAMES() == []
+def test_a_gathered_operation_sees_the_writes_of_only_the_operations_before_it(db):
+    def read():
+        return (yield [RawSql("SELECT name FROM vaults_organisation")])
+
+    def write():
+        yield [insert_sql([Organisation(name="new")])]
+
+    assert run_batched(gather(read(), write(), read())) == [[[]], None, [[("new",)]]]

@@ -4,7 +4,7 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from foundation.db import RawSql, WriteQueue, WriteSteps, batched_writes
+from foundation.db import Batched, RawSql, WriteQueue, batched_writes
 
 pytestmark = pytest.mark.embedded
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.embedded
 def test_all_kinds_are_written_at_the_end_in_their_order(db: None) -> None:
     written: list[int] = []
 
-    def write(rows: list[int]) -> WriteSteps:
+    def write(rows: list[int]) -> Batched[None]:
         answers = yield [RawSql("SELECT %s", [row]) for row in rows]
         written.extend(row for [(row,)] in answers)
 
@@ -34,7 +34,7 @@ def test_all_kinds_are_written_at_the_end_in_their_order(db: None) -> None:
 def test_a_block_that_fails_drops_its_rows(db: None) -> None:
     written: list[int] = []
 
-    def write(rows: list[int]) -> WriteSteps:
+    def write(rows: list[int]) -> Batched[None]:
         written.extend(rows)
         yield []
 

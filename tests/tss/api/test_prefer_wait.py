@@ -16,6 +16,7 @@ from tests.vaults.client import ApiReply, Client, SignedApiRequest
 from tss.api import native
 from tss.models import TssRequest
 from vaults import services
+from vaults.api.base import ApiRequest
 from vaults.models import ApiKey
 from vaults.scopes import ALL_SCOPES
 
@@ -117,13 +118,13 @@ def test_an_end_right_after_the_first_look_is_not_missed(
     waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     waiting_api.at_once(waiting_api.asking(""))
-    wait = native._wait_until_ended
+    wait = ApiRequest.wait_until_final
 
     def late(*args: Any) -> None:
         waiting_api.coordinator.signers[1].decide(newest(), "reject")
         wait(*args)
 
-    monkeypatch.setattr(native, "_wait_until_ended", late)
+    monkeypatch.setattr(ApiRequest, "wait_until_final", late)
     assert waiting_api.held(waiting_api.reading(newest())).result(PATIENCE).json["state"] == "Rejected"
 
 
@@ -169,7 +170,7 @@ def test_a_fault_while_it_waits_does_not_deny_what_was_made(
     waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     answer = waiting_api.held(waiting_api.asking())
-    monkeypatch.setattr(native, "_load_request", None)
+    monkeypatch.setattr(native, "_read_response", None)
     waiting_api.sign()
     reply = answer.result(PATIENCE)
     assert (reply.status, reply.json["tss_request_id"]) == (201, newest().id)

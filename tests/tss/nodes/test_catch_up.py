@@ -12,6 +12,7 @@ from tests.tss.request_helpers import active_set_hash, replace_holder
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request
 from tss.models import Ceremony, ProvedSet, ReportedSet, SetStatement, ShareSet
 from tss.nodes import sync_response
+from tss.nodes.sync_rows import SyncCursor
 from tss.reports.explanation import explain_request
 from tss.services import guarded_group_changes
 from tss.sync import reported_epochs
@@ -24,7 +25,7 @@ def certificates_sent(signer: SimulatedSigner, epochs: dict[str, int]) -> list[C
     """The path that a call of the node brings it, whenever it called last: from the KeyGen's certificate to
     that of the set which it lacks."""
     throttle.reset()
-    news = sync_response.build_sync_response(signer.row, sync_response.SyncCursor(frozenset(), {}, epochs))
+    news = sync_response.build_sync_response(signer.row, SyncCursor(frozenset(), {}, epochs))
     path = [Certificate.parse(b64decode(each)) for each in news.certificates]
     for certificate, predecessor in zip(path[1:], path, strict=False):
         check_succession(certificate, predecessor)
@@ -85,7 +86,7 @@ def test_who_only_dealt_is_not_shown_the_set_that_it_dealt(keyed: SimulatedCoord
 
 def test_node_that_has_no_use_for_it_is_not_called_back_at_once(keyed: SimulatedCoordinator) -> None:
     keyed.succeeded(type="Refresh")
-    alice, ask = keyed.signers[0], sync_response.SyncCursor(frozenset(), {}, {str(keyed.group.id): 1})
+    alice, ask = keyed.signers[0], SyncCursor(frozenset(), {}, {str(keyed.group.id): 1})
     throttle.reset()
     assert sync_response.build_sync_response(alice.row, ask)
     assert not sync_response.build_sync_response(alice.row, ask)
@@ -98,11 +99,9 @@ def test_n07_node_that_went_back_is_shown_it_at_once(keyed: SimulatedCoordinator
         if epoch == 2:
             keyed.succeeded(type="Refresh")
         assert not sync_response.build_sync_response(
-            alice.row, sync_response.SyncCursor(frozenset(), {}, {group_id: epoch})
+            alice.row, SyncCursor(frozenset(), {}, {group_id: epoch})
         )
-    assert sync_response.build_sync_response(
-        alice.row, sync_response.SyncCursor(frozenset(), {}, {group_id: 1})
-    )
+    assert sync_response.build_sync_response(alice.row, SyncCursor(frozenset(), {}, {group_id: 1}))
 
 
 def test_failed_ceremony_is_told_again_but_wakes_a_waiting_node_once(
@@ -114,14 +113,14 @@ def test_failed_ceremony_is_told_again_but_wakes_a_waiting_node_once(
     alice = coordinator.signers[0]
     alice.receive(ceremony)
     coordinator.signers[1].abort(ceremony, 2, code="operator", message="stopped")
-    ask = sync_response.SyncCursor(frozenset(), {ceremony.session_id: 2}, {})
+    ask = SyncCursor(frozenset(), {ceremony.session_id: 2}, {})
     first, second = (
         sync_response.build_sync_response(alice.row, ask),
         sync_response.build_sync_response(alice.row, ask),
     )
     assert first.ended == second.ended != []
     assert (bool(first), bool(second)) == (True, False)
-    early = sync_response.SyncCursor(frozenset(), {ceremony.session_id: 1}, {})
+    early = SyncCursor(frozenset(), {ceremony.session_id: 1}, {})
     assert sync_response.build_sync_response(alice.row, early)
     assert sync_response.build_sync_response(alice.row, early)
 
@@ -131,13 +130,13 @@ def test_woken_call_brings_what_a_ceremony_waits_for_and_the_next_one_the_rest(
 ) -> None:
     ceremony = coordinator.started()
     other = coordinator.request(coordinator.new_group(type="MainGroup"))
-    ask = sync_response.SyncCursor(frozenset({ceremony.request.digest}), {}, {})
+    ask = SyncCursor(frozenset({ceremony.request.digest}), {}, {})
     woken = sync_response.build_sync_response(coordinator.signers[0].row, ask, again=True)
     assert (len(woken.starts), woken.requests) == (1, [])
     called = sync_response.build_sync_response(coordinator.signers[0].row, ask)
     assert len(called.starts) == 1
     assert [each["documents"]["intent"] for each in called.requests] == [other.intent]
-    running = sync_response.SyncCursor(ask.known, {ceremony.session_id: 0}, {})
+    running = SyncCursor(ask.known, {ceremony.session_id: 0}, {})
     assert sync_response.build_sync_response(coordinator.signers[0].row, running, again=True).requests
 
 

@@ -34,6 +34,7 @@ from tss.ceremonies import signatures
 from tss.documents import parse_intent
 from tss.models import Erasure, NodeEpoch, NodeReport, TssRequest
 from tss.nodes import share_updates, sync_response
+from tss.nodes.sync_rows import SyncCursor
 from tss.reports import verification_documents
 from tss.reports.explanation import explain_request
 from tss.reports.timeline import build_timeline
@@ -346,7 +347,7 @@ def test_r16_an_old_node_receives_the_erase_once_it_is_upgraded(coordinator):
     def sent(node: Node) -> int:
         return len(
             sync_response.build_sync_response(
-                node, sync_response.SyncCursor(frozenset(), {}, {str(signing.id): 1})
+                node, SyncCursor(frozenset(), {}, {str(signing.id): 1})
             ).erasures
         )
 

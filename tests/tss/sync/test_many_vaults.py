@@ -20,6 +20,7 @@ from tests.tss.node_api_client import SYNC, sync_body
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tss.models import NodeEpoch, NodeReport, ReportedSet, ShareBackup, ShareSet, TssRequest
 from tss.nodes import handlers, http_views, sync_response
+from tss.nodes.sync_rows import SyncCursor
 from tss.sync import node_capacity, reported_epochs
 from vaults.errors import ServiceError
 from vaults.models import Group, Vault
@@ -151,7 +152,7 @@ def test_a_full_node_does_not_read_the_backlog_of_a_vault_without_reserve(real_c
     youngest = real_coordinator.ask("Sign", main_group(real_coordinator), batch=SIGN)
     analyse()
     known = frozenset(f"{n:064d}" for n in range(1, open_request_limits.MAX_OPEN_REQUESTS + 1))
-    response = sync_response.build_sync_response(voter.node, sync_response.SyncCursor(known, {}, {}))
+    response = sync_response.build_sync_response(voter.node, SyncCursor(known, {}, {}))
     assert [each["documents"]["intent"] for each in response.requests] == [youngest.intent]
     before = rows_read()
     oldest = list(

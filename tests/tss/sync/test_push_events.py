@@ -9,6 +9,7 @@ from tests.tss.push_network import PushNetwork, parse_pushed_event, text_batch
 from tss.ceremonies import startup, supervisor
 from tss.models import Ceremony, TssRequest
 from tss.nodes import sync_response
+from tss.nodes.sync_rows import SyncCursor
 from vaults.actors import Actor
 from vaults.models import Node
 
@@ -90,7 +91,7 @@ def test_ceremonies_that_began_in_one_moment_have_one_order_for_all_nodes(push_n
     Ceremony.objects.filter(request__in=requests).update(started_at=timezone.now())
     first = [each.ceremonies.get().session_id for each in sorted(requests, key=lambda each: each.pk)[:4]]
     for row in Node.objects.filter(pk__in=ids[:2]):
-        told = sync_response.build_sync_response(row, sync_response.SyncCursor(frozenset(), {}, {}))
+        told = sync_response.build_sync_response(row, SyncCursor(frozenset(), {}, {}))
         assert [each["session_id"] for each in told.starts] == first
 
 

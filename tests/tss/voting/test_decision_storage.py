@@ -10,7 +10,7 @@ from tests.tss.consistency import assert_records_agree
 from tests.tss.sign_requests import sign_params
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, SimulatedSigner, reload_request
 from tss import job_queue
-from tss.approval_cache import cache_approvals, get_approvals, load_approvals
+from tss.approval_cache import cache_approvals, get_approvals
 from tss.job_queue import JobKind
 from tss.models import Approval, State, TssRequest
 from tss.requests.lifecycle import end_wakeup_key, lock_and_retry, transition
@@ -122,7 +122,8 @@ def test_the_start_of_an_approved_request_is_enqueued_after_the_commit(
 
 def test_a_locked_step_sees_each_reloaded_request_with_its_own_approvals(keyed: SimulatedCoordinator) -> None:
     requests = [keyed.request(**sign_params()), keyed.request(**sign_params("ecdsa"))]
-    load_approvals(*requests)
+    for request in requests:
+        cache_approvals(request, [])
     for signer, request in zip(keyed.signers, requests, strict=False):
         signer.decide(request)
     seen = lock_and_retry(requests, lambda: [[row.node_id for row in get_approvals(r)] for r in requests])

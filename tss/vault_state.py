@@ -1,0 +1,110 @@
+"""The state of a vault against which requests are checked when they are created and when they start."""
+
+import uuid
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from django.db.models import Exists, F, Max, OuterRef, QuerySet, Subquery
+from django.db.models.functions import Coalesce
+
+from foundation.db import Batched, CompiledQuery, run_batched
+from foundation.runtime import db_clock
+from tss.documents import parse_intent
+from tss.models import Freeze, ReportedSet, RequestType, ShareSet, State, TssRequest
+from vaults.models import Holder, HolderStatus, Vault
+from wire.codec.canonical_json import CanonicalError
+from wire.codec.fields import WireError
+
+_GOVERNANCE_TYPES = (RequestType.POLICY_CHANGE, RequestType.ROLE_CHANGE, RequestType.RECOVERY)
+
+
+@dataclass(frozen=True)
+class VaultState:
+    """A vault as it was at the database's time `now`.
+
+    * `frozen_by`: the name of the node with the oldest active freeze, or None.
+    * `is_behind`: whether a holder reports a later share set than the database has.
+    * `last_change`: the time of the newest governance change, or None.
+    * `active_sets`: the certificate hash of each group's active share set, by group id.
+    * `valid_holders`: the group id and node id of the holders that are not being replaced.
+
+    The last two cover only the groups of the requests for which the state was read.
+    """
+
+    now: datetime
+    policy: str
+    frozen_by: str | None
+    is_behind: bool
+    last_change: datetime | None
+    active_sets: Mapping[str, str]
+    valid_holders: frozenset[tuple[uuid.UUID, str]]
+
+
+def load_vault_state(request: TssRequest) -> VaultState:
+    """Return the current state of the request's vault."""
+    return run_batched(read_vault_state(request.vault_id, [request]))
+
+
+def read_vault_state(vault_id: uuid.UUID, requests: Iterable[TssRequest] = ()) -> Batched[VaultState]:
+    """Read the state of the vault, and of the groups that these requests name."""
+    groups = set[str]()
+    for request in requests:
+        groups.update(str(each) for each in (request.target_group_id, request.source_group_id) if each)
+        with suppress(CanonicalError, WireError):  # The checks of the request report a corrupt intent.
+            intent = parse_intent(request.intent)
+            groups.update(each.group_id for each in (intent.source, *intent.retires) if each)
+    [(now, policy, frozen_by, is_behind, last_change)], sets, holders = yield [
+        _VAULT.bind(vault=vault_id),
+        _ACTIVE_SETS.bind(groups=sorted(groups)),
+        _VALID_HOLDERS.bind(groups=sorted(groups)),
+    ]
+    active_sets = {str(group_id): certificate_hash for group_id, certificate_hash in sets}
+    return VaultState(now, policy, frozen_by, is_behind, last_change, active_sets, frozenset(holders))
+
+
+def select_active_freezes(vault: Any) -> "QuerySet[Freeze]":
+    """Select the vault's active freezes, oldest first."""
+    return Freeze.objects.filter(vault=vault, lifted_at=None).order_by("time")
+
+
+def select_governance_changes(vault: Any) -> "QuerySet[TssRequest]":
+    """Select the successful requests that may have changed the vault's policy or Main group."""
+    return TssRequest.objects.filter(vault=vault, type__in=_GOVERNANCE_TYPES, state=State.SUCCEEDED)
+
+
+def select_last_change(vault: Any) -> Subquery:
+    """Select `VaultState.last_change` as a column."""
+    return Subquery(select_governance_changes(vault).order_by("-updated_at").values("updated_at")[:1])
+
+
+def select_epochs_ahead(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
+    """Select the reported epoch, stored epoch and node id of the reports that are ahead, highest first."""
+    stored_epoch = Coalesce(Max("group__share_sets__epoch"), 0)
+    holds = Holder.objects.filter(group=OuterRef("group"), node=OuterRef("node"), status=HolderStatus.VALID)
+    rows = ReportedSet.objects.filter(Exists(holds), group__vault=vault, group__retired_at=None)
+    rows = rows.annotate(known=stored_epoch).filter(epoch__gt=F("known"))
+    return rows.order_by("-epoch").values_list("epoch", "known", "node")
+
+
+_VAULT = CompiledQuery(
+    lambda vault: Vault.objects.filter(pk=vault).values_list(
+        db_clock.now_column(),
+        "policy",
+        Subquery(select_active_freezes(vault).values("node__name")[:1]),
+        Exists(select_epochs_ahead(vault)),
+        select_last_change(vault),
+    )
+)
+_VALID_HOLDERS = CompiledQuery(
+    lambda groups: Holder.objects.filter(group__id__in=groups, status=HolderStatus.VALID).values_list(
+        "group", "node"
+    )
+)
+_ACTIVE_SETS = CompiledQuery(
+    lambda groups: ShareSet.objects.filter(group__id__in=groups, active=True).values_list(
+        "group", "certificate_hash"
+    )
+)
