@@ -1,4 +1,4 @@
-"""The generator of docs/reference/cli.md, which has the synopsis and the summary of every command.
+"""The generator of docs/reference/cli.md, which has the synopsis of every command.
 
     .venv-dev/bin/python -m tests.interface.cli_reference            print the page
     .venv-dev/bin/python -m tests.interface.cli_reference --update   write the page
@@ -47,9 +47,15 @@ def escape(text):
 
 
 def entry(name, usage, description):
-    """Return the list item of one command: its synopsis and the first sentence of its help."""
+    """Return the list item of one command: its synopsis and the first sentence of its help.
+
+    A group's sentence covers its subcommands, whose own sentences mostly repeat their names.
+    """
+    synopsis = f"* `{' '.join((name, *usage))}`"
+    if len(name.removeprefix("quorate ").split()) > 2:
+        return synopsis
     sentence = re.split(r"\.(?: |$)", escape(description))[0]
-    return f"* `{' '.join((name, *usage))}`<br>\n  {sentence[0].upper()}{sentence[1:]}."
+    return f"{synopsis}<br>\n  {sentence[0].upper()}{sentence[1:]}."
 
 
 def option_usage(flags, value, required):
@@ -118,13 +124,12 @@ def argparse_entries(name, parser, description, inherited):
             yield from argparse_entries(f"{name} {sub}", subparser, text, inherited)
 
 
-def management_blocks():
+def management_entries():
     of_django = set(BaseCommand().create_parser("", "")._option_string_actions)
     for name, app in sorted(get_commands().items()):
         if is_ours(import_module(app)):
             parser = load_command_class(app, name).create_parser("", name)
-            yield f"### quorate manage {name}"
-            yield "\n".join(argparse_entries(f"quorate manage {name}", parser, parser.description, of_django))
+            yield from argparse_entries(f"quorate manage {name}", parser, parser.description, of_django)
 
 
 def render():
@@ -133,7 +138,7 @@ def render():
     blocks = [INTRODUCTION]
     for name, (module, function) in CLICK_PROGRAMS.items():
         blocks += click_blocks(name, getattr(import_module(module), function))
-    blocks += ["## quorate manage", MANAGE, *management_blocks()]
+    blocks += ["## quorate manage", MANAGE, "\n".join(management_entries())]
     return "\n\n".join(blocks) + "\n"
 
 
