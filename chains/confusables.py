@@ -1,4 +1,4 @@
-"""Checks for invisible and confusable Unicode characters, which can disguise one text as another (A13)."""
+"""Checks for invisible and confusable Unicode characters, which can disguise one text as another."""
 
 import unicodedata
 

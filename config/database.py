@@ -61,7 +61,7 @@ def postgres_settings(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
         "HOST": host,
         "PORT": ",".join(address.ports) if any(address.ports) else port,
         "OPTIONS": options,
-        # A pooled connection that broke when the server restarted must not fail the next request (T05).
+        # A pooled connection that broke when the server restarted must not fail the next request.
         "CONN_HEALTH_CHECKS": True,
         # A pooler in transaction mode may run the next statement in another session, where the cursor is
         # unknown.

@@ -5,6 +5,4 @@ PyNaCl (libsodium). Secret scalars are 32-byte strings on which these two librar
 of a fixed shape (`mpc.limbs`). Signing and the pairwise setup never make Python integers of them, and
 `bin/campaign instruction-counts` checks the effect. It is a known limit that Python cannot wipe secrets from
 memory.
-
-A reference such as "test 13" names the attack tests `test_13_*` in tests/mpc.
 """

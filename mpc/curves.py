@@ -206,7 +206,7 @@ class _Secp256k1(Curve):
 
     def parse_point(self, data: bytes) -> Point:
         # libsecp256k1 also parses the uncompressed and hybrid forms. The length check keeps the encoding
-        # unique (test 18).
+        # unique.
         if len(data) != self.point_size:
             raise InvalidPoint("point", "not 33 bytes")
         raw = ffi.new(PARSED)

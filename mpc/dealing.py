@@ -365,7 +365,7 @@ class Dealing:
             share = self._combine_shares(statement, received)
             if share is None:
                 # The sum is checked first, because that takes a single check. Each dealer's share is checked
-                # only if the sum is wrong (tests 23, 25).
+                # only if the sum is wrong.
                 for dealer, shares in received.items():
                     if not shares_fit(context, deals[dealer], self.index, shares):
                         return self._complain(bodies, transcript, dealer)

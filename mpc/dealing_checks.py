@@ -64,7 +64,7 @@ def next_transcript(context: SessionContext, transcript: bytes, number: int, bod
 
 
 def check_echo(sender: int, echo: bytes, transcript: bytes) -> None:
-    """Check that the transcript hash which `sender` echoes is the expected one (test 13).
+    """Check that the transcript hash which `sender` echoes is the expected one.
 
     Raises `FaultyParticipantOrCoordinator`, because one of the two must have equivocated.
     """
@@ -107,7 +107,7 @@ def check_deals(
 
 
 def check_distinct(context: SessionContext, deals: Mapping[int, Deal]) -> None:
-    """Raise `FaultyParticipant` if two dealers of a KeyGen have the same constant term (test 21).
+    """Raise `FaultyParticipant` if two dealers of a KeyGen have the same constant term.
 
     Both have proved possession, so each knows the other's secret; the higher index is blamed. In a reshare
     the constant terms are certified shares, which the dealers cannot choose.
@@ -132,7 +132,7 @@ def derive_statement(
 ) -> Statement:
     """Compute the statement from all participants' verified round 1 messages.
 
-    Raises `UnknownFault` if the result is unusable (tests 28, 29, 35, 45).
+    Raises `UnknownFault` if the result is unusable.
     """
     deals = {index: bodies[index] for index in context.dealer_indices}
     curves = tuple(
@@ -154,8 +154,7 @@ def _curve_result(
             for k in range(context.threshold)
         ]
     except PointAtInfinity:
-        # The identity is not a key as constant term, and lowers the threshold as leading coefficient (tests
-        # 28, 29).
+        # The identity is not a key as constant term, and lowers the threshold as leading coefficient.
         raise UnknownFault(
             "degenerate_sum", f"{curve.name}: a coefficient of the sum is the identity element"
         ) from None
@@ -185,7 +184,7 @@ def open_shares(
     """
     sealed = sealed_share_for(context, deal, dealer, recipient)
     plaintext = unseal(sealed, private_key, sealing_context(ssid, dealer, recipient))
-    # This rejects zero and every value that is not below the group order (test 25).
+    # This rejects zero and every value that is not below the group order.
     return tuple(
         curve_named(name).parse_scalar(plaintext[at * SCALAR_SIZE : (at + 1) * SCALAR_SIZE])
         for at, name in enumerate(context.curves)
@@ -208,7 +207,7 @@ def shares_fit(context: SessionContext, deal: Deal, recipient: int, shares: Sequ
 def adjudicate(
     context: SessionContext, round0: Bodies, round1: Bodies, accuser: int, accused: int, revealed_key: bytes
 ) -> int:
-    """Return the index of the guilty party in a complaint (R22, tests 23, 24).
+    """Return the index of the guilty party in a complaint (R22).
 
     The result is `accused` if its encrypted share is invalid, and `accuser` otherwise. `round0` and `round1`
     hold the bodies of all n participants. Raises `ProtocolAbort` if those bodies are malformed.

@@ -1,6 +1,6 @@
 """The broadcast messages of a dealing's four rounds, with their encoding and parsing.
 
-Each message begins with the echo T_r, the hash of all earlier rounds (R22, test 13). Its layout depends on
+Each message begins with the echo T_r, the hash of all earlier rounds (R22). Its layout depends on
 the context and the sender: only dealers send commitments, only receivers send session keys, and a constant
 term that a certificate pins needs neither proof nor entropy. Parsing checks only layout and sizes;
 `mpc.dealing_checks` verifies the values. All parsers raise `MalformedMessage`. A commitment of the wrong
@@ -223,7 +223,7 @@ def _parse(sender: int, body: bytes, read: Callable[[Reader], T]) -> T:
 def _read_curve_deal(reader: Reader, context: SessionContext, sender: int, name: str) -> CurveDeal:
     curve, count, threshold = curve_named(name), reader.u16("commitment"), context.threshold
     # Exactly t points are required, and this is checked before any loop. One more point would raise the
-    # threshold, and an empty commitment would pass every check (test 17).
+    # threshold, and an empty commitment would pass every check.
     if count != threshold:
         raise FaultyParticipant(
             sender, "commitment_length", f"{name}: the commitment has {count} points instead of {threshold}"

@@ -152,8 +152,7 @@ class EcdsaSigning:
             raise InvalidParameters("index", "must be the index of the share, and must belong to a signer")
         if pairs is None:
             raise RefreshNeeded("this share set has no pairwise setup for ECDSA")
-        # With the pairs of another share set every check would fail, and honest holders would ban each other
-        # (test 75).
+        # With the pairs of another share set every check would fail, and honest holders would ban each other.
         if pairs.certificate_hash != context.certificate_hash or pairs.index != index:
             raise InvalidParameters("pairs", "belong to a different share set or holder")
         try:
@@ -315,7 +314,7 @@ class EcdsaSigning:
     def _complete_products(
         self, transfer: OtContext, bob_secrets: BobSecrets, item: int, factor: Factor
     ) -> Scalars:
-        """Return this signer's shares of both products as Bob. Raises `BannedParticipant` (test 70)."""
+        """Return this signer's shares of both products as Bob. Raises `BannedParticipant`."""
         shares = self._version.products.complete(transfer, bob_secrets, item, factor.product)
         # Check that the peer's inputs to the products are the discrete logarithms of R_j and pk_j. The points
         # are compared by their hashes, because ECDH is the library's only constant-time multiplication of an
@@ -392,7 +391,7 @@ def _nonce_commitment(session: bytes, index: int, salt: bytes, points: Sequence[
 
 
 def _check_public_shares(own: Point, public_key: Point, factors: Sequence[Factor]) -> None:
-    """Raise `UnknownFault` unless the signers' pk_i add up to `public_key` (test 71)."""
+    """Raise `UnknownFault` unless the signers' pk_i add up to `public_key`."""
     try:
         total = SECP256K1.sum((own, *(factor.public_share for factor in factors)))
     except PointAtInfinity:
@@ -402,7 +401,7 @@ def _check_public_shares(own: Point, public_key: Point, factors: Sequence[Factor
 
 
 def _nonce_sum(own: Point, others: Sequence[Point]) -> Point:
-    """Return R, the sum of all nonce points. Raises `UnknownFault` if it is the identity (test 73)."""
+    """Return R, the sum of all nonce points. Raises `UnknownFault` if it is the identity."""
     try:
         return SECP256K1.sum((own, *others))
     except PointAtInfinity:

@@ -1,6 +1,6 @@
 """Aggregation of the last round's public messages into verified ECDSA signatures.
 
-Both the coordinator and the signers run it. A wrong sum does not reveal which signer caused it (test 78), so
+Both the coordinator and the signers run it. A wrong sum does not reveal which signer caused it, so
 the outcome is then neither a signature nor blame.
 """
 

@@ -1,8 +1,7 @@
 """Key export: holders encrypt their shares to one recipient, who alone reconstructs the private keys.
 
 Each of t holders sends one message and gets no response, because the share set's statement contains
-everything that the recipient must check. A relay sees only ciphertexts for a key that the holders approved
-(N20).
+everything that the recipient must check. A relay sees only ciphertexts for a key that the holders approved.
 """
 
 from collections.abc import Callable, Mapping

@@ -87,8 +87,7 @@ class Frost:
         if set(bodies) != set(self.context.others(self.index)):
             raise InvalidParameters("bodies", "must contain one message from each other signer")
         all_bodies = {**bodies, self.index: self._body}
-        # The nonces are removed before they are used, so that no failure allows their reuse (tests 60 and
-        # 65).
+        # The nonces are removed before they are used, so that no failure allows their reuse.
         number, secnonces = self.round, self._secnonces
         self.round, self._secnonces = FINISHED, ()
         if number == ROUND_SIGNATURES:

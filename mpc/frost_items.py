@@ -238,5 +238,5 @@ def _parse_nonce(index: int, encoded: bytes) -> Point:
     try:
         return ED25519.parse_point(encoded)
     except EncodingError as error:
-        # The nonce is the identity, has small order, or is not canonically encoded (test 63).
+        # The nonce is the identity, has small order, or is not canonically encoded.
         raise MalformedMessage(index, "pubnonce", error.detail) from None

@@ -45,7 +45,7 @@ class ImportRules(KeyGenRules):
         super().check_deal(ssid, index, deal)
         receivers = self._context.receivers
         for name, curve_deal in zip(self._context.curves, deal.curves, strict=True):
-            # The dealer must share the key that was announced (test 54).
+            # The dealer must share the key that was announced.
             if name in self._announced and curve_deal.commitment[0].encoded != self._announced[name].root_key:
                 raise FaultyParticipant(
                     index, "foreign_constant", f"{name}: the constant term is not the announced key"
@@ -79,7 +79,7 @@ def check_imported(
 ) -> None:
     """Check that `private_keys` are valid scalars that match the announced keys.
 
-    Raises `InvalidParameters`, before the dealer has sent any message (tests 52, 54).
+    Raises `InvalidParameters`, before the dealer has sent any message.
     """
     if len(private_keys) != len(context.curves):
         raise InvalidParameters("imported", "must have one private key for each curve")

@@ -88,7 +88,7 @@ def accept(transfer: OtContext, nonce: bytes, seeds: OtReceiverSeeds, message: b
     """Run the sender's side of the extension on the receiver's `message` of `request_size` bytes.
 
     `nonce` is the receiver's nonce. Raises `BannedParticipant` if the columns do not all use the same choice
-    bits (test 68).
+    bits.
     """
     corrections, proof = message[: -2 * HASH_SIZE], message[-2 * HASH_SIZE :]
     size = len(corrections) // TRANSFERS

@@ -20,7 +20,7 @@ from mpc.session import SessionContext
 def check_source(context: SessionContext, source: Statement) -> None:
     """Check that this reshare starts from the share set `source`, and that its dealers are t of its holders.
 
-    Raises `InvalidParameters`, which names the invalid field of the context (test 34).
+    Raises `InvalidParameters`, which names the invalid field of the context.
     """
     if source.certificate_hash() != context.previous_certificate_hash:
         raise InvalidParameters("previous_certificate_hash", "belongs to a different share set")
@@ -85,8 +85,7 @@ class ReshareRules:
 
     def check_deal(self, ssid: bytes, index: int, deal: Deal) -> None:
         for result, curve_deal in zip(self._source.curves, deal.curves, strict=True):
-            # The constant term must be the dealer's certified share, whatever the rest of the deal is (tests
-            # 33, 36 and 42).
+            # The constant term must be the dealer's certified share, whatever the rest of the deal is.
             if curve_deal.commitment[0].encoded != result.public_shares[self._source_index[index] - 1]:
                 detail = f"{result.curve}: the constant term does not match the dealer's certified share"
                 raise FaultyParticipant(index, "foreign_constant", detail)
@@ -103,8 +102,7 @@ class ReshareRules:
 
     def chain_code(self, curve: Curve, root: Point, ssid: bytes, deals: Mapping[int, Deal]) -> bytes:
         result = self._source.result(curve.name)
-        # The pinned constant terms add up to the root key unless the source statement is inconsistent (tests
-        # 35 and 45).
+        # The pinned constant terms add up to the root key unless the source statement is inconsistent.
         if root.encoded != result.root_key:
             raise UnknownFault(
                 "root_changed", f"{curve.name}: the dealers' shares do not add up to the root key"

@@ -188,7 +188,7 @@ class SessionContext:
             "previous_certificate_hash",
             f"must be set for {RESHARE}, and for no other protocol",
         )
-        # A share that is counted twice would break the interpolation of the dealers' shares (test 34).
+        # A share that is counted twice would break the interpolation of the dealers' shares.
         sources = [dealer.source_index for dealer in dealers]
         _require(sources == sorted(set(sources)), "dealers.source_index", "must be distinct and in order")
         if self.protocol == IMPORT:

@@ -137,7 +137,7 @@ class SigningContext:
             f"must have 1 to {MAX_PARTICIPANTS} entries",
         )
         indices = [signer.index for signer in self.signers]
-        # A share that is counted twice would break the interpolation (test 67).
+        # A share that is counted twice would break the interpolation.
         _require(indices == sorted(set(indices)), "signers.index", "must be distinct and in order")
         _require(1 <= len(self.items) <= MAX_ITEMS, "items", f"must have 1 to {MAX_ITEMS} entries")
         for item in self.items:
@@ -188,7 +188,7 @@ class SigningContext:
         # Shares from two different sets must never be combined in one signature (R27).
         _require(same, "certificate_hash", "belongs to a different share set")
         _require(self.domain == statement.context.domain, "domain", "does not match the share set")
-        # The signers must be holders of the set and must reach its threshold (test 67).
+        # The signers must be holders of the set and must reach its threshold.
         size, threshold = statement.context.receivers, statement.context.threshold
         _require(self.indices[-1] <= size, "signers.index", "is not the index of a holder")
         _require(len(self.signers) >= threshold, "signers", f"must have at least {threshold} entries")
@@ -262,7 +262,7 @@ class SigningMachine(Protocol):
 
 
 def spend_nonce(curve: Curve, secnonce: bytearray) -> tuple[bytes, bytes]:
-    """Return the two scalars of a secret nonce and overwrite it with zeros, to prevent reuse (test 60).
+    """Return the two scalars of a secret nonce and overwrite it with zeros, to prevent reuse.
 
     Raises `InvalidParameters` if the nonce is invalid or has been used before.
     """

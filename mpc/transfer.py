@@ -19,7 +19,7 @@ class OtContext(NamedTuple):
     receiver: int
 
     def hash(self, tag: str, *fields: bytes) -> bytes:
-        """Return a 32-byte tagged hash of `fields` that is bound to the session and both roles (test 74)."""
+        """Return a 32-byte tagged hash of `fields` that is bound to the session and both roles."""
         return tagged_hash(tag, *self._identity, *fields)
 
     def uniform(self, tag: str, *fields: bytes) -> bytes:

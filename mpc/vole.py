@@ -124,7 +124,7 @@ class Products:
         """Run Bob's last step for one item: return his shares of Alice's two scalars times his b.
 
         `message` is Alice's message of `size` bytes. Raises `BannedParticipant` if she did not use the same
-        two scalars in all transfers (test 69).
+        two scalars in all transfers.
         """
         corrections, proof = message[: self.corrections_size], message[-HASH_SIZE:]
         opened = decode(message[self.corrections_size : -HASH_SIZE])

@@ -3,6 +3,7 @@
 import gc
 import secrets
 from collections.abc import Collection, Generator
+from contextlib import suppress
 from contextvars import copy_context
 from importlib import import_module
 from pathlib import Path
@@ -115,13 +116,15 @@ def _precompile_test_modules(config: pytest.Config) -> None:
             set(config.rootpath.glob("tests/*/**/test_*.py")) - set(config.rootpath.glob("tests/live/*/*"))
         )
         for path in reversed(files[len(files) // 2 :]):
-            import_module(".".join(path.relative_to(config.rootpath).with_suffix("").parts))
+            # Some modules are for other platforms. The collection reports the errors of the others.
+            with suppress(Exception):
+                import_module(".".join(path.relative_to(config.rootpath).with_suffix("").parts))
 
 
 # A test that uses one of these fixtures is marked slow. Undoing real commits means emptying every table, and
 # creating a key or a ceremony means running a whole request.
 _COSTLY = {"transactional_db", "keyed", "ceremony", "recovery_group", "signing_group"}
-# Of a test marked `many`, bin/test runs every third case and bin/stories runs the others.
+# Of a test marked `many`, bin/test runs every third case and bin/campaign stories runs the others.
 _OF_MANY = 3
 
 

@@ -1,8 +1,8 @@
 """bin/test: lint, types, migrations, the manual, and every test on real Postgres and Redis.
 
 `bin/test [--quick] [pytest arguments]`. --quick skips tests that are marked slow. With pytest arguments, only
-the selected tests run. `bin/stories` runs this program with --stories: it runs the tests marked story, and
-runs the tests marked embedded again on SQLite.
+the selected tests run. `bin/campaign stories` runs this program with --stories: it runs the tests marked
+story, and runs the tests marked embedded again on SQLite.
 
 All stages run even if one fails, and the exit code is 0 if all passed. Types, migrations and live tests run
 in parallel with the other tests, and their output is printed at the end. So are the files in ../shared for
@@ -73,7 +73,7 @@ def main(arguments: list[str]) -> int:
         print("bin/test: interrupted", file=sys.stderr)
         return 130
     return _report(
-        "bin/stories" if options.stories else "bin/test", results, time.monotonic() - began, missing
+        "bin/campaign stories" if options.stories else "bin/test", results, time.monotonic() - began, missing
     )
 
 

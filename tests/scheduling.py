@@ -6,7 +6,7 @@ from xdist.scheduler.loadscope import LoadScopeScheduling
 from xdist.workermanage import WorkerController
 
 LIVE = "tests/live/"
-# In bin/races each of these tests takes minutes, so they are spread over the workers one by one.
+# In bin/campaign races each of these tests takes minutes, so they are spread over the workers one by one.
 _RACES = "tests/tss/test_races.py"
 # The tests that take minutes, longest first, so that only short tests are left at the end.
 _LONG = (

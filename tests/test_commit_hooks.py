@@ -7,7 +7,7 @@ from product import ROOT
 PACKAGES = ("config", "foundation", "quickstart", "quorate", "tss", "vaults")
 
 
-def test_what_runs_after_a_commit_fails_nobody():
+def test_every_on_commit_hook_is_a_lambda_marked_robust():
     """A hook that is not robust, or whose failure Django cannot log, turns a stored change into a 500."""
     hooks = [
         (f"{path.relative_to(ROOT)}:{node.lineno}", node)

@@ -57,56 +57,103 @@ UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "Days": 24 * 3600 * 1000, "Seconds": 10
 OPEN = "wire.node_api.open_request_limits:MAX_OPEN_REQUESTS"
 SIGN_RESERVE = f"{OPEN} + wire.node_api.open_request_limits:RESERVED_FOR_SIGN"
 OTHER_RESERVE = f"{SIGN_RESERVE} + wire.node_api.open_request_limits:RESERVED_FOR_OTHER_TYPES"
-OPEN_TEST = "tss/services/test_open_request_limits.py::test_each_request_has_room_up_to_its_limit"
+OPEN_TEST = (
+    "tss/services/test_open_request_limits.py::"
+    "test_each_request_type_is_admitted_up_to_its_count_and_size_limit"
+)
 # The rows of the table in their order: the start of the label, the constant, and the test at the edge. A test
 # without a file is in this module.
 LIMITS = [
     (
         "Holders in a group",
         "mpc.session:MAX_PARTICIPANTS",
-        "mpc/test_session.py::test_26_the_number_of_participants_is_bounded",
+        "mpc/test_session.py::test_the_number_of_participants_is_bounded",
     ),
     (
         "Holders in a group that",
         "mpc.session:MAX_PAIRED",
         "mpc/test_session.py::test_pairs_need_secp256k1_and_a_group_of_at_most_32",
     ),
-    ("Groups in a vault", "wire.policy.policy_statement:MAX_GROUPS", "test_groups_in_a_vault"),
+    (
+        "Groups in a vault",
+        "wire.policy.policy_statement:MAX_GROUPS",
+        "test_a_group_above_the_limit_per_vault_is_refused",
+    ),
     (
         "Recipients",
         "wire.policy.address_book:MAX_RECIPIENTS",
         "wire/policy/test_recipient_names.py::test_an_address_book_has_at_most_5000_recipients",
     ),
-    ("Tokens", "wire.policy.address_book:MAX_TOKENS", "test_lists_of_signed_objects"),
-    ("Contracts", "wire.policy.address_book:MAX_CONTRACTS", "test_lists_of_signed_objects"),
-    ("Size of an address book", "wire.policy.attachments:MAX_ATTACHMENT_BYTES", "test_size_of_an_attachment"),
-    ("Descriptors of", "wire.policy.contract_descriptors:MAX_DOCUMENTS", "test_lists_of_signed_objects"),
+    (
+        "Tokens",
+        "wire.policy.address_book:MAX_TOKENS",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
+    (
+        "Contracts",
+        "wire.policy.address_book:MAX_CONTRACTS",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
+    (
+        "Size of an address book",
+        "wire.policy.attachments:MAX_ATTACHMENT_BYTES",
+        "test_an_attachment_above_3_mib_is_refused",
+    ),
+    (
+        "Descriptors of",
+        "wire.policy.contract_descriptors:MAX_DOCUMENTS",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
     (
         "Functions and messages",
         "wire.policy.contract_descriptors:MAX_FORMATS",
-        "test_lists_of_signed_objects",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
     ),
-    ("Size of a contract's", "chains.erc7730.descriptor:MAX_BYTES", "test_lists_of_signed_objects"),
+    (
+        "Size of a contract's",
+        "chains.erc7730.descriptor:MAX_BYTES",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
     (
         "Size of all descriptors",
         "wire.policy.contract_descriptors:MAX_TOTAL_BYTES",
-        "test_size_of_all_descriptors",
+        "test_descriptors_above_the_total_size_limit_are_refused",
     ),
-    ("Spending tiers", "wire.policy.vault_policy:MAX_SPENDING_TIERS", "test_lists_of_signed_objects"),
-    ("Entries in a policy's", "wire.policy.vault_policy:MAX_CALLS", "test_lists_of_signed_objects"),
+    (
+        "Spending tiers",
+        "wire.policy.vault_policy:MAX_SPENDING_TIERS",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
+    (
+        "Entries in a policy's",
+        "wire.policy.vault_policy:MAX_CALLS",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
     (
         "Watched addresses",
         "chains.bitcoin.change_outputs:MAX_INDEX",
-        "chains/bitcoin/test_ownership.py::test_change_goes_only_where_a_wallet_finds_it",
+        "chains/bitcoin/test_ownership.py::test_an_output_is_change_only_at_a_path_that_wallets_scan",
     ),
-    ("Days until", "wire.intents.intent:MAX_LIFETIME_MS", "test_lifetime_of_a_request"),
+    (
+        "Days until",
+        "wire.intents.intent:MAX_LIFETIME_MS",
+        "test_a_request_lifetime_above_one_week_is_refused_as_too_long",
+    ),
     (
         "Attempts of a request",
         "wire.ceremonies.ceremony_context:MAX_ATTEMPTS",
         "signers/checks/test_approval_checks.py::test_r20_the_last_allowed_attempt_starts",
     ),
-    ("Messages in a Sign", "mpc.signing:MAX_ITEMS", "test_lists_of_signed_objects"),
-    ("Size of all messages", "wire.intents.sign_batch:MAX_MESSAGE_BYTES", "test_lists_of_signed_objects"),
+    (
+        "Messages in a Sign",
+        "mpc.signing:MAX_ITEMS",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
+    (
+        "Size of all messages",
+        "wire.intents.sign_batch:MAX_MESSAGE_BYTES",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
     (
         "Rows in a payout",
         "quorate.payments.preparation:MAX_ROWS",
@@ -115,14 +162,18 @@ LIMITS = [
     (
         "Nonces",
         "quorate.payments.services:MAX_NONCE_GAP",
-        "quorate/payments/test_nonces.py::test_a_nonce_may_be_256_ahead",
+        "quorate/payments/test_nonces.py::test_a_nonce_more_than_256_ahead_is_refused",
     ),
     (
         "Blocks in a rescan",
         "quorate.deposits.rescans:MAX_RESCAN_BLOCKS",
         "quorate/deposits/test_api.py::test_a_rescan_needs_a_followed_chain_and_a_bounded_range",
     ),
-    ("Signed API requests", "wire.signing.signed_request:MAX_HTTP_REQUESTS", "test_lists_of_signed_objects"),
+    (
+        "Signed API requests",
+        "wire.signing.signed_request:MAX_HTTP_REQUESTS",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
     ("Open requests, for a Sign in any", OPEN, OPEN_TEST),
     ("Open requests, for a Sign in a vault", SIGN_RESERVE, OPEN_TEST),
     ("Open requests in a vault's", "wire.node_api.open_request_limits:RESERVED_PER_VAULT", OPEN_TEST),
@@ -136,7 +187,7 @@ LIMITS = [
     (
         "Concurrent ceremonies that",
         "signers.store.tables.sessions:MAX_SESSIONS",
-        "test_ceremonies_that_create_shares",
+        "test_a_node_starts_no_key_generation_above_its_session_limit",
     ),
     (
         "Concurrent ceremonies of all",
@@ -153,19 +204,35 @@ LIMITS = [
         "wire.node_api.node_api_limits:MAX_BACKED_UP",
         "test_a_node_reports_all_its_groups_in_turn",
     ),
-    ("Cards of other nodes", "wire.node_api.node_request_signature:MAX_PEERS", "test_cards_of_other_nodes"),
-    ("Past changes", "signers.store.tables.history:MAX_HISTORY_PER_VAULT", "test_past_changes_of_a_vault"),
-    ("Entries in a node's", "signers.store.store:MAX_LOG_ROWS", "test_entries_in_the_security_log"),
-    ("Size of `policy.toml`", "signers.checks.toml_file:MAX_FILE_BYTES", "test_size_of_the_rules_file"),
+    (
+        "Cards of other nodes",
+        "wire.node_api.node_request_signature:MAX_PEERS",
+        "test_the_list_of_peer_cards_is_cut_at_its_limit",
+    ),
+    (
+        "Past changes",
+        "signers.store.tables.history:MAX_HISTORY_PER_VAULT",
+        "test_a_full_vault_history_drops_its_oldest_change",
+    ),
+    (
+        "Entries in a node's",
+        "signers.store.store:MAX_LOG_ROWS",
+        "test_a_full_security_log_drops_its_oldest_entry",
+    ),
+    (
+        "Size of `policy.toml`",
+        "signers.checks.toml_file:MAX_FILE_BYTES",
+        "test_a_rules_file_above_64_kib_is_refused",
+    ),
     (
         "Size of the attachments",
         "signers.store.tables.attachments:MAX_UNAPPROVED_BYTES",
-        "tss/nodes/test_policy_attachments.py::test_invented_books_cannot_fill_the_disk_or_displace_an_approved_book",
+        "tss/nodes/test_policy_attachments.py::test_unapproved_address_books_cannot_fill_the_disk_or_displace_an_approved_one",
     ),
     (
         "Passkeys on a holder's",
         "wire.holders.passkey_credential:MAX_CREDENTIALS",
-        "signers/checks/test_passkeys.py::test_r7_what_a_card_cannot_be",
+        "signers/checks/test_passkeys.py::test_r7_invalid_card_changes_and_a_fifth_passkey_are_refused",
     ),
     (
         "Pairings of a node",
@@ -175,42 +242,58 @@ LIMITS = [
     (
         "Attempts at a request's",
         "signers.store.tables.notification_log:MAX_CODE_ATTEMPTS",
-        "signers/workflow/test_notifier.py::test_r33_a_code_is_good_for_one_request_and_three_tries",
+        "signers/workflow/test_notifier.py::test_r33_a_confirmation_code_is_valid_for_one_request_and_three_attempts",
     ),
     (
         "Wrong backup passwords",
         "signers.web.backup_pages:MAX_PASSWORD_ATTEMPTS",
         "signers/web/test_backup_and_freeze_pages.py::test_r30_the_page_accepts_five_wrong_backup_passwords_an_hour",
     ),
-    ("Seconds between", "wire.node_api.node_request_signature:MAX_SKEW_MS", "test_clock_of_a_node"),
+    (
+        "Seconds between",
+        "wire.node_api.node_request_signature:MAX_SKEW_MS",
+        "test_a_node_request_with_over_two_minutes_of_clock_skew_is_refused",
+    ),
     (
         "Concurrent ceremonies of a wallet",
         "signers.wallets.signer:_MAX_CEREMONIES",
-        "test_ceremonies_of_a_wallet_signer",
+        "test_a_wallet_signer_runs_at_most_200_ceremonies",
     ),
     (
         "Backups of a wallet's",
         "quorate.waas.services.backups:_MAX_STORED",
-        "quorate/waas/test_ceremonies.py::test_a_user_cannot_fill_the_site_with_backups",
+        "quorate/waas/test_ceremonies.py::test_only_referenced_backups_and_the_newest_100_others_are_kept",
     ),
     (
         "Asynchronous operations",
         "signers.vertex_api.async_operations:_MAX_PER_USER",
-        "signers/vertex_api/test_limits.py::test_results_make_room_for_the_same_users_next",
+        "signers/vertex_api/test_limits.py::test_a_new_operation_evicts_only_the_same_users_oldest_result",
     ),
-    ("Size of an API request", "config.settings.base:MAX_API_BODY_BYTES", "test_size_of_an_api_request"),
-    ("Rows in a page", "vaults.api.pagination:MAX_LIMIT", "test_rows_in_a_page"),
-    ("Requests in a JSON-RPC", "quorate.rpc.views:_MAX_BATCH", "test_requests_in_a_json_rpc_batch"),
+    (
+        "Size of an API request",
+        "config.settings.base:MAX_API_BODY_BYTES",
+        "test_an_api_request_above_256_kib_is_refused",
+    ),
+    ("Rows in a page", "vaults.api.pagination:MAX_LIMIT", "test_a_page_size_above_50_is_refused"),
+    (
+        "Requests in a JSON-RPC",
+        "quorate.rpc.views:_MAX_BATCH",
+        "test_a_json_rpc_batch_above_100_requests_is_refused",
+    ),
     (
         "Waiting `Prefer",
         "foundation.runtime.prefer_wait:MAX_WAITING",
-        "tss/api/test_prefer_wait.py::test_of_too_many_the_oldest_is_answered",
+        "tss/api/test_prefer_wait.py::test_the_oldest_waiter_returns_early_when_the_limit_is_exceeded",
     ),
-    ("Networks", "vaults.services.api_keys:_MAX_VALID_IPS", "test_networks_of_an_api_key"),
+    (
+        "Networks",
+        "vaults.services.api_keys:_MAX_VALID_IPS",
+        "test_an_api_key_with_more_than_100_networks_is_refused",
+    ),
     (
         "Active webhook",
         "quorate.webhooks.services:MAX_ENDPOINTS",
-        "quorate/webhooks/test_api.py::test_at_most_so_many_active_endpoints",
+        "quorate/webhooks/test_api.py::test_creating_or_enabling_an_endpoint_above_the_active_limit_is_refused",
     ),
     (
         "Events in one resend",
@@ -220,19 +303,23 @@ LIMITS = [
     (
         "`total_count`",
         "quorate.webhooks.selectors:MAX_TOTAL",
-        "quorate/webhooks/test_api.py::test_lists_and_filters",
+        "quorate/webhooks/test_api.py::test_endpoints_and_events_are_filtered_and_listed_newest_first",
     ),
     (
         "Passkeys of an account",
         "quorate.accounts.services.passkeys:MAX_PASSKEYS",
         "quorate/accounts/test_login.py::test_an_account_has_at_most_ten_passkeys",
     ),
-    ("Vaults on", "quorate.dashboard.selectors:_LIST_LIMIT", "test_vaults_on_the_list"),
-    ("Pages of the inbox", "quorate.dashboard.views:_MAX_PAGE", "test_pages_of_the_inbox"),
+    (
+        "Vaults on",
+        "quorate.dashboard.selectors:_LIST_LIMIT",
+        "test_a_vault_list_above_its_limit_suggests_searching_by_name",
+    ),
+    ("Pages of the inbox", "quorate.dashboard.views:_MAX_PAGE", "test_an_inbox_page_above_1000_returns_404"),
     (
         "Audit events",
         "quorate.dashboard.audit.audit_log:_MAX_VERIFIED_ROWS",
-        "test_audit_events_that_the_console_verifies",
+        "test_the_console_declines_to_verify_an_audit_log_above_its_limit",
     ),
 ]
 
@@ -311,13 +398,13 @@ def chain_of(count):
         pytest.param(chain_of, 32, id="signed API requests"),
     ],
 )
-def test_lists_of_signed_objects(parse, limit):
+def test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it(parse, limit):
     parse(limit)
     with pytest.raises(WireError, match=f"{limit}|{limit:,}"):
         parse(limit + 1)
 
 
-def test_size_of_all_descriptors(monkeypatch):
+def test_descriptors_above_the_total_size_limit_are_refused(monkeypatch):
     descriptors = descriptors_of(abi_with(1))
     book = AddressBook(contracts=(NamedContract("Pool", "chain 1", address(0), descriptors.hash),))
     book = book.with_descriptors([descriptors])
@@ -328,12 +415,12 @@ def test_size_of_all_descriptors(monkeypatch):
         book.check_descriptors(AddressBook())
 
 
-def test_size_of_an_attachment():
+def test_an_attachment_above_3_mib_is_refused():
     texts = ("x" * size for size in (3 << 20, (3 << 20) + 1))
     assert [is_attachment(text, attachment_hash(text)) for text in texts] == [True, False]
 
 
-def test_clock_of_a_node():
+def test_a_node_request_with_over_two_minutes_of_clock_skew_is_refused():
     call = {"node_id": "node", "method": "POST", "path": "/", "time": 10**9, "body": b""}
     signature = bytes.fromhex(sign_request(builders.signer("alice"), **call)["X-Quorate-Signature"])
     key = bytes(builders.signing_key("alice").verify_key)
@@ -341,7 +428,7 @@ def test_clock_of_a_node():
         assert verify_request(key, **call, signature=signature, now=10**9 + skew) == (abs(skew) == 120_000)
 
 
-def test_size_of_the_rules_file(tmp_path):
+def test_a_rules_file_above_64_kib_is_refused(tmp_path):
     path = tmp_path / "policy.toml"
     path.write_text(ASK_POLICY.ljust(1 << 16, "\n"))
     assert local_policy.load_policy(path, "https://example.com").rules
@@ -350,13 +437,13 @@ def test_size_of_the_rules_file(tmp_path):
         local_policy.load_policy(path, "https://example.com")
 
 
-def test_requests_in_a_json_rpc_batch():
+def test_a_json_rpc_batch_above_100_requests_is_refused():
     assert len(rpc_views._parse_body(json.dumps([{}] * 100).encode())) == 100
     with pytest.raises(RpcError, match="1 to 100"):
         rpc_views._parse_body(json.dumps([{}] * 101).encode())
 
 
-def test_lifetime_of_a_request(world):
+def test_a_request_lifetime_above_one_week_is_refused_as_too_long(world):
     now, week = now_ms(), 7 * UNITS["Days"]
     requests = [world.open_request(not_before=now, expires=now + lifetime) for lifetime in (week, week + 1)]
     world.sync("a")
@@ -365,7 +452,7 @@ def test_lifetime_of_a_request(world):
     assert codes == ["lifetime_above_policy", "lifetime_too_long"]
 
 
-def test_ceremonies_that_create_shares(world, monkeypatch):
+def test_a_node_starts_no_key_generation_above_its_session_limit(world, monkeypatch):
     world.approve(world.open_request())
     for room in (0, 1):
         monkeypatch.setattr(admission, "MAX_SESSIONS", room)
@@ -374,14 +461,14 @@ def test_ceremonies_that_create_shares(world, monkeypatch):
         assert len(world.store("a").sessions.not_closed()) == room
 
 
-def test_entries_in_the_security_log(world, monkeypatch):
+def test_a_full_security_log_drops_its_oldest_entry(world, monkeypatch):
     monkeypatch.setattr(node_store, "MAX_LOG_ROWS", 3)
     for code in "abcd":
         world.store("a").log(code, "")
     assert [entry.code for entry in world.store("a").log_entries()] == ["b", "c", "d"]
 
 
-def test_past_changes_of_a_vault(world, monkeypatch):
+def test_a_full_vault_history_drops_its_oldest_change(world, monkeypatch):
     monkeypatch.setattr(history, "MAX_HISTORY_PER_VAULT", 2)
     intents = [builders.intent(request_id=str(number)).encode().decode() for number in range(3)]
     changes = [HistoryDocuments(intent, "{}", "", "{}", "") for intent in intents]
@@ -406,7 +493,7 @@ def test_a_node_reports_all_its_groups_in_turn(world, monkeypatch, count):
     assert epochs == backed_up == set(names)
 
 
-def test_ceremonies_of_a_wallet_signer(monkeypatch):
+def test_a_wallet_signer_runs_at_most_200_ceremonies(monkeypatch):
     signer = wallet_signer.WalletSigner(SimpleNamespace(database=None), None, None, None)
     offered = tuple(WalletCeremonyRequest(str(number), None, "", "") for number in range(201))
     monkeypatch.setattr(wallet_signer, "_AT_CAPACITY_PAUSE_S", 0)
@@ -417,7 +504,7 @@ def test_ceremonies_of_a_wallet_signer(monkeypatch):
     assert signer._running == {str(number) for number in range(200)}
 
 
-def test_groups_in_a_vault(tenant, monkeypatch):
+def test_a_group_above_the_limit_per_vault_is_refused(tenant, monkeypatch):
     monkeypatch.setattr(groups, "MAX_GROUPS", 2)
     vault = tenant.vault()
     tenant.group(vault)
@@ -433,7 +520,7 @@ def test_groups_in_a_vault(tenant, monkeypatch):
         )
 
 
-def test_size_of_an_api_request(tenant):
+def test_an_api_request_above_256_kib_is_refused(tenant):
     body = json.dumps({"name": "Treasury", "vault_type": "Org-Controlled"}).encode()
     calls = [
         tenant.client.sign("POST", "/wallets/mpc/vaults", body=body.ljust(size))
@@ -442,21 +529,21 @@ def test_size_of_an_api_request(tenant):
     assert [tenant.client.send(call).status < 400 for call in calls] == [True, False]
 
 
-def test_rows_in_a_page(tenant):
+def test_a_page_size_above_50_is_refused(tenant):
     assert [tenant.client.get("/wallets/mpc/projects", f"limit={rows}").status for rows in (50, 51)] == [
         200,
         400,
     ]
 
 
-def test_networks_of_an_api_key(tenant):
+def test_an_api_key_with_more_than_100_networks_is_refused(tenant):
     networks = [f"192.0.2.{number}" for number in range(101)]
     with pytest.raises(ServiceError, match="at most 100"):
         register(tenant, valid_ips=networks)
     assert len(register(tenant, valid_ips=networks[1:]).valid_ips) == 100
 
 
-def test_cards_of_other_nodes(coordinator, monkeypatch):
+def test_the_list_of_peer_cards_is_cut_at_its_limit(coordinator, monkeypatch):
     monkeypatch.setattr(
         handlers, "authenticate", lambda _: Node.objects.get(pk=coordinator.signers[0].node_id)
     )
@@ -466,7 +553,7 @@ def test_cards_of_other_nodes(coordinator, monkeypatch):
         assert len(peers) == limit
 
 
-def test_vaults_on_the_list(coordinator, ann, monkeypatch):
+def test_a_vault_list_above_its_limit_suggests_searching_by_name(coordinator, ann, monkeypatch):
     vaults.create_vault(
         actor=SYSTEM, organisation=coordinator.vault.organisation, name="New", type="Org-Controlled"
     )
@@ -475,14 +562,14 @@ def test_vaults_on_the_list(coordinator, ann, monkeypatch):
         assert (b"Search by name to find" in ann.get(reverse("admin:vaults")).content) == (limit == 1)
 
 
-def test_pages_of_the_inbox(ann):
+def test_an_inbox_page_above_1000_returns_404(ann):
     assert [ann.get(reverse("admin:inbox"), {"page": page}).status_code for page in (1000, 1001)] == [
         200,
         404,
     ]
 
 
-def test_audit_events_that_the_console_verifies(coordinator, monkeypatch):
+def test_the_console_declines_to_verify_an_audit_log_above_its_limit(coordinator, monkeypatch):
     rows = current_rows().count()
     for limit, text in ((rows, "is intact"), (rows - 1, "too long to verify")):
         monkeypatch.setattr(audit_log, "_MAX_VERIFIED_ROWS", limit)

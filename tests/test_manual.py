@@ -53,7 +53,7 @@ def anchors(text: str) -> set[str]:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_link_leads_somewhere(page: Path) -> None:
+def test_every_relative_link_points_to_an_existing_file_and_anchor(page: Path) -> None:
     wrong = []
     text = page.read_text()
     for link in re.findall(r"\]\(([^)\s]+)\)", text) + re.findall(r"^\[\w+\]: (\S+)$", text, re.M):
@@ -67,7 +67,7 @@ def test_every_link_leads_somewhere(page: Path) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_file_that_is_named_is_there(page: Path) -> None:
+def test_every_file_path_in_the_manual_exists(page: Path) -> None:
     named = set(re.findall(r"`([\w./-]+/[\w.-]+\.(?:py|md|json|toml|in|yml))`", page.read_text()))
     folders = {path.name for path in ROOT.iterdir()}
     assert not [name for name in named if name.split("/")[0] in folders and not (ROOT / name).exists()]
@@ -81,7 +81,7 @@ def test_the_index_and_the_navigation_both_list_every_page() -> None:
 
 
 @pytest.mark.slow
-def test_the_protocol_has_every_code_and_tag() -> None:
+def test_the_protocol_docs_list_every_error_code_and_domain_tag() -> None:
     codes = {code: path.name for path, text in sources(*_SPEAK) for code in _RAISED.findall(text)}
     assert len(codes) > 150
     assert not {code: name for code, name in codes.items() if f"`{code}`" not in PROTOCOL}
@@ -93,7 +93,7 @@ def test_the_protocol_has_every_code_and_tag() -> None:
     assert not {tag for tag in tags if tag not in PROTOCOL}
 
 
-def test_the_protocol_has_the_limits_of_a_call() -> None:
+def test_the_protocol_docs_state_the_actual_limits_of_a_sync_request() -> None:
     shown = dict(re.findall(r"^\| `(\w+)` \| (\d+) \|", PROTOCOL, re.M))
     sizes = {
         **node_api_limits.MAX_SYNC_ITEMS,
@@ -108,7 +108,7 @@ def test_the_protocol_has_the_limits_of_a_call() -> None:
     assert shown == {name: str(limit) for name, limit in sizes.items()}
 
 
-def test_every_setting_is_shown_and_every_limit_with_its_default() -> None:
+def test_the_settings_page_lists_every_setting_and_the_default_of_every_limit() -> None:
     page = (DOCS / "reference/settings.md").read_text()
     production = (ROOT / "config" / "settings" / "production.py").read_text()
     read = set(re.findall(r'\b[a-z_]+\(\s*"([A-Z][A-Z_]+)"', production))
@@ -152,7 +152,7 @@ def test_a_rollback_to_0_3_0_reverses_nothing() -> None:
 
 
 @pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
-def test_the_way_back_takes_every_later_migration_back(version: str) -> None:
+def test_the_documented_downgrade_reverses_every_later_migration(version: str) -> None:
     newest = {app: name[:4] for app, name in sorted(TODAY.migrations())}
     released = dict.fromkeys(newest, "0001") | RELEASED_MIGRATIONS[version]
     needed = {app: target for app, target in released.items() if target != newest[app]}
@@ -182,7 +182,7 @@ def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
 
 
 @pytest.mark.slow
-def test_every_rule_is_stated_and_held() -> None:
+def test_every_security_rule_is_documented_and_cited_in_the_files_that_it_lists() -> None:
     rules = dict(re.findall(r"^\* \*\*(R\d+)\*\* (.*?)(?=^\* \*\*R|^#)", SECURITY, re.M | re.S))
     cited = {rule for _, text in sources(*PRODUCT, "tests") for rule in re.findall(r"\bR\d+\b", text)}
     assert cited <= set(rules) == {f"R{number}" for number in range(1, 38)}

@@ -69,7 +69,7 @@ def test_in_ci_a_missing_file_is_a_failure(clone: Path) -> None:
     assert f"{NAME}, which is required with CI=true" in result.stdout
 
 
-def test_with_the_file_every_case_runs(clone: Path) -> None:
+def test_every_case_runs_if_the_shared_file_exists(clone: Path) -> None:
     file = clone.parent / "shared" / NAME
     file.parent.mkdir(parents=True)
     file.write_text("[[1, 1], [2, 2]]")
@@ -86,7 +86,7 @@ def test_bin_test_adds_up_the_skips_of_its_stages(clone: Path, capsys: pytest.Ca
     assert "3 tests were skipped" in capsys.readouterr().out
 
 
-def test_no_test_finds_the_folder_by_itself() -> None:
+def test_no_test_hardcodes_the_path_of_the_shared_folder() -> None:
     own = {Path(__file__), Path(shared_files.__file__)}
     files = [path for path in (ROOT / "tests").rglob("*.py") if path not in own]
     assert [path for path in files if re.search(r'/ "shared["/]|"\.\./shared', path.read_text())] == []

@@ -217,7 +217,7 @@ def _required_migrations() -> frozenset[tuple[str, str]]:
 
 
 def _probe_audit_log() -> str:
-    """Check that the audit log accepts an event (T10).
+    """Check that the audit log accepts an event.
 
     The event is rolled back, but the surrounding transaction has written to the write-ahead log. Its commit
     therefore waits for the disk and for synchronous standbys like any other commit.

@@ -162,7 +162,7 @@ class Delivery(models.Model):
 
 
 class Attempt(models.Model):
-    """One delivery attempt with the endpoint's response, truncated and with secrets masked (W12)."""
+    """One delivery attempt with the endpoint's response, truncated and with secrets masked."""
 
     delivery = models.ForeignKey(Delivery, on_delete=models.CASCADE, related_name="log", db_index=False)
     request_headers = models.JSONField()

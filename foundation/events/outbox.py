@@ -24,7 +24,7 @@ _STORED_TEMPLATES = CompiledQuery(
 def emit(
     *, organisation_id: str, type: str, data: dict[str, Any], resource_version: int | None = None
 ) -> OutboxEvent:
-    """Add an event and its deliveries in the caller's transaction, so that they commit with the change (W09).
+    """Add an event and its deliveries in the caller's transaction, so that they commit with the change.
 
     `data` must have a `data_type` and should be minimal: ids, states and public keys. `resource_version` is
     the version of the affected object, if it has one. Raises ValueError if `type` is not in the catalogue.

@@ -1,4 +1,4 @@
-"""Login sessions, and the middleware that ends a session when its role or credential changes (A15)."""
+"""Login sessions, and the middleware that ends a session when its role or credential changes."""
 
 import time
 from collections.abc import Awaitable, Callable

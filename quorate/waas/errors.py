@@ -18,7 +18,7 @@ def malformed(field: str, message: str) -> WalletError:
 
 
 def not_found(object_name: str) -> WalletError:
-    """Return the 404 error for an unknown object. Another user's object gives the same error (A01)."""
+    """Return the 404 error for an unknown object. Another user's object gives the same error."""
     return WalletError(404, f"{object_name.replace(' ', '_')}_not_found", f"{object_name} not found")
 
 

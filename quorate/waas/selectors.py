@@ -25,7 +25,7 @@ def parse_uuid(text: str, field: str) -> UUID:
 def get_wallet(caller: WalletCaller, wallet_id: str) -> Wallet:
     """Return the caller's wallet with this id.
 
-    Raises `WalletError` 400 for a malformed id, and 404 for a wallet that is not the caller's (A01).
+    Raises `WalletError` 400 for a malformed id, and 404 for a wallet that is not the caller's.
     """
     return _first_or_404(caller_wallets(caller).filter(pk=parse_uuid(wallet_id, "walletId")))
 
@@ -100,7 +100,7 @@ def get_ceremony(caller: WalletCaller, room_id: str) -> Ceremony:
 def find_wallets_with_same_key(wallet: Wallet) -> list[Wallet]:
     """Return the same user's earlier wallets that sign with the key of this imported wallet, oldest first.
 
-    Other users' wallets are never returned, because that would tell one user about another (A01).
+    Other users' wallets are never returned, because that would tell one user about another.
     """
     if not (wallet.imported and wallet.root_key):
         return []

@@ -92,7 +92,7 @@ def _handle_failure(lease: Lease[WebhookEndpoint], last: AttemptResult, now: dat
 
 
 def _disable(endpoint: WebhookEndpoint, reason: str) -> None:
-    """Deactivate the endpoint, and tell its owners by e-mail and through their other endpoints (W08)."""
+    """Deactivate the endpoint, and tell its owners by e-mail and through their other endpoints."""
     WebhookEndpoint.objects.filter(pk=endpoint.pk).update(
         status=EndpointStatus.INACTIVE, disabled_reason=reason, updated_at=timezone.now()
     )

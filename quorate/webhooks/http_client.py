@@ -113,7 +113,7 @@ class _ResponseTooLargeError(Exception):
 class _DeadlineMixin:
     """A socket mixin that gives each read only the time left until a deadline.
 
-    A server therefore cannot hold the connection by sending data slowly (W04).
+    A server therefore cannot hold the connection by sending data slowly.
     """
 
     deadline = float("inf")
@@ -133,7 +133,7 @@ class _DeadlineTlsSocket(_DeadlineMixin, ssl.SSLSocket):
 
 
 class _PinnedConnection(HTTPConnection):
-    """An HTTP connection to already checked IP addresses, which prevents DNS rebinding (W02)."""
+    """An HTTP connection to already checked IP addresses, which prevents DNS rebinding."""
 
     sock: Any
 
@@ -210,7 +210,7 @@ def _elapsed_ms(started_at: float) -> int:
 
 
 def _describe_failure(error: Exception) -> str:
-    """Return a fixed description of the error. The exception's text could reveal parts of the URL (W12)."""
+    """Return a fixed description of the error. The exception's text could reveal parts of the URL."""
     match error:
         case ForbiddenUrlError():
             return f"not sent: the URL {error}"

@@ -106,7 +106,7 @@ def update_endpoint(
 
 
 def rotate_secret(*, actor: Actor, endpoint: WebhookEndpoint, overlap_hours: int) -> WebhookEndpoint:
-    """Switch the endpoint to new signing secrets. The old secrets also sign for `overlap_hours` (W06).
+    """Switch the endpoint to new signing secrets. The old secrets also sign for `overlap_hours`.
 
     Raises ServiceError 2006 for an invalid overlap, or 2029 after a concurrent rotation.
     """
@@ -130,7 +130,7 @@ def rotate_secret(*, actor: Actor, endpoint: WebhookEndpoint, overlap_hours: int
 
 
 def resend(*, actor: Actor, delivery: Delivery, delivered: bool = False) -> Delivery:
-    """Retry a delivery now, with a fresh retry schedule and the same webhook-id (W10).
+    """Retry a delivery now, with a fresh retry schedule and the same webhook-id.
 
     A successful delivery is resent only if `delivered` is true. Raises ServiceError 2029.
     """
@@ -156,7 +156,7 @@ def resend_since(
     until: datetime | None = None,
     delivered: bool = False,
 ) -> int:
-    """Resend the events that an endpoint missed in a time range, and return their number (W10).
+    """Resend the events that an endpoint missed in a time range, and return their number.
 
     This includes events from while the endpoint was inactive. If `delivered` is true, successful deliveries
     are resent as well. Raises ServiceError 2006 if the range is empty or has too many events, or 2029 if the

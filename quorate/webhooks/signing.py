@@ -79,7 +79,7 @@ class WebhookSigner:
         }
 
     def mask_secrets(self, text: str) -> str:
-        """Mask the endpoint's secrets in `text`, because a receiver's error page may echo them (W12)."""
+        """Mask the endpoint's secrets in `text`, because a receiver's error page may echo them."""
         text = _SECRET_PATTERN.sub(_MASK, text)
         for generation in self.secrets:
             text = text.replace(generation.secret.removeprefix(_PREFIX), _MASK)
@@ -87,7 +87,7 @@ class WebhookSigner:
 
 
 def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[EndpointSecrets, ...]:
-    """Return the endpoint's current secrets, then the previous ones during their overlap period (W06)."""
+    """Return the endpoint's current secrets, then the previous ones during their overlap period."""
     generations = [endpoint.secret_generation]
     if endpoint.previous_secret_until is not None and now < endpoint.previous_secret_until:
         generations.append(endpoint.secret_generation - 1)

@@ -1,4 +1,4 @@
-"""SSRF protection for webhooks: which URLs are accepted and which IP addresses may be contacted (W01, W02).
+"""SSRF protection for webhooks: which URLs are accepted and which IP addresses may be contacted.
 
 A URL is checked when its endpoint is created, so that its owner gets an error early. It is checked again for
 every connection, because DNS records can change.

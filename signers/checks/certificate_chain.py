@@ -157,7 +157,7 @@ def check_newest(
     *,
     retired_too: bool = False,
 ) -> None:
-    """Refuse a share set that was replaced or retired, because it may neither deal nor vote (test 47).
+    """Refuse a share set that was replaced or retired, because it may neither deal nor vote.
 
     `epoch` is the epoch of the set that `reference` names, or 0 if it names none. `side` is "source" or
     "target". With `retired_too` a retired set is accepted, as the target of an Erase. Raises RefusalError

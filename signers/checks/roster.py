@@ -42,7 +42,7 @@ class TrustedPeers:
             manifest = Manifest.parse(data)
         except (CanonicalError, WireError) as error:
             # The parser reports only an invalid card. The cause may be keys that were swapped under a pinned
-            # node id (N01), which deserves its own refusal.
+            # node id, which deserves its own refusal.
             if isinstance(error, WireError):
                 self._check_swapped_keys(parse_canonical(data))
             raise RefusalError("bad_manifest", str(error)) from None
@@ -71,7 +71,7 @@ class TrustedPeers:
             )
 
     def check_recipient(self, recipient: ExportRecipient, vault_id: str) -> None:
-        """Check that an Export goes to a pinned node, and to a key that the recipient has signed (N20).
+        """Check that an Export goes to a pinned node, and to a key that the recipient has signed.
 
         Raises RefusalError: unpinned_node, service_has_key, forged_recipient.
         """

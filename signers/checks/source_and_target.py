@@ -31,7 +31,7 @@ def check_no_key_yet(store: NodeStore, data_key: DataKey, intent: Intent) -> Non
 
 
 def check_importer_has_keys(store: NodeStore, own_id: str, intent: Intent) -> None:
-    """Refuse an Import with this node as importer unless its operator loaded exactly these keys (N21)."""
+    """Refuse an Import with this node as importer unless its operator loaded exactly these keys."""
     if intent.importer is None or intent.importer.node_id != own_id:
         return
     if store.private_keys.get(import_name(intent.vault_id, intent.expected)) is None:

@@ -1,4 +1,4 @@
-"""The rules for what each request type may change (R11, R16, R26; tests 37, 44, 46)."""
+"""The rules for what each request type may change (R11, R16, R26)."""
 
 from mpc.certificate import Certificate
 from signers.errors import RefusalError
@@ -130,8 +130,7 @@ def _check_recovery(
         current = _check_next_epoch(intent, held)
         before, after = list(holders_of(current)), list(manifest.node_ids)
         new_by_old = _check_replacements(intent, before, after)
-        # Tests 44 and 46: a Recovery puts new nodes at the positions of replaced ones and changes nothing
-        # else.
+        # A Recovery puts new nodes at the positions of replaced ones and changes nothing else.
         if [new_by_old.get(node_id, node_id) for node_id in before] != after:
             raise RefusalError(
                 "members_changed",
@@ -308,7 +307,7 @@ def _check_next_epoch(intent: Intent, held: Certificate | None) -> Certificate:
 
 
 def _check_same_threshold(intent: Intent, current: Certificate) -> None:
-    # Test 37: only a Reshare may change the threshold.
+    # Only a Reshare may change the threshold.
     if intent.target.threshold != current.statement.context.threshold:
         raise RefusalError(
             "threshold_changed",

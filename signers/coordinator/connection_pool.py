@@ -187,8 +187,7 @@ def _send_request(
     connection: client.HTTPConnection, path: str, content: bytes, headers: Mapping[str, str]
 ) -> client.HTTPResponse:
     """Write a POST request to the connection, and return the response once its headers have arrived."""
-    # This also sends `Accept-Encoding: identity`, so that a small response cannot decompress to a huge one
-    # (N06).
+    # This also sends `Accept-Encoding: identity`, so that a small response cannot decompress to a huge one.
     connection.putrequest("POST", _request_target(path))
     for name, value in headers.items():
         connection.putheader(name, value)

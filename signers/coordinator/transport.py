@@ -50,7 +50,7 @@ ITEMS_PATH, STREAM_PATH, SETUP_PATH = "/node/v1/items", "/node/v1/stream", "/nod
 ATTACHMENT_PATH, PROPOSALS_PATH, PAIR_PATH = "/node/v1/attachment", "/node/v1/proposals", "/node/v1/pair"
 PASSKEYS_PATH = "/node/v1/passkeys"
 # This is enough for a round in which 14 other signers send the messages for 64 ECDSA signatures. A longer
-# response is dropped without being parsed (N06).
+# response is dropped without being parsed.
 MAX_RESPONSE_BYTES = 52 << 20
 _READ_MARGIN_S = 20.0
 # The coordinator sends a heartbeat on the stream every 15 seconds.

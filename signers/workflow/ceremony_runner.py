@@ -336,9 +336,7 @@ class CeremonyRunner:
         if share.statement.context != ceremony.context or share.index != ceremony.index:
             raise SessionAbort("bad_result", "the resulting share does not belong to this session")
         if ceremony.intent.expected and expected_keys(share.statement) != ceremony.intent.expected:
-            raise SessionAbort(
-                "key_mismatch", "the new shares belong to a different root key or chain code"
-            )  # N11
+            raise SessionAbort("key_mismatch", "the new shares belong to a different root key or chain code")
         share.verify()
         draft = ShareRecord.for_ceremony(ceremony.context, record.vault_id, target.group_id, PREPARED)
         associated_data = share_associated_data(draft, self._identity.node_id)

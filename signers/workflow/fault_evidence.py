@@ -16,7 +16,7 @@ def store_envelope_evidence(store: NodeStore, record: SessionRecord, error: Sess
     if isinstance(error, Equivocation):
         store.evidence.add(record.session_id, EQUIVOCATION, error.first, error.second)
     elif isinstance(error, ForeignMessage):
-        # N05: a message from another session that this node knows is only a replay, and is no evidence.
+        # A message from another session that this node knows is only a replay, and is no evidence.
         own_envelope = store.sessions.outgoing(record.session_id, record.round)
         foreign = error.envelope.session_id.hex()
         replayed = foreign != record.session_id and store.sessions.get(foreign) is not None
@@ -32,7 +32,7 @@ def store_protocol_evidence(
 
     The message is also stored as this node received it; if the echoes differ, the messages of the previous
     round are. If another participant or the coordinator has a different message from the same sender and
-    round, the two prove that the sender equivocated (N03).
+    round, the two prove that the sender equivocated.
     """
     own_envelope = store.sessions.outgoing(record.session_id, record.round)
     if own_envelope is None or error.index not in envelopes:

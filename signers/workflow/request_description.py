@@ -272,7 +272,7 @@ def _approver_lines(request: ShownRequest) -> list[str]:
 
 
 def lookalike_warnings(text: str, where: str) -> list[str]:
-    """Return a warning if a word mixes alphabets, since its letters may imitate other letters (A13)."""
+    """Return a warning if a word mixes alphabets, since its letters may imitate other letters."""
     mixed = [ascii(word)[1:-1] for word in sanitize(text, None).split() if mixes_alphabets(word)]
     return [f"WARNING: LOOK-ALIKE CHARACTERS in {where}: {', '.join(mixed)}"] if mixed else []
 

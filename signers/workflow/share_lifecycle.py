@@ -84,7 +84,7 @@ class ShareLifecycle:
         """Check that the certificate matches the share that this node prepared, and mark it as final."""
         held = self._store.shares.of_session(record.session_id)
         if held is None:
-            # The certificate carries this node's own `activated` signature, so the share was here once (N07).
+            # The certificate carries this node's own `activated` signature, so the share was here once.
             raise ShareMissing(
                 "certificate_without_share",
                 "the share set has a certificate, but this node has no share of it",
@@ -304,7 +304,7 @@ class ShareLifecycle:
         return held is not None and held.state != share_set_rules.ABANDONED
 
     def _handle_left_out(self, vault_id: str, certificate: Certificate) -> bool:
-        """Handle a later set that was created without this node (N24), and retire here what its intent
+        """Handle a later set that was created without this node, and retire here what its intent
         retires.
         """
         context = certificate.statement.context
@@ -342,9 +342,7 @@ class ShareLifecycle:
     # Rollback detection
 
     def _quarantine_restored(self, vault_id: str, certificate: Certificate) -> bool:
-        """Quarantine this node, which signed for a set but lacks its share: its store was rolled back (N07,
-        N08).
-        """
+        """Quarantine this node, which signed for a set but lacks its share: its store was rolled back."""
         context = certificate.statement.context
         return self._quarantine(
             vault_id,

@@ -41,7 +41,7 @@ class StateReporter:
             try:
                 response = self._send_changes(transport, outbox, wait_ms, epochs, digests)
             except TransportError:
-                # The coordinator may come back from an older dump, and must then see its gaps at once (D03).
+                # The coordinator may come back from an older dump, and must then see its gaps at once.
                 self._epochs.repeat_all()
                 raise
             if response is not None:

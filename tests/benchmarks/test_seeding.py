@@ -12,7 +12,7 @@ from tss import job_queue, retention
 from tss.models import OPEN_STATES, Message, TssRequest
 
 
-def test_copies_are_listed_filtered_and_found(tenant: Tenant) -> None:
+def test_seeded_requests_can_be_listed_filtered_and_searched(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     like = tenant.request(vault_id, tenant.group(vault_id))
     before, indexes = OutboxEvent.objects.count(), names_of_indexes()
@@ -30,7 +30,7 @@ def test_copies_are_listed_filtered_and_found(tenant: Tenant) -> None:
 
 
 @pytest.mark.django_db(transaction=True)
-def test_copies_of_a_sign_are_whole_and_ask_nothing_of_the_site() -> None:
+def test_seeded_sign_requests_have_all_related_rows_and_leave_no_background_work() -> None:
     coordinator = SimulatedCoordinator.with_key()
     like = coordinator.sign(coordinator.started(**sign_params()))
     indexes, messages = names_of_indexes(), Message.objects.count()

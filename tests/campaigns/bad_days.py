@@ -1,7 +1,7 @@
 """Operational failures that occur over years of running a coordinator.
 
-Each case runs on a complete production stack, which must keep working afterwards. `bin/bad-days` runs all
-cases.
+Each case runs on a complete production stack, which must keep working afterwards. `bin/campaign bad-days`
+runs all cases.
 """
 
 import argparse
@@ -80,7 +80,7 @@ def _documented_commands(first: str) -> str:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="bin/bad-days", description=__doc__)
+    parser = argparse.ArgumentParser(prog="bin/campaign bad-days", description=__doc__)
     parser.add_argument("--only", default="", help="cases whose name contains this")
     options = parser.parse_args()
     broken = 0

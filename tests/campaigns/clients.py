@@ -197,14 +197,14 @@ def _read_demo_state(state: Path) -> dict[str, Any]:
 
 def main() -> int:
     argparse.ArgumentParser(
-        prog="bin/clients", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="bin/campaign clients", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     ).parse_args()
     print("Starting a demo for them ...", flush=True)
     try:
         with tempfile.TemporaryDirectory(prefix="quorate-clients-") as folder, demo(Path(folder)) as record:
             return try_all(clients(), record)
     except ProcessDied as error:
-        print(f"bin/clients: {error}", file=sys.stderr)
+        print(f"bin/campaign clients: {error}", file=sys.stderr)
         return 1
 
 

@@ -278,7 +278,7 @@ def run_stages(folder, base):
     try:
         run(base, folder, say)
     except ServiceError as error:
-        print(f"bin/image: {error}", file=sys.stderr)
+        print(f"bin/campaign image: {error}", file=sys.stderr)
         return 2
     except (AssertionError, ProcessDied) as error:
         print(f"BROKEN: {error}", file=sys.stderr)
@@ -293,7 +293,7 @@ def say(line):
 
 def main():
     parser = argparse.ArgumentParser(
-        prog="bin/image", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="bin/campaign image", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument(
         "--base", metavar="IMAGE", help="a Python image instead, by any name that `buildah pull` takes"
@@ -313,10 +313,10 @@ def main():
         folder.chmod(0o711)
         return run_in_namespaces(folder, sys.argv[1:])
     except ServiceError as error:
-        print(f"bin/image: {error}", file=sys.stderr)
+        print(f"bin/campaign image: {error}", file=sys.stderr)
         return 2
     except KeyboardInterrupt:
-        print("bin/image: interrupted", file=sys.stderr)
+        print("bin/campaign image: interrupted", file=sys.stderr)
         return 130
 
 

@@ -1,7 +1,7 @@
 """Infrastructure faults under a coordinator. In each case it must recover by itself or report the cause.
 
 Postgres restarts while it holds a node's store, Redis runs out of memory, and clocks are skewed or change
-during a ceremony. `bin/bad-days --only machines` runs all cases on one production stack.
+during a ceremony. `bin/campaign bad-days --only machines` runs all cases on one production stack.
 """
 
 import subprocess

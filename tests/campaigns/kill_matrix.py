@@ -6,7 +6,8 @@ request must end in Success or in a failure with a reason. Afterwards every grou
 coordinator's epoch in its own store, and another Refresh with these shares must succeed with the same root
 keys. So either the old epoch or the new epoch is always usable (R25, R26).
 
-`bin/kill-matrix` runs all cells and prints the table. Then it runs the signing cases of kill_signing.py.
+`bin/campaign kill-matrix` runs all cells and prints the table. Then it runs the signing cases of
+kill_signing.py.
 """
 
 import argparse
@@ -256,7 +257,7 @@ def campaign(cells: list[Cell], say: Callable[[str], None]) -> dict[Cell, CellOu
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="bin/kill-matrix", description=__doc__)
+    parser = argparse.ArgumentParser(prog="bin/campaign kill-matrix", description=__doc__)
     parser.add_argument(
         "--only", default="", help="cells whose name contains this, as in Refresh/worker or Sign/"
     )

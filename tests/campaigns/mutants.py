@@ -1,7 +1,7 @@
 """Mutation testing: breaks the checks that guard keys, money and privacy, one at a time, and reports whether
 a test fails.
 
-    bin/mutants [MODULE...] [--minutes N] [--quick] [--only REGEX] [-k TESTS] [--list]
+    bin/campaign mutants [MODULE...] [--minutes N] [--quick] [--only REGEX] [-k TESTS] [--list]
 
 mutation_targets.toml lists the modules and the test files that cover them: what a node checks, decides,
 stores and erases; how votes are counted, how requests end, and who deals after a failure; which addresses get
@@ -49,7 +49,7 @@ _GET_FLAGS, _SET_FLAGS, _UP = 0x8913, 0x8914, 1  # SIOCGIFFLAGS, SIOCSIFFLAGS, I
 def main(arguments: list[str]) -> int:
     """Try the mutants of the named modules, or of all modules."""
     parser = argparse.ArgumentParser(
-        prog="bin/mutants", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="bin/campaign mutants", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument(
         "modules",
@@ -83,10 +83,13 @@ def main(arguments: list[str]) -> int:
             choice = [f"--only={options.only}", "-k", options.k, *["--quick"] * options.quick]
             failing = _try_all(modules, time.time() + 60 * options.minutes, choice)
         except (ServiceError, NetworkNotIsolated) as error:
-            print(f"bin/mutants: {error}", file=sys.stderr)
+            print(f"bin/campaign mutants: {error}", file=sys.stderr)
             return 2
         if failing:
-            print(f"bin/mutants: tests fail without any change of {', '.join(failing)}", file=sys.stderr)
+            print(
+                f"bin/campaign mutants: tests fail without any change of {', '.join(failing)}",
+                file=sys.stderr,
+            )
             return 2
     return _report(modules)
 

@@ -1,4 +1,4 @@
-"""The pytest plugin of bin/mutants. It runs the tests once unchanged, then for each mutant the tests that
+"""The pytest plugin for mutants. It runs the tests once unchanged, then for each mutant the tests that
 reach it.
 
 A new pytest process for each mutant would spend its time on Django and on cached fixtures. Here the first run

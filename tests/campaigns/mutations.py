@@ -1,4 +1,4 @@
-"""The mutation operators of bin/mutants. Each removes one check from a function or makes it always pass.
+"""The mutation operators. Each removes one check from a function or makes it always pass.
 
 Strings and numbers are not mutated. The operators of cosmic-ray provide loops that never run, handlers that
 do not catch, and limits that are off by one. The operators here provide the rest, on the same parso trees.

@@ -1,4 +1,4 @@
-"""Tests of the result table and exit code of bin/clients. Small scripts replace the real SDKs."""
+"""Tests of the result table and exit code of bin/campaign clients. Small scripts replace the real SDKs."""
 
 import sys
 
@@ -30,7 +30,7 @@ def client(tmp_path):
     return make
 
 
-def test_a_client_that_fails_fails_the_command(client, capsys):
+def test_the_command_exits_with_status_1_if_any_client_fails(client, capsys):
     chosen = [
         client("good"),
         client("wrong", PROGRAM % (False, WAAS)),
@@ -56,6 +56,6 @@ def test_a_client_that_fails_fails_the_command(client, capsys):
     assert "silent 1.0: JSONDecodeError" in below
 
 
-def test_clients_that_cannot_run_fail_nothing_unless_none_can(client):
+def test_unavailable_clients_fail_the_command_only_if_no_client_can_run(client):
     assert try_all([client("good"), client("not-made", environment="missing")], {"waas": WAAS}) == 0
     assert try_all([client("not-made", environment="missing")], {"waas": WAAS}) == 1

@@ -23,7 +23,7 @@ def test_signing_has_resumed_when_the_last_caller_is_served_at_normal_speed_agai
     assert find_resumption([unaffected, stalled], 10, slow_s=2) == 21
 
 
-def test_one_lucky_request_is_no_recovery():
+def test_one_fast_request_before_a_slow_one_does_not_count_as_resumed_signing():
     assert find_resumption([calls((10, 11), (11, 40), (40, 41))], 10, slow_s=2) == 41
     assert find_resumption([calls((10, 11), (11, 40))], 10, slow_s=2) is None
     assert find_resumption([calls((8, 9))], 10, slow_s=2) is None
@@ -43,13 +43,13 @@ def test_one_lucky_request_is_no_recovery():
         (MACHINE_DOWN, HealthCheck("b", "/readyz", 110, 0.1, 503), "returned 503 although"),
     ],
 )
-def test_a_health_check_must_match_the_outage(outage, check, problem):
+def test_a_health_check_result_that_contradicts_the_outage_is_reported(outage, check, problem):
     found = judge_health_checks([check], [outage])
     assert len(found) == bool(problem)
     assert all(problem in text for text in found)
 
 
-def test_an_outage_needs_an_alert_and_an_alert_needs_an_outage():
+def test_missing_and_false_alerts_are_reported_as_problems():
     down = Alert("QuorateDown", "a", critical=True, firing=False)
     assert judge_alerts([down], [MACHINE_DOWN], about_redis=False) == []
     no_worker = Alert("QuorateNoWorker", "a", critical=True, firing=False)

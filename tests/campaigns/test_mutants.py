@@ -1,4 +1,4 @@
-"""Tests of bin/mutants on a small case: one module, and the mutants that its tests do not detect."""
+"""Tests of bin/campaign mutants on a small case: one module, and the mutants that its tests do not detect."""
 
 import json
 import socket
@@ -84,13 +84,13 @@ def test_only_passes_once():
         ("return a", []),
     ],
 )
-def test_what_is_broken(line: str, broken: list[str]) -> None:
+def test_each_kind_of_statement_yields_the_expected_mutants(line: str, broken: list[str]) -> None:
     found = mutants(f"def f():\n    {line}\n")
     assert sorted(each.change.partition(" -> ")[2] for each in found) == broken
 
 
 @pytest.mark.slow
-def test_what_no_test_notices_is_found(tmp_path: Path) -> None:
+def test_mutants_that_no_test_catches_are_recorded_as_survivors(tmp_path: Path) -> None:
     door = tmp_path / "door.py"
     door.write_text(DOOR)
     (tmp_path / "test_door.py").write_text(TESTS)
@@ -109,7 +109,7 @@ def test_what_no_test_notices_is_found(tmp_path: Path) -> None:
     assert caught["if age <= youngest or banned:"].endswith("::test_guests")
 
 
-def test_what_was_not_tried_counts(
+def test_untried_mutants_are_counted_and_make_the_command_exit_with_status_3(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     module = "wire/votes/passkey_approval.py"
@@ -126,7 +126,7 @@ def test_what_was_not_tried_counts(
     assert [untried for _, _, untried, *_ in rows] == [str(len(changes)), "0", "0"]
 
 
-def test_what_is_settled_holds_for_the_same_function_and_reasons(
+def test_settled_results_are_reused_only_while_the_function_and_reasons_are_unchanged(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(settled, "SETTLED", tmp_path / "settled.json")
@@ -155,7 +155,9 @@ def test_what_is_settled_holds_for_the_same_function_and_reasons(
     assert not settled.load_settled_results("wall.py", functions)
 
 
-def test_a_record_goes_on_from_what_is_settled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_new_record_starts_from_the_settled_results(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(settled, "SETTLED", tmp_path / "settled.json")
     module = "wire/votes/passkey_approval.py"
     functions = Record(module, tmp_path / "here").functions
@@ -167,14 +169,14 @@ def test_a_record_goes_on_from_what_is_settled(tmp_path: Path, monkeypatch: pyte
     assert change not in Record(module, tmp_path / "here", [Path(__file__)]).results
 
 
-def test_it_does_not_run_where_another_machine_can_be_reached() -> None:
+def test_the_campaign_refuses_to_run_without_network_isolation() -> None:
     if {name for _, name in socket.if_nameindex()} == {"lo"}:
         pytest.skip("this machine has loopback alone")
     with pytest.raises(NetworkNotIsolated, match="leads to other machines"):
         raise_loopback()
 
 
-def test_the_modules_and_their_tests_are_there() -> None:
+def test_every_listed_target_module_and_test_file_exists() -> None:
     for modules, tests in HELD:
         assert not [name for name in (*modules, *tests) if not (ROOT / name).is_file()]
     assert tomllib.loads(SURVIVORS.read_text()).keys() <= {"*", *MODULES}
@@ -197,6 +199,6 @@ def test_every_module_that_may_check_money_or_approvals_is_a_target_or_has_a_rea
     assert not [module for module in exempt if module.startswith("signers/checks/")]
 
 
-def test_a_reason_may_be_for_many_changes() -> None:
+def test_a_survivor_entry_with_an_ellipsis_matches_as_a_wildcard() -> None:
     assert entry_matches("f: if ... -> if False:", "g: a() -> pass", "f: if a or b: -> if False:")
     assert not entry_matches("f: if ... -> if False:", "f: if a or b: -> if b:", "g: if a: -> if False:")

@@ -363,7 +363,7 @@ def save_state(before: Program, archive: Path) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(
-        prog="bin/upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="bin/campaign upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--release", choices=RELEASES, help="upgrade from this release only (default: each)")
     parser.add_argument(
@@ -388,7 +388,7 @@ def main() -> int:
                     Upgrade(before, at, say).run()
                 open_demo(before, Path(folder, "demo"), say)
     except (ReleaseUnavailable, ServiceError) as error:
-        print(f"bin/upgrade: {error}", file=sys.stderr)
+        print(f"bin/campaign upgrade: {error}", file=sys.stderr)
         return 2
     except (AssertionError, ProcessDied) as error:
         print(f"BROKEN: {error}", file=sys.stderr)

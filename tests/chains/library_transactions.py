@@ -1,7 +1,7 @@
 """Transactions as web3.js, spl-token, tronweb and cosmjs build them, and an address book for them.
 
-tests/live/chains/build_transactions.mjs builds them, and `bin/chains` compares them with the JSON file. The
-messages of Solana's current clients come from tests/live/differential/build_with_kit.cjs.
+tests/live/chains/build_transactions.mjs builds them, and `bin/campaign chains` compares them with the JSON
+file. The messages of Solana's current clients come from tests/live/differential/build_with_kit.cjs.
 """
 
 import json

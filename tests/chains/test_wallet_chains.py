@@ -15,7 +15,7 @@ ROOT = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(b"\x07" * 32).enco
 ED_ROOT = ExtendedPublicKey("ed25519", ED25519.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
 
 
-def test_the_address_of_secret_1_on_ethereum() -> None:
+def test_private_key_1_gives_its_known_ethereum_address() -> None:
     key = PublicKey.from_valid_secret(b"\x00" * 31 + b"\x01").format()
     assert get_wallet_chain("EVM").address(key) == "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf"
 
@@ -38,7 +38,7 @@ def test_bitcoin_addresses_are_those_of_an_independent_library(secret: bytes) ->
     )
 
 
-def test_a_taproot_signature_is_for_the_address() -> None:
+def test_the_tweaked_taproot_signing_key_matches_the_key_of_the_address() -> None:
     """BIP 341: the key that signs is the internal key with its tweak."""
     item = get_wallet_chain("BTC", "taproot").signing_item("0x" + "ab" * 32, formatted=True, root=ROOT)
     internal = SECP256K1.parse_point(b"\x02" + ROOT.derive(item.path).key[1:])
@@ -58,19 +58,21 @@ def test_solana_signs_texts_and_bytes_as_they_are() -> None:
 
 @pytest.mark.parametrize("message", ["", "0x", "zz", "ab" * 31, "ab" * 33, "0x0x" + "ab" * 32])
 @pytest.mark.parametrize("chain", [get_wallet_chain("EVM"), get_wallet_chain("BTC")])
-def test_a_formatted_message_is_a_digest(chain: WalletChain, message: str) -> None:
+def test_a_formatted_message_that_is_not_a_32_byte_hex_digest_is_refused(
+    chain: WalletChain, message: str
+) -> None:
     with pytest.raises(ChainError) as refused:
         chain.signing_item(message, formatted=True, root=ROOT)
     assert refused.value.code == "invalid_message"
 
 
-def test_bitcoin_signs_no_plain_text() -> None:
+def test_a_plain_text_message_is_refused_for_bitcoin() -> None:
     with pytest.raises(ChainError, match="isFormatted"):
         get_wallet_chain("BTC").signing_item("hello", formatted=False, root=ROOT)
 
 
 @pytest.mark.parametrize(("name", "kind"), [("ALEO", ""), ("", ""), ("evm", ""), ("BTC", "legacy")])
-def test_unknown_chains_say_which_are_known(name: str, kind: str) -> None:
+def test_an_unknown_chain_is_refused_with_the_list_of_supported_chains(name: str, kind: str) -> None:
     with pytest.raises(ChainError, match="BTC, EVM, SVM, TEMPO") as refused:
         get_wallet_chain(name, kind)
     assert refused.value.code == "unsupported_waas_chain"

@@ -35,7 +35,7 @@ def with_approval(world: ClientWorld) -> Callable[[Callable[[], httpx2.Response]
     return call
 
 
-def test_a_file_comes_out_signed_once_people_have_approved_it(
+def test_the_sign_command_writes_the_signed_psbt_after_approval(
     world: ClientWorld, command: Command, tmp_path: Path
 ) -> None:
     file = tmp_path / "rent.psbt"
@@ -54,7 +54,9 @@ def test_a_file_comes_out_signed_once_people_have_approved_it(
 
 
 @pytest.mark.paired
-def test_core_has_all_kinds_of_coins_signed_in_one_call(world: ClientWorld, command: Command) -> None:
+def test_the_external_signer_signs_inputs_of_every_script_type_in_one_signtx_call(
+    world: ClientWorld, command: Command
+) -> None:
     code, answer, _ = command("enumerate")
     (signer,) = json.loads(answer)
     descriptors = json.loads(command("--chain", "main", "getdescriptors", "--account", "0")[1])
@@ -81,7 +83,7 @@ def test_core_has_all_kinds_of_coins_signed_in_one_call(world: ClientWorld, comm
     assert sent.vout[0].serialize() == psbt.tx.vout[0].serialize()
 
 
-def test_core_is_told_what_it_cannot_wait_for(
+def test_signtx_cancels_a_payment_that_is_not_approved_automatically_and_says_why(
     world: ClientWorld, command: Command, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(bitcoin_core, "_WAIT_TIMEOUT_S", 0.0)
@@ -94,7 +96,7 @@ def test_core_is_told_what_it_cannot_wait_for(
     assert "does not match the vault's fingerprint" in command("--fingerprint", "00000000", "enumerate")[2]
 
 
-def test_a_watching_wallet_gets_every_descriptor(command: Command) -> None:
+def test_the_descriptors_command_prints_receive_and_change_descriptors_of_each_type(command: Command) -> None:
     _, text, _ = command("descriptors")
     kinds = [Descriptor.from_string(each) for each in text.split()]
     assert [each.keys[0].allowed_derivation.indexes for each in kinds] == [[[0, 1], None]] * 4
@@ -103,7 +105,7 @@ def test_a_watching_wallet_gets_every_descriptor(command: Command) -> None:
     assert all("/1/0]tpub" in each["desc"] for each in imported)
 
 
-def test_what_is_wrong_with_the_configuration_is_said(tmp_path: Path) -> None:
+def test_an_invalid_configuration_file_is_refused_with_its_cause(tmp_path: Path) -> None:
     file = tmp_path / "client.toml"
 
     def refusal() -> str:

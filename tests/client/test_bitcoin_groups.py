@@ -13,7 +13,9 @@ from tss.documents import parse_intent
 __all__ = ["command"]
 
 
-def test_a_second_signing_group_breaks_nothing_and_can_be_named(world, command, tmp_path, monkeypatch):
+def test_the_first_signing_group_stays_the_default_unless_another_is_named(
+    world, command, tmp_path, monkeypatch
+):
     monkeypatch.setattr(bitcoin_core, "_WAIT_TIMEOUT_S", 0.0)
     psbt = build_psbt(world, "p2tr").to_base64()
 
@@ -43,7 +45,7 @@ def test_a_second_signing_group_breaks_nothing_and_can_be_named(world, command, 
 
 
 @pytest.mark.paired
-def test_change_to_each_descriptor_that_core_gets_is_not_a_payment(world):
+def test_outputs_to_the_change_descriptors_are_not_decoded_as_payments(world):
     signer = bitcoin_core.ExternalSigner(world.client().vault("Treasury"))
     xpub = world.coordinator.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
     for descriptor in signer.getdescriptors()["internal"]:

@@ -35,7 +35,7 @@ def service_unavailable(forward: Any) -> httpx2.Response:
 
 
 @pytest.mark.paired
-def test_a_payment_is_signed_once_whatever_the_network_does(world: ClientWorld) -> None:
+def test_a_payment_is_signed_once_despite_lost_responses_and_gateway_errors(world: ClientWorld) -> None:
     vault = world.client().vault("Treasury")
     world.faults += [lose_response, bad_gateway, lose_response, service_unavailable]
     request = vault.sign(evm=PAYMENT, note="Invoice 17")
@@ -63,14 +63,16 @@ def _unsigned(payment: dict[str, Any]) -> str:
     ],
     ids=["typed", "text", "two", "named"],
 )
-def test_everything_that_can_be_asked_for(world: ClientWorld, wanted: dict[str, Any]) -> None:
+def test_sign_accepts_each_payload_kind_and_reuses_a_request_only_by_idempotency_key(
+    world: ClientWorld, wanted: dict[str, Any]
+) -> None:
     vault = world.client().vault(str(world.coordinator.vault.id))
     first, second = (vault.sign(**wanted) for _ in range(2))
     assert first.state == "AwaitingApproval"
     assert (first.id == second.id) == ("idempotency_key" in wanted)
 
 
-def test_it_says_what_a_request_waits_for_and_how_it_ended(world: ClientWorld) -> None:
+def test_wait_raises_a_distinct_error_for_a_pending_rejected_or_cancelled_request(world: ClientWorld) -> None:
     vault = world.client().vault("Treasury")
     request = vault.sign(text="I agree")
     with pytest.raises(StillWaiting, match="is waiting for approval from Holder A") as waiting:
@@ -84,7 +86,9 @@ def test_it_says_what_a_request_waits_for_and_how_it_ended(world: ClientWorld) -
         vault.sign(text="I agree").cancel().wait()
 
 
-def test_it_says_what_lapses_before_people_decide(world: ClientWorld) -> None:
+def test_a_solana_request_warns_that_its_recent_blockhash_may_expire_before_approval(
+    world: ClientWorld,
+) -> None:
     vault = world.client().vault("Treasury")
     (note,) = vault.sign(solana=LASTING).notes
     assert "stays valid until it is broadcast" in note
@@ -94,7 +98,7 @@ def test_it_says_what_lapses_before_people_decide(world: ClientWorld) -> None:
         request.wait(timeout=0)
 
 
-def test_errors_say_what_to_do(world: ClientWorld) -> None:
+def test_client_errors_name_the_cause_or_the_remedy(world: ClientWorld) -> None:
     quorate = world.client()
     with pytest.raises(QuorateError, match=r"No vaults are named Tresaury\. Use the vault's id"):
         quorate.vault("Tresaury")
@@ -124,7 +128,7 @@ def test_a_vault_is_found_on_any_page(world: ClientWorld) -> None:
     assert {world.client().vault(f"Vault {number}").name for number in (0, 59)} == {"Vault 0", "Vault 59"}
 
 
-def test_both_clients_have_the_same_calls() -> None:
+def test_the_sync_and_async_clients_have_the_same_methods_and_parameters() -> None:
     """But for what libraries call without `await`."""
     for one in (client.Quorate, client.Vault, client.Request):
         other = getattr(client, f"Async{one.__name__}")
@@ -157,7 +161,7 @@ def test_signed_asks_the_coordinator_to_wait_and_polls_if_it_does_not(world: Cli
         vault.signed(text="I agree", timeout=0)
 
 
-def test_a_proxy_that_cuts_a_call_that_waits_is_asked_once_more_without(world: ClientWorld) -> None:
+def test_a_long_poll_that_a_proxy_cuts_off_is_retried_without_the_prefer_header(world: ClientWorld) -> None:
     request = world.client().vault("Treasury").sign(text="I agree").cancel()
     world.faults.append(bad_gateway)
     world.seen.clear()
@@ -166,7 +170,7 @@ def test_a_proxy_that_cuts_a_call_that_waits_is_asked_once_more_without(world: C
     assert ["Prefer" in each.headers for each in world.seen[:2]] == [True, False]
 
 
-def test_more_requests_are_waited_for_at_once_than_httpx_has_connections() -> None:
+def test_the_async_client_can_hold_more_than_100_requests_open_at_once() -> None:
     async def run(count: int) -> None:
         all_there = asyncio.Barrier(count)
 

@@ -100,7 +100,7 @@ def test_a_replacement_signs_what_the_client_sent_and_not_what_the_coordinator_r
     assert verify_forwarded_request(world, world.client().request(bump.id).replace()) is None
 
 
-def test_an_external_id_keeps_its_group_and_a_new_one_follows_the_vault(world, monkeypatch):
+def test_a_repeated_external_id_keeps_its_signing_group_and_a_new_id_uses_the_current_one(world, monkeypatch):
     vault, group, other = world.client().vault("Treasury"), str(world.coordinator.group.id), str(uuid.uuid4())
     first = vault.sign(text="I agree", idempotency_key="a")
     serialize = representation.vault_with_signing_group

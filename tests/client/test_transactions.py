@@ -34,7 +34,9 @@ READ = (b"\1", PAYEE, *map(rlp.encode_integer, (3, 1, 2**255, 5)))
     ],
     ids=["legacy", "listed", "usual", "long", "authorizing"],
 )
-def test_they_are_the_same_bytes(fields: dict[str, Any], expected: dict[str, Any]) -> None:
+def test_the_client_encodes_evm_transactions_exactly_like_the_coordinator(
+    fields: dict[str, Any], expected: dict[str, Any]
+) -> None:
     asked = {**COMMON, **fields}
     ours = EvmTransaction(**{**OURS, **expected})
     assert unsigned(asked) == ours.encode()
@@ -51,6 +53,8 @@ def test_they_are_the_same_bytes(fields: dict[str, Any], expected: dict[str, Any
         ({"type": 3}, "type 3"),
     ],
 )
-def test_what_is_wrong_is_named(changes: dict[str, Any], named: str) -> None:
+def test_an_invalid_transaction_raises_a_type_error_that_names_the_field(
+    changes: dict[str, Any], named: str
+) -> None:
     with pytest.raises(TypeError, match=named):
         unsigned({**COMMON, **changes})

@@ -166,7 +166,7 @@ def test_balances_show_what_is_queued_and_which_chain_failed(vault, pipeline):
     assert vault.balances(chain_id=1, address=pipeline.sender) == [working]
 
 
-def test_the_asyncio_client_does_the_same(world, pipeline):
+def test_the_async_client_creates_cancels_and_lists_transfers_and_reads_balances(world, pipeline):
     def in_thread(function, *arguments):
         return sync_to_async(function)(*arguments)
 

@@ -112,7 +112,7 @@ def test_the_coordinator_cannot_choose_the_vault_or_the_path_that_is_signed():
 
 
 @pytest.mark.parametrize("case", VECTORS["sweeps"], ids=lambda case: case["name"])
-def test_a_sweep(case):
+def test_a_sweep_sends_the_requests_and_returns_the_outcome_of_each_vector(case):
     exchanges = list(case["exchanges"])
 
     def respond(request):

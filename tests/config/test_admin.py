@@ -43,7 +43,7 @@ def test_every_model_is_registered() -> None:
 
 
 @pytest.mark.slow
-def test_nobody_changes_a_row(tenant: Tenant) -> None:
+def test_the_admin_refuses_to_add_change_or_delete_any_row(tenant: Tenant) -> None:
     """That the pages are shown: test_every_page.py."""
     ids_of(tenant)
     client, _ = browser(tenant.organisation, "root")
@@ -111,7 +111,9 @@ def logged_in(username: str) -> Browser:
     return client
 
 
-def test_who_administers_the_organisation_now_sees_its_tables(tenant: Tenant, other_tenant: Tenant) -> None:
+def test_only_a_current_administrator_sees_the_tables_of_an_organisation(
+    tenant: Tenant, other_tenant: Tenant
+) -> None:
     client, ann = member(tenant, "ann", "admin")
     services.add_member(
         actor=ACTOR, organisation=other_tenant.organisation, user=ann.user, role="auditor", name="Ann"
@@ -128,7 +130,9 @@ def test_who_administers_the_organisation_now_sees_its_tables(tenant: Tenant, ot
         assert client.get(reverse("admin:vaults_vault_changelist")).status_code == 403
 
 
-def test_site_administration_can_be_taken_away(tenant: Tenant, other_tenant: Tenant) -> None:
+def test_a_former_coordinator_administrator_sees_only_their_own_organisation(
+    tenant: Tenant, other_tenant: Tenant
+) -> None:
     _, user = browser(tenant.organisation, "root")
     services.set_site_administrator(actor=ACTOR, user=user, enabled=False)
     client = Browser()
@@ -139,7 +143,9 @@ def test_site_administration_can_be_taken_away(tenant: Tenant, other_tenant: Ten
     assert other_tenant.api_key.public_key not in keys
 
 
-def test_no_column_is_read_by_asking_for_it(tenant: Tenant, rf: RequestFactory) -> None:
+def test_query_lookups_are_refused_except_on_the_listed_filter_fields(
+    tenant: Tenant, rf: RequestFactory
+) -> None:
     """A pattern that fits or does not gives a secret away letter by letter; also through another table."""
     asked = 0
     for model, table in admin.site._registry.items():
@@ -159,7 +165,7 @@ def test_no_column_is_read_by_asking_for_it(tenant: Tenant, rf: RequestFactory) 
     assert client.get(states, {"state__exact": "open"}).status_code == 200
 
 
-def test_a_filter_offers_what_the_newest_rows_have(tenant: Tenant) -> None:
+def test_a_filter_offers_recent_values_without_a_distinct_query(tenant: Tenant) -> None:
     """To find every value there is, each page would read the whole table."""
     client, _ = browser(tenant.organisation, "root")
     with CaptureQueriesContext(connection) as captured:
@@ -170,7 +176,7 @@ def test_a_filter_offers_what_the_newest_rows_have(tenant: Tenant) -> None:
     assert not [each["sql"] for each in captured if "DISTINCT" in each["sql"]]
 
 
-def test_tables_are_filtered_searched_and_sorted_by_what_they_show() -> None:
+def test_no_table_filters_searches_or_sorts_by_a_hidden_column() -> None:
     """The other ways to ask for rows by a column."""
     for model, table in admin.site._registry.items():
         asked = [*filtered_fields(table), *table.search_fields, *(table.ordering or ()), *table.list_display]
@@ -183,7 +189,7 @@ def test_tables_are_filtered_searched_and_sorted_by_what_they_show() -> None:
                     at = at._meta.get_field(name).related_model or at
 
 
-def test_text_that_turns_a_line_round_is_shown_as_that(tenant: Tenant) -> None:
+def test_a_bidi_override_character_is_shown_as_its_code_point(tenant: Tenant) -> None:
     client, user = browser(tenant.organisation, "root")
     Member.objects.filter(user=user).update(name="Ann \u202egro.live")
     for page in ("changelist", "change"):
@@ -201,7 +207,9 @@ def test_users_of_no_organisation_see_nothing(tenant: Tenant) -> None:
     assert client.get(reverse("admin:index")).status_code == 302
 
 
-def test_keys_are_revoked_by_the_service(tenant: Tenant, other_tenant: Tenant) -> None:
+def test_the_revoke_action_is_audited_and_revokes_only_keys_that_the_user_administers(
+    tenant: Tenant, other_tenant: Tenant
+) -> None:
     client, user = browser(tenant.organisation, "root")
     selected = {"action": "revoke", "_selected_action": [str(tenant.api_key.pk)]}
     client.post(reverse("admin:vaults_apikey_changelist"), selected)
@@ -221,5 +229,5 @@ def test_keys_are_revoked_by_the_service(tenant: Tenant, other_tenant: Tenant) -
 
 
 @pytest.mark.parametrize("path", ["/admin/", "/admin/vaults/vault/"])
-def test_nothing_without_a_login(transactional_db: None, path: str) -> None:
+def test_admin_pages_redirect_anonymous_users(transactional_db: None, path: str) -> None:
     assert Browser().get(path).status_code == 302

@@ -57,7 +57,7 @@ print("stopped")
 
 
 @pytest.mark.story
-def test_work_is_done_in_the_process_and_ends_with_it(tmp_path: Path) -> None:
+def test_the_embedded_worker_runs_tasks_in_the_process_and_stops_with_it(tmp_path: Path) -> None:
     environment = {
         **os.environ,
         "DJANGO_SETTINGS_MODULE": "config.settings.embedded",

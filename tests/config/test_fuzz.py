@@ -1,8 +1,8 @@
 """Fuzzing of the API from its OpenAPI document: no 5xx, and no response that the document does not describe.
 
 schemathesis generates valid and invalid cases for every operation. Each is signed over its final bytes, so
-that it reaches the code behind authentication. Every second case names objects that exist. `bin/fuzz-api`
-runs the full campaign, bin/test a short version.
+that it reaches the code behind authentication. Every second case names objects that exist. `bin/campaign
+fuzz-api` runs the full campaign, bin/test a short version.
 """
 
 import contextlib
@@ -133,7 +133,7 @@ def unlimited(settings: LazySettings) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("step", [8, pytest.param(1, marks=pytest.mark.story)])
 @pytest.mark.usefixtures("unlimited")
-def test_operations_well_and_badly(tenant: Tenant, step: int) -> None:
+def test_valid_and_invalid_fuzzed_requests_get_documented_responses(tenant: Tenant, step: int) -> None:
     statuses = fuzz(tenant, each=1, number=20_261_127, step=step)
     assert statuses.total() >= 90 // step
     assert {200, 400, 404} <= set(statuses)
@@ -142,7 +142,9 @@ def test_operations_well_and_badly(tenant: Tenant, step: int) -> None:
 @pytest.mark.campaign
 @pytest.mark.timeout(3600)
 @pytest.mark.usefixtures("unlimited")
-def test_every_operation_many_times(tenant: Tenant, capsys: pytest.CaptureFixture[str]) -> None:
+def test_every_operation_returns_only_documented_responses_in_a_long_fuzz_run(
+    tenant: Tenant, capsys: pytest.CaptureFixture[str]
+) -> None:
     """QUORATE_FUZZ_SEED draws the cases of an earlier run again; QUORATE_FUZZ_EACH: cases of each kind."""
     number = int(os.environ.get("QUORATE_FUZZ_SEED") or secrets.randbelow(2**32))
     each = int(os.environ.get("QUORATE_FUZZ_EACH") or 100)

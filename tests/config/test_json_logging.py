@@ -36,7 +36,7 @@ def log_records() -> Iterator[Any]:
     root.setLevel(level)
 
 
-def test_a_line_carries_the_ids_of_its_work(log_records: Any) -> None:
+def test_a_json_log_line_includes_the_ids_bound_to_its_context(log_records: Any) -> None:
     with log_context.bind_ids(request_id="r1"), log_context.bind_ids(ceremony_id="c1"):
         logger.info("one %s\ntwo", "text")
     logger.info("after")
@@ -58,7 +58,7 @@ def test_an_exception_stays_on_one_line(log_records: Any) -> None:
 
 
 @pytest.mark.parametrize(("error", "told"), [(PermissionDenied, False), (ValueError, True)])
-def test_a_refusal_is_one_line(error: type[Exception], told: bool) -> None:
+def test_a_permission_error_is_logged_without_a_traceback(error: type[Exception], told: bool) -> None:
     """A denied page is not a coordinator error, and its 50-line traceback would hide real errors."""
     assert "refusals" in settings.LOGGING["handlers"]["stderr"]["filters"]
     stream = StringIO()
@@ -70,7 +70,7 @@ def test_a_refusal_is_one_line(error: type[Exception], told: bool) -> None:
 
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.slow
-def test_a_call_has_its_id_in_the_answer_and_in_its_lines(log_records: Any) -> None:
+def test_the_response_header_and_the_log_lines_have_the_same_request_id(log_records: Any) -> None:
     answer = asyncio.run(send_request("/v2/wallets/mpc/vaults"))
     assert answer["status"] == 401
     request_id = dict(answer["headers"])[b"x-request-id"].decode()
@@ -106,7 +106,7 @@ async def send_request(path: str) -> dict[str, Any]:
 
 
 @pytest.mark.django_db
-def test_a_jobs_lines_name_what_it_works_on(
+def test_the_log_lines_of_a_job_include_its_tss_request_id(
     coordinator: SimulatedCoordinator, log_records: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     request = coordinator.approved()

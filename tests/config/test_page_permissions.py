@@ -178,7 +178,7 @@ def page_paths() -> Iterator[str]:
             yield re.sub(r"\^?\(\?P(<\w+>)[^)]*\)(/?)\$$", r"\1\2", path)
 
 
-def test_no_page_is_without_an_entry() -> None:
+def test_the_permission_matrix_lists_every_page_and_admin_table() -> None:
     assert {call.split(" ")[1] for call in PAGES} == set(page_paths())
     tables = sorted(model._meta.label_lower for model in admin.site._registry)
     assert sorted(labels(SITE) + labels(ORGANISATION)) == tables
@@ -218,7 +218,9 @@ def statuses(people: dict[str, Client], method: str, address: str) -> tuple[int,
     return tuple(getattr(each, method.lower())(address, **options).status_code for each in people.values())
 
 
-def test_pages(tenant: Tenant, browsers: dict[str, Client]) -> None:
+def test_every_page_returns_the_expected_status_for_each_role(
+    tenant: Tenant, browsers: dict[str, Client]
+) -> None:
     ids = ids_of(tenant)
     device = Authenticator().credential("key")
     owner = User.objects.get(username="administrator")
@@ -250,7 +252,9 @@ def test_pages(tenant: Tenant, browsers: dict[str, Client]) -> None:
     assert wrong == {}
 
 
-def test_tables(tenant: Tenant, browsers: dict[str, Client], rf: RequestFactory) -> None:
+def test_every_admin_table_returns_the_expected_status_for_each_role(
+    tenant: Tenant, browsers: dict[str, Client], rf: RequestFactory
+) -> None:
     ids_of(tenant)
     request = rf.get("/")
     request.user = User.objects.get(username="administrator")

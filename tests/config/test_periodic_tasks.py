@@ -14,7 +14,7 @@ from foundation.runtime.celery_heartbeats import HeartbeatScheduler
 OTHERS = ("celery.", "runtime.pulse.")
 
 
-def test_the_schedule_names_every_task_without_an_id() -> None:
+def test_the_beat_schedule_lists_exactly_the_tasks_without_parameters() -> None:
     app.loader.import_default_modules()
     periodic = {
         name
@@ -25,7 +25,7 @@ def test_the_schedule_names_every_task_without_an_id() -> None:
     assert {entry["task"] for entry in app.conf.beat_schedule.values()} == periodic
 
 
-def test_no_task_ends_by_the_clock_of_another_machine() -> None:
+def test_no_task_or_schedule_entry_sets_an_expiry() -> None:
     """Who takes it compares `expires` with its own clock: one that is ahead would drop every sweep."""
     app.loader.import_default_modules()
     ours = {name: task for name, task in app.tasks.items() if not name.startswith("celery.")}
@@ -33,7 +33,7 @@ def test_no_task_ends_by_the_clock_of_another_machine() -> None:
     assert not [entry for entry in app.conf.beat_schedule.values() if "expires" in entry.get("options", {})]
 
 
-def test_beat_goes_on_when_its_clock_was_set_back() -> None:
+def test_beat_keeps_scheduling_after_its_clock_is_set_back() -> None:
     with Celery(broker="memory://") as alone:
         scheduler = celery_scheduler.ClockSafeScheduler(alone, lazy=True)
         scheduler.add(name="sweep", task="tss.tasks.sweep", schedule=2.0)
@@ -41,7 +41,7 @@ def test_beat_goes_on_when_its_clock_was_set_back() -> None:
         assert scheduler.tick() <= 2
 
 
-def test_nothing_piles_up_while_no_worker_lives(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_beat_stops_enqueuing_while_the_queue_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
     """Beat goes on ringing when somebody works again."""
     monkeypatch.setattr(task_queue, "_MAX_QUEUED_TASKS", 3)
     with Celery(broker="memory://") as alone:

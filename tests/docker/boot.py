@@ -1,6 +1,7 @@
 """A runner that starts the services of compose.yaml in order on one machine and generates a key with them.
 
-tests/docker/test_boot.py runs the services as plain processes, and bin/image runs them from the image.
+tests/docker/test_boot.py runs the services as plain processes, and bin/campaign image runs them from the
+image.
 """
 
 import json

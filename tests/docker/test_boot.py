@@ -1,7 +1,7 @@
 """Tests of the commands in compose.yaml, run unchanged and in order as local processes.
 
-They run in a folder with the contents of the image, on a real Postgres and Redis. bin/image runs the same
-commands from the image.
+They run in a folder with the contents of the image, on a real Postgres and Redis. bin/campaign image runs the
+same commands from the image.
 """
 
 import shutil

@@ -1,6 +1,6 @@
 """Tests of the files in docker/, by parsing and linting them without a container engine.
 
-bin/image builds the image and runs it.
+bin/campaign image builds the image and runs it.
 """
 
 import json
@@ -31,7 +31,7 @@ EXACT_TAG = re.compile(r"[a-z]+:\d+\.\d+(\.\d+)?(-\w+)*")
 
 
 @pytest.mark.parametrize("name", SERVICES)
-def test_every_service_is_confined(name: str) -> None:
+def test_every_service_runs_unprivileged_and_read_only(name: str) -> None:
     service = SERVICES[name]
     user, group = service["user"].split(":")
     assert int(user) > 0
@@ -57,7 +57,7 @@ def test_every_secret_is_a_file_that_is_mounted(name: str) -> None:
     assert not any(named.search(key) for key in service.get("environment", {}))
 
 
-def test_every_secret_is_made_once_and_for_its_reader_only(tmp_path: Path) -> None:
+def test_secrets_are_generated_once_and_are_readable_only_by_their_owner(tmp_path: Path) -> None:
     command = [sys.executable, str(DOCKER / "make_secrets.py"), str(tmp_path)]
     subprocess.run(command, check=True)
     first = {path.name: path.read_text() for path in tmp_path.iterdir()}
@@ -70,7 +70,7 @@ def test_every_secret_is_made_once_and_for_its_reader_only(tmp_path: Path) -> No
     assert {path.name: path.read_text() for path in tmp_path.iterdir()} == first
 
 
-def test_who_waits_for_whom() -> None:
+def test_service_dependencies_can_be_met_and_the_coordinator_waits_for_migrations() -> None:
     start_order(SERVICES, list(SERVICES))
     for name, service in SERVICES.items():
         for other, wait in service.get("depends_on", {}).items():
@@ -88,13 +88,13 @@ def test_who_waits_for_whom() -> None:
         assert "profiles" not in SERVICES[name]
 
 
-def test_the_demo_and_the_service_signer_are_asked_for() -> None:
+def test_only_the_demo_and_the_service_signer_need_a_compose_profile() -> None:
     profiles = {name: each["profiles"] for name, each in SERVICES.items() if "profiles" in each}
     demo = {name: ["demo"] for name in ("demo-setup", "demo-alice", "demo-bob", "demo-carol")}
     assert profiles == {"service-signer": ["service-signer"], "signer-network": ["service-signer"]} | demo
 
 
-def test_volumes_are_declared_and_files_are_there() -> None:
+def test_every_mounted_volume_is_declared_and_every_mounted_file_exists() -> None:
     for service in SERVICES.values():
         for volume in service.get("volumes", []):
             source = volume.split(":")[0]
@@ -102,7 +102,7 @@ def test_volumes_are_declared_and_files_are_there() -> None:
 
 
 @pytest.mark.parametrize("name", OURS)
-def test_every_command_is_one_of_ours(name: str) -> None:
+def test_every_service_runs_a_packaged_command_or_module(name: str) -> None:
     program, *arguments = SERVICES[name]["command"]
     if program == "quorate":
         assert arguments[0] in commands.main.commands
@@ -113,7 +113,7 @@ def test_every_command_is_one_of_ours(name: str) -> None:
     assert module[0] in packaged_paths()
 
 
-def test_the_image_is_built_in_two_stages_from_an_exact_tag_and_runs_as_nobody() -> None:
+def test_the_image_is_built_in_two_stages_from_an_exact_tag_and_runs_unprivileged() -> None:
     found = dockerfile_instructions()
     bases = [text for word, text in found if word == "FROM"]
     assert [base.split()[0] for base in bases] == ["${PYTHON_IMAGE}"] * 2
@@ -131,7 +131,7 @@ def test_the_image_is_built_in_two_stages_from_an_exact_tag_and_runs_as_nobody()
     assert "latest" not in text
 
 
-def test_the_image_gets_every_package_and_nothing_else() -> None:
+def test_the_build_context_includes_every_package_and_excludes_secrets_and_tests() -> None:
     """It holds what pip installs; the context of the build has that, and nothing that is secret or big."""
     packages = {path.parent.name for path in ROOT.glob("*/__init__.py")} - {"tests", "bin", "benchmarks"}
     assert packages <= {*packaged_paths()}
@@ -147,13 +147,13 @@ def test_the_image_gets_every_package_and_nothing_else() -> None:
     assert last.startswith("--from=packages /opt/quorate/.venv/ ")
 
 
-def test_the_linter_has_nothing_to_say() -> None:
+def test_the_dockerfile_passes_hadolint() -> None:
     hadolint = Path(sys.executable).with_name("hadolint")
     result = subprocess.run([hadolint, DOCKER / "Dockerfile"], capture_output=True, text=True, check=False)
     assert (result.returncode, result.stdout) == (0, "")
 
 
-def test_a_circle_is_found() -> None:
+def test_a_dependency_cycle_between_services_raises_an_error() -> None:
     circle: dict[str, Any] = {"a": {"depends_on": {"b": {}}}, "b": {"depends_on": {"a": {}}}}
     with pytest.raises(ValueError, match="waits for itself"):
         start_order(circle, ["a"])

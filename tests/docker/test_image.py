@@ -1,4 +1,4 @@
-"""Tests of how bin/image translates the compose file into buildah options. Nothing is built here."""
+"""Tests of how bin/campaign image translates the compose file into buildah options. Nothing is built here."""
 
 from pathlib import Path
 
@@ -27,7 +27,7 @@ def test_a_service_runs_as_the_compose_file_says():
     }
 
 
-def test_no_service_sees_what_is_not_its_own():
+def test_a_demo_node_and_the_coordinator_do_not_mount_the_secrets_of_other_services():
     _, node = options("demo-alice")
     assert [word for word in node if "/run/secrets" in word] == []
     _, web = options("site")

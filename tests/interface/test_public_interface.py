@@ -45,9 +45,9 @@ def test_a_signature_may_gain_optional_parameters(new):
         "",
     ],
 )
-def test_a_signature_that_refuses_an_old_call_is_a_break(new):
+def test_an_incompatible_function_signature_is_reported_as_a_breaking_change(new):
     assert broken(["python f(a, b=, *, c=)"], [f"python f{new}"])
 
 
-def test_a_missing_item_is_a_break():
+def test_a_removed_item_is_reported_as_a_breaking_change():
     assert broken(["task a", "task b"], ["task a", "task c"]) == ["task b"]

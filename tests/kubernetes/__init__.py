@@ -1,1 +1,1 @@
-"""Tests of the Helm charts. bin/kubernetes runs those that need Helm or a control plane."""
+"""Tests of the Helm charts. bin/campaign kubernetes runs those that need Helm or a control plane."""

@@ -1,4 +1,4 @@
-"""The control plane that the tests of bin/kubernetes share."""
+"""The control plane that the tests of bin/campaign kubernetes share."""
 
 import time
 

@@ -1,4 +1,4 @@
-"""The programs that bin/kubernetes gets from conda-forge, and a wrapper for Helm."""
+"""The programs that bin/campaign kubernetes gets from conda-forge, and a wrapper for Helm."""
 
 import json
 import shutil
@@ -23,7 +23,9 @@ def program(name):
     with file_lock("kubernetes.lock"):
         if not stamp.exists() or stamp.read_text().split() != list(PACKAGES):
             if not shutil.which("micromamba"):
-                raise ServiceError("bin/kubernetes needs micromamba. Install it, and put it on PATH.")
+                raise ServiceError(
+                    "bin/campaign kubernetes needs micromamba. Install it, and put it on PATH."
+                )
             shutil.rmtree(folder, ignore_errors=True)
             options = ("--yes", "--quiet", "--prefix", folder, "--override-channels", "--channel=conda-forge")
             subprocess.run(

@@ -55,7 +55,7 @@ def check_signatures(stack: Stack, scheme: str, paths: list[str], request: dict[
         verify(scheme, message_for(path), made)
         key = root.derive(parse_path(path)).key
         assert bytes.fromhex(made["public_key"]) == (key[1:] if scheme == "bip340" else key)
-    # N19: a nonce that served two signatures would give the key away.
+    # A nonce that served two signatures would give the key away.
     assert len({each["signature"][:64] for each in request["signatures"]}) == len(paths)
 
 

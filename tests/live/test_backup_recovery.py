@@ -43,7 +43,9 @@ def recover(folder: Path, act: str, files: list[Path]) -> "subprocess.CompletedP
     )
 
 
-def test_d04_backups_outlive_everything(tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_backups_alone_recover_the_root_key_after_the_installation_is_lost(
+    tmp_path_factory: pytest.TempPathFactory,
+) -> None:
     stack = Stack(tmp_path_factory.mktemp("stack"))
     try:
         stack.start()

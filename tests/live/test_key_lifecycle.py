@@ -63,7 +63,7 @@ def run_verifier(stack: Stack, request_id: str, anchor: Path, xpub: str) -> None
     assert run({**answer, "approvals": answer["approvals"][:1]}, address).returncode == 1
 
 
-def test_d01_a_lost_node_is_replaced_and_its_share_is_worth_nothing(stack: Stack) -> None:
+def test_a_lost_node_is_replaced_and_its_old_share_stays_outdated(stack: Stack) -> None:
     vault_id, main = stack.main_key("one lost", MAIN)
     wait_for_epoch(stack, main, MAIN, 1)
     keys = root_keys(stack, vault_id)
@@ -113,7 +113,9 @@ def test_d01_a_lost_node_is_replaced_and_its_share_is_worth_nothing(stack: Stack
 
 
 @pytest.mark.story
-def test_d02_more_nodes_lost_than_the_threshold_forgives(stack: Stack, record_property: Any) -> None:
+def test_the_recovery_group_restores_a_main_group_that_lost_two_of_three_nodes(
+    stack: Stack, record_property: Any
+) -> None:
     vault_id, main = stack.main_key("two lost", MAIN)
     keys = root_keys(stack, vault_id)
     recovery = share_with(stack, vault_id, main, ["service", "dave", "erin"], "RecoveryGroup")
@@ -132,7 +134,7 @@ def test_d02_more_nodes_lost_than_the_threshold_forgives(stack: Stack, record_pr
 
 
 @pytest.mark.story
-def test_members_and_threshold_change(stack: Stack) -> None:
+def test_a_reshare_changes_holders_and_threshold_and_keeps_the_root_keys(stack: Stack) -> None:
     vault_id, main = stack.main_key("grows", MAIN)
     keys = root_keys(stack, vault_id)
     stack.pin_anchor(vault_id, ["dave", "erin"])
@@ -147,7 +149,7 @@ def test_members_and_threshold_change(stack: Stack) -> None:
 
 
 @pytest.mark.story
-def test_a_promoted_group_is_main_and_can_share(stack: Stack) -> None:
+def test_a_promoted_group_becomes_main_and_can_give_shares_to_a_new_group(stack: Stack) -> None:
     vault_id, main = stack.main_key("promotes", MAIN)
     signing = share_with(stack, vault_id, main, ["carol", "dave", "erin"], "SigningGroup")
     request_id = stack.native(vault_id, "RoleChange", signing, original_main="signing")
@@ -160,7 +162,7 @@ def test_a_promoted_group_is_main_and_can_share(stack: Stack) -> None:
 
 
 @pytest.mark.story
-def test_p12_a_changed_policy_stops_what_was_approved_under_the_old_one(stack: Stack) -> None:
+def test_a_changed_policy_stops_what_was_approved_under_the_old_one(stack: Stack) -> None:
     vault_id, main = stack.main_key("new rules", MAIN)
     # Nothing else can be approved while carol is away, so the Refresh waits with two approvals of three.
     stack.pin_anchor(vault_id, ["dave", "erin"])
@@ -234,7 +236,7 @@ def test_r21_a_retry_leaves_out_a_dealer_that_stays_silent(stack: Stack) -> None
 
 
 @pytest.mark.story
-def test_a_scheduled_refresh_comes_by_itself(stack: Stack) -> None:
+def test_a_scheduled_refresh_runs_automatically_when_it_is_due(stack: Stack) -> None:
     vault_id, main = stack.main_key("by the clock", MAIN)
     stack.api.put(f"/vaults/{vault_id}/groups/{main}/refresh_schedule", {"every_days": 30})
     # Thirty days pass.
@@ -248,7 +250,7 @@ def test_a_scheduled_refresh_comes_by_itself(stack: Stack) -> None:
 
 
 @pytest.mark.story
-def test_n07_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_share(stack: Stack) -> None:
+def test_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_share(stack: Stack) -> None:
     vault_id, main = stack.main_key("restored", MAIN)
     # The coordinator knows of the key a moment before the last node has stored its share for good.
     wait_for_epoch(stack, main, MAIN, 1)

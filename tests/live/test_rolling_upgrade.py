@@ -1,4 +1,7 @@
-"""The previous release keeps running while its database is migrated. `bin/failover` upgrades under load."""
+"""The previous release keeps running while its database is migrated.
+
+`bin/campaign failover` upgrades under load.
+"""
 
 import psycopg
 import pytest
@@ -32,11 +35,11 @@ def previous(tmp_path_factory):
     return Program(ROLLING_SINCE, folder)
 
 
-def test_exactly_the_migrations_of_that_release_need_downtime(previous):
+def test_only_migrations_up_to_the_previous_release_need_downtime(previous):
     assert {key for key in TODAY.migrations() if needs_downtime(*key)} == previous.migrations()
 
 
-def test_its_workers_know_every_task(previous):
+def test_workers_of_the_previous_release_know_every_current_task(previous):
     app.loader.import_default_modules()
     known = (previous.root / "tests/interface/snapshot.txt").read_text().splitlines()
     ours = [name for name in app.tasks if not name.startswith(("celery.", "tests."))]
@@ -44,7 +47,7 @@ def test_its_workers_know_every_task(previous):
     assert [name for name in ours if f"task {name}" not in known] == []
 
 
-def test_it_makes_keys_signs_and_pays_on_the_new_schema(previous, tmp_path):
+def test_the_previous_release_creates_keys_signs_and_pays_on_the_new_schema(previous, tmp_path):
     with production_installation(tmp_path) as at:
         at.make_coordinator(previous)
         at.start_coordinator(previous)

@@ -26,7 +26,9 @@ def pooler() -> Iterator[PgBouncer]:
         yield server
 
 
-def test_a_key_with_the_service_signer_in_a_celery_worker(tmp_path: Path, pooler: PgBouncer) -> None:
+def test_the_service_signer_in_celery_mode_stores_its_share_in_its_own_database(
+    tmp_path: Path, pooler: PgBouncer
+) -> None:
     server = os.environ["DATABASE_URL"]
     database = f"service_{os.getpid()}"
     url = with_path(server, database)

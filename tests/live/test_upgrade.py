@@ -1,4 +1,7 @@
-"""The current code opens the data that released versions stored. `bin/upgrade` also runs those versions."""
+"""The current code opens the data that released versions stored.
+
+`bin/campaign upgrade` also runs those versions.
+"""
 
 import json
 import sqlite3
@@ -14,7 +17,8 @@ from tests.shared_files import FOLDER, require
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-# Made by `bin/upgrade --release VERSION --save-state FILE`: a SQLite database and two nodes with a key.
+# Made by `bin/campaign upgrade --release VERSION --save-state FILE`: a SQLite database and two nodes with a
+# key.
 STATES = Path(__file__).parent / "released"
 # Each archive is the whole folder of a finished demo. Without any, the pattern names the missing file.
 DEMOS = sorted(path.name for path in FOLDER.glob("released/state-*.tar.gz")) or ["state-*.tar.gz"]
@@ -29,7 +33,7 @@ def tables(folder: Path) -> set[tuple[str, str]]:
 
 @pytest.mark.story
 @pytest.mark.parametrize("version", RELEASES)
-def test_a_stored_key_signs(version: str, tmp_path: Path) -> None:
+def test_a_key_created_by_an_earlier_release_signs_after_the_upgrade(version: str, tmp_path: Path) -> None:
     folder = tmp_path / "state"
     unpack(STATES / f"{version}.tar.xz", folder)
     made = json.loads((folder / "made.json").read_text())
@@ -44,7 +48,7 @@ def test_a_stored_key_signs(version: str, tmp_path: Path) -> None:
 
 @pytest.mark.story
 @pytest.mark.parametrize("archive", DEMOS)
-def test_a_stored_demo_goes_on(archive: str, tmp_path: Path) -> None:
+def test_a_demo_created_by_an_earlier_release_resumes_after_the_upgrade(archive: str, tmp_path: Path) -> None:
     extract(require(f"released/{archive}"), tmp_path)
     demo = ("-P", "-m", "quickstart", "--exit", "--port", "0", "--state", str(tmp_path / "state"))
     assert "steps are not repeated" in TODAY.run(*demo)

@@ -30,7 +30,7 @@ def test_a_wrong_checksum_and_a_missing_one_are_refused() -> None:
             b58decode_check(text)
 
 
-def test_14_long_text_is_refused_before_it_is_decoded() -> None:
+def test_long_text_is_refused_before_it_is_decoded() -> None:
     with pytest.raises(EncodingError, match="longer"):
         b58decode("2" * 1_000_000)
 

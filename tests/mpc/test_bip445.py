@@ -91,13 +91,13 @@ def signature_of(group: dict[str, Any], case: dict[str, Any]) -> bytes:
 @pytest.mark.parametrize(
     "case", cases("vectors/bip445/nonce_gen_vectors.json", lambda document: document["valid_tests"])
 )
-def test_nonce_gen(case: dict[str, Any]) -> None:
+def test_nonce_generation_matches_the_bip445_vectors(case: dict[str, Any]) -> None:
     names = ("rand_", "secshare", "pubshare", "thresh_pk", "msg", "extra_in")
     given = {name: bytes.fromhex(case[name]) for name in names if case[name] is not None}
     assert list(nonce_gen(**given)) == [bytes.fromhex(each) for each in case["expected"]]
 
 
-def test_nonce_agg() -> None:
+def test_nonce_aggregation_matches_the_bip445_vectors() -> None:
     document = load("vectors/bip445/nonce_agg_vectors.json")
     for case in document["valid_tests"]:
         assert nonce_agg(select_by_indices(document, case, "pubnonce")).hex().upper() == case["expected"]
@@ -110,7 +110,9 @@ def test_nonce_agg() -> None:
 @pytest.mark.parametrize(
     ("group", "case"), group_cases("sign_verify", "valid_tests") + group_cases("tweak", "valid_tests")
 )
-def test_sign_and_verify(group: dict[str, Any], case: dict[str, Any]) -> None:
+def test_partial_signatures_match_the_bip445_vectors_and_verify(
+    group: dict[str, Any], case: dict[str, Any]
+) -> None:
     psig = signature_of(group, case)
     assert psig.hex().upper() == case["expected"]
     pubnonces = select_by_indices(group, case, "pubnonce")
@@ -122,17 +124,21 @@ def test_sign_and_verify(group: dict[str, Any], case: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     ("group", "case"), group_cases("sign_verify", "sign_error_tests") + group_cases("tweak", "error_tests")
 )
-def test_sign_errors(group: dict[str, Any], case: dict[str, Any]) -> None:
+def test_signing_raises_the_expected_error_for_each_error_vector(
+    group: dict[str, Any], case: dict[str, Any]
+) -> None:
     check_error(case["error"], lambda: signature_of(group, case))
 
 
 @pytest.mark.parametrize(("group", "case"), group_cases("sign_verify", "verify_fail_tests"))
-def test_partial_signatures_that_fail(group: dict[str, Any], case: dict[str, Any]) -> None:
+def test_invalid_partial_signatures_do_not_verify(group: dict[str, Any], case: dict[str, Any]) -> None:
     assert verifies(group, case) is False
 
 
 @pytest.mark.parametrize(("group", "case"), group_cases("sign_verify", "verify_error_tests"))
-def test_verify_errors(group: dict[str, Any], case: dict[str, Any]) -> None:
+def test_verification_raises_the_expected_error_for_each_error_vector(
+    group: dict[str, Any], case: dict[str, Any]
+) -> None:
     check_error(case["error"], lambda: verifies(group, case))
 
 

@@ -45,7 +45,7 @@ def test_scalars_add_up_even_if_two_of_them_cancel(curve: Curve) -> None:
             curve.scalar_sum(nothing)
 
 
-def test_known_multiples_of_the_generators() -> None:
+def test_the_generators_have_their_published_encodings() -> None:
     # SEC 2, 2.4.1, and RFC 8032, 5.1.
     assert (
         point_of(SECP256K1, 1).hex() == "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798"
@@ -70,7 +70,7 @@ def test_arithmetic_agrees_with_the_integers(curve: Curve, a: int, b: int) -> No
 
 
 @CURVES
-def test_neutral_results_raise(curve: Curve) -> None:
+def test_an_operation_that_gives_the_point_at_infinity_raises(curve: Curve) -> None:
     point = curve.base_multiply(curve.encode_int(5))
     neutrals: list[Callable[[], object]] = [
         lambda: curve.add(point, curve.negate(point)),
@@ -84,13 +84,13 @@ def test_neutral_results_raise(curve: Curve) -> None:
 
 
 @CURVES
-def test_a_neutral_partial_sum_is_no_error(curve: Curve) -> None:
+def test_a_sum_succeeds_even_if_a_partial_sum_is_the_point_at_infinity(curve: Curve) -> None:
     point = curve.base_multiply(curve.encode_int(5))
     assert curve.sum([point, curve.negate(point), point]) == point
 
 
 @CURVES
-def test_25_scalars_are_canonical_and_not_zero(curve: Curve) -> None:
+def test_zero_and_noncanonical_scalars_are_refused(curve: Curve) -> None:
     order = curve.byte_order
     for value in (0, curve.order, curve.order + 1, 2**256 - 1):
         with pytest.raises(InvalidScalar):
@@ -103,14 +103,14 @@ def test_25_scalars_are_canonical_and_not_zero(curve: Curve) -> None:
 
 
 @CURVES
-def test_sums_of_scalars_that_vanish_raise_without_the_value(curve: Curve) -> None:
+def test_a_zero_scalar_sum_raises_without_revealing_the_operands(curve: Curve) -> None:
     with pytest.raises(InvalidScalar) as caught:
         curve.scalar_add(curve.encode_int(7), curve.encode_int(-7))
     assert "7" not in str(caught.value)
 
 
 @CURVES
-def test_uniform_bytes_become_scalars(curve: Curve) -> None:
+def test_uniform_bytes_are_converted_to_a_scalar_below_the_group_order(curve: Curve) -> None:
     # All ones lie above both orders: reduced on Ed25519, refused on secp256k1 in both halves.
     if curve is ED25519:
         reduced = int.from_bytes(curve.scalar_from_uniform(b"\xff" * 64), "little")
@@ -122,7 +122,7 @@ def test_uniform_bytes_become_scalars(curve: Curve) -> None:
 
 
 @CURVES
-def test_18_points_have_one_encoding(curve: Curve) -> None:
+def test_a_truncated_extended_or_all_zero_point_encoding_is_refused(curve: Curve) -> None:
     encoded = point_of(curve, 9)
     assert curve.parse_point(encoded).encoded == encoded
     for wrong in (b"", encoded[:-1], encoded + b"\x00", bytes(len(encoded))):
@@ -130,7 +130,7 @@ def test_18_points_have_one_encoding(curve: Curve) -> None:
             curve.parse_point(wrong)
 
 
-def test_18_secp256k1_refuses_every_other_form() -> None:
+def test_secp256k1_accepts_only_valid_compressed_points() -> None:
     key = PublicKey(point_of(SECP256K1, 9))
     uncompressed = key.format(compressed=False)
     hybrid = bytes([6 + uncompressed[64] % 2]) + uncompressed[1:]
@@ -150,12 +150,12 @@ def test_18_secp256k1_refuses_every_other_form() -> None:
 
 
 @pytest.mark.parametrize("encoded", SMALL_ORDER)
-def test_18_ed25519_refuses_small_order(encoded: str) -> None:
+def test_ed25519_refuses_small_order(encoded: str) -> None:
     with pytest.raises(InvalidPoint):
         ED25519.parse_point(bytes.fromhex(encoded))
 
 
-def test_18_ed25519_refuses_points_outside_the_prime_order_subgroup() -> None:
+def test_ed25519_refuses_points_outside_the_prime_order_subgroup() -> None:
     of_order_eight = bytes.fromhex(SMALL_ORDER[4])
     mixed = sodium.crypto_core_ed25519_add(point_of(ED25519, 9), of_order_eight)
     with pytest.raises(InvalidPoint):

@@ -91,16 +91,16 @@ CHANGES: list[tuple[int, Callable[[FieldOffsets], int], str]] = [
     (0, lambda at: at.last, "ot_extension_check"),  # hash of the check
     (1, lambda at: 0, "echo_mismatch"),
     (1, lambda at: at.salt, "nonce_opening"),
-    (1, lambda at: at.factor, "nonce_opening"),  # R_i: its negative (test 72)
+    (1, lambda at: at.factor, "nonce_opening"),  # R_i: its negative
     (1, lambda at: at.factor + 33, "gamma_check"),  # pk_i
-    (1, lambda at: at.factor + 66, "gamma_check"),  # both gammas (test 70)
+    (1, lambda at: at.factor + 66, "gamma_check"),  # both gammas
     (1, lambda at: at.factor + 99, "gamma_check"),
     (1, lambda at: at.factor + 132 + 31, "invalid_signature"),  # psi: only the sum shows it
-    (1, lambda at: at.product, "product_check"),  # first correction (test 69)
+    (1, lambda at: at.product, "product_check"),  # first correction
     (1, lambda at: at.product + at.corrections, "product_check"),  # opened combination
     (1, lambda at: at.product + at.corrections + SCALAR_SIZE, "product_check"),
     (2, lambda at: 97, "nonce_mismatch"),  # R: its negative
-    (2, lambda at: 97 + 33 + 31, "invalid_signature"),  # w, u (test 78)
+    (2, lambda at: 97 + 33 + 31, "invalid_signature"),  # w, u
     (2, lambda at: 97 + 65 + 31, "invalid_signature"),
 ]
 ANNOUNCED = {0: "nonce", 32: "E: its negative", 65: "commitment"}
@@ -109,7 +109,7 @@ ANNOUNCED = {0: "nonce", 32: "E: its negative", 65: "commitment"}
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.parametrize(("number", "place", "code"), CHANGES)
-def test_68_69_70_72_78_no_changed_field_gives_a_signature(
+def test_a_changed_message_field_prevents_the_signature(
     number: int, place: Callable[[FieldOffsets], int], code: str, protocol: str
 ) -> None:
     running = session(protocol=protocol)
@@ -117,7 +117,7 @@ def test_68_69_70_72_78_no_changed_field_gives_a_signature(
 
 
 @pytest.mark.parametrize("at", ANNOUNCED, ids=ANNOUNCED.values())
-def test_13_no_changed_announcement_gives_a_signature(at: int) -> None:
+def test_a_changed_announcement_prevents_the_signature(at: int) -> None:
     expect_no_signature(session(), flip(0, at), "malformed_message")
     before = "echo_mismatch" if at else "ot_extension_check"
     expect_no_signature(session(protocol=SIGN_ECDSA_1), flip(0, at), before)
@@ -135,7 +135,7 @@ def expect_no_signature(
     assert caught.value.index == (0 if isinstance(caught.value, UnknownFault) else 2)
 
 
-def test_r31_after_a_failed_check_there_is_no_second_try() -> None:
+def test_r31_a_round_cannot_be_retried_after_a_failed_check() -> None:
     running = session()
     with pytest.raises(BannedParticipant):
         running.deliver(1, 0, flip(0, REQUEST))
@@ -159,7 +159,7 @@ def equivocate_on_nonces(protocol: str) -> tuple[SigningSession, ProtocolAbort]:
     return running, caught.value
 
 
-def test_13_who_announces_two_nonces_to_two_signers_has_signed_the_proof() -> None:
+def test_announcing_two_different_nonces_leaves_signed_proof_against_the_sender() -> None:
     running, error = equivocate_on_nonces(SIGN_ECDSA)
     assert isinstance(error, TwoAnnouncements)
     assert error.index == 2
@@ -171,7 +171,7 @@ def test_13_who_announces_two_nonces_to_two_signers_has_signed_the_proof() -> No
     assert not proves_two_announcements(running.context, 2, (first, altered))
 
 
-def test_13_in_the_first_version_nobody_can_tell_who_it_was() -> None:
+def test_two_different_nonces_abort_protocol_version_1_without_proof_of_the_culprit() -> None:
     _, error = equivocate_on_nonces(SIGN_ECDSA_1)
     assert isinstance(error, FaultyParticipantOrCoordinator)
     assert error.code == "echo_mismatch"
@@ -184,14 +184,14 @@ def cheat_with_share(running: SigningSession, index: int) -> None:
     vars(running.machines[index])["_state"] = replace(state, items=items)
 
 
-def test_71_shares_that_do_not_make_the_key_sign_nothing() -> None:
+def test_signing_with_a_wrong_share_aborts_with_wrong_shares() -> None:
     running = session()
     cheat_with_share(running, 2)
     with pytest.raises(UnknownFault, match="wrong_shares"):
         running.run()
 
 
-def test_73_nonce_points_that_cancel_and_sums_of_zero_are_refused() -> None:
+def test_nonce_points_that_cancel_and_sums_of_zero_are_refused() -> None:
     running = session()
     running.run()
     bodies = {sender: slots[0] for sender, slots in running.sent[2].items()}
@@ -207,7 +207,7 @@ def test_73_nonce_points_that_cancel_and_sums_of_zero_are_refused() -> None:
 
 
 @pytest.mark.slow
-def test_75_what_belongs_to_another_set_or_holder_is_not_used() -> None:
+def test_pairwise_secrets_of_another_share_set_or_holder_are_refused() -> None:
     context = signing_context(cached_keygen(), SIGN_ECDSA, (1, 2), ITEMS)
     other = reshare(cached_keygen(), 2, (1, 2, 3)).run_until(4)
     for pairs in (other.pairs[1], cached_keygen().pairs[2]):
@@ -215,14 +215,14 @@ def test_75_what_belongs_to_another_set_or_holder_is_not_used() -> None:
             ecdsa.EcdsaSigning.start(context, 1, cached_keygen().shares[1], signer(1), pairs)
 
 
-def test_a_set_without_pairs_asks_for_a_refresh() -> None:
+def test_signing_without_pairwise_secrets_raises_refresh_needed() -> None:
     base = run_keygen(2, 2, curves=("secp256k1",))
     with pytest.raises(RefreshNeeded):
         session(base)
 
 
 @pytest.mark.slow
-def test_38_n17_an_old_share_does_not_sign_beside_a_new_one() -> None:
+def test_signing_with_an_old_and_a_refreshed_share_fails() -> None:
     """Not even for a thief who has the new set's transfers of that holder."""
     new = reshare(cached_keygen(), 2, (1, 2, 3)).run_until(4)
     with pytest.raises(InvalidParameters, match="certificate_hash"):
@@ -242,7 +242,7 @@ def test_a_hash_of_zero_is_not_signed() -> None:
             )
 
 
-def test_16_no_secret_shows_in_a_machines_text_or_its_errors() -> None:
+def test_no_secret_shows_in_a_machines_text_or_its_errors() -> None:
     running = session()
     secret = cached_keygen().shares[1].secret_shares[0]
     assert secret.hex() not in repr(running.machines[1])

@@ -234,7 +234,9 @@ def child_tweak() -> int:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["sign-ecdsa/1", "sign-ecdsa/2"])
-def test_the_page_gives_the_published_bytes(pairs: dict[tuple[int, int], Pair], protocol: str) -> None:
+def test_an_implementation_of_the_written_specification_reproduces_the_test_vectors(
+    pairs: dict[tuple[int, int], Pair], protocol: str
+) -> None:
     run, second = VECTORS["runs"][protocol], protocol.endswith("/2")
     session = tagged_hash("quorate/signing-session/v1", bytes.fromhex(run["context"]))
     drawn = {index: [bytes.fromhex(each) for each in run["drawn"][index - 1]] for index in SIGNERS}

@@ -47,7 +47,7 @@ SIZES = [
 
 @pytest.mark.many
 @pytest.mark.parametrize(("threshold", "size"), SIZES)
-def test_79_every_quorum_signs_and_so_do_more_than_t_signers(threshold: int, size: int) -> None:
+def test_every_quorum_signs_and_so_do_more_than_t_signers(threshold: int, size: int) -> None:
     base = run_ecdsa_keygen(threshold, size)
     root, holders = base.statement.result("secp256k1").root_key, range(1, size + 1)
     quorums = chain.from_iterable(combinations(holders, count) for count in range(threshold, size + 1))
@@ -58,7 +58,7 @@ def test_79_every_quorum_signs_and_so_do_more_than_t_signers(threshold: int, siz
 
 
 @pytest.mark.story
-def test_79_a_random_quorum_of_a_large_group_signs() -> None:
+def test_a_random_quorum_of_a_large_group_signs() -> None:
     base, chance = run_keygen(14, 20, curves=("secp256k1",)), Random(79)
     base.pairs = dealt_pairs(base)
     item = SigningItem(digest(), (14,))
@@ -66,7 +66,7 @@ def test_79_a_random_quorum_of_a_large_group_signs() -> None:
     assert_valid(signature, item.message, signature.public_key)
 
 
-def test_58_a_batch_signs_under_the_keys_that_the_extended_public_key_gives(two_of_three: Ceremony) -> None:
+def test_a_batch_signs_under_the_keys_that_the_extended_public_key_gives(two_of_three: Ceremony) -> None:
     paths = ((), (0,), (0, 1), (2**31 - 1, 7, 9))
     items = [SigningItem(digest(), path) for path in paths]
     xpub = bip32.HDKey.from_string(two_of_three.statement.root_extended_public_keys()["secp256k1"])
@@ -74,14 +74,14 @@ def test_58_a_batch_signs_under_the_keys_that_the_extended_public_key_gives(two_
         assert_valid(signature, item.message, xpub.derive(list(item.path)).key.sec())
 
 
-def test_the_version_of_before_signs_the_same(two_of_three: Ceremony) -> None:
+def test_protocol_version_1_still_produces_a_valid_signature(two_of_three: Ceremony) -> None:
     """Nodes of software 0.1 know no other."""
     item = SigningItem(digest(), (7,))
     (signature,) = sign(two_of_three, SIGN_ECDSA_1, (2, 3), item)
     assert_valid(signature, item.message, signature.public_key)
 
 
-def test_N19_no_nonce_point_comes_twice(two_of_three: Ceremony) -> None:
+def test_N19_signing_the_same_message_repeatedly_never_reuses_a_nonce_point(two_of_three: Ceremony) -> None:
     """The same request signed again, in one batch and in sessions with the same names (R20)."""
     items = [SigningItem(bytes(31) + b"\x01")] * 4
     signatures = [each for _ in range(3) for each in sign(two_of_three, SIGN_ECDSA, (1, 2), *items)]

@@ -15,7 +15,7 @@ field_lists = st.lists(st.binary(max_size=6), max_size=4)
 tags = st.text(alphabet="ab/", max_size=4)
 
 
-def test_known_answer_of_the_tagged_hash() -> None:
+def test_the_tagged_hash_matches_its_known_answer() -> None:
     preimage = bytes.fromhex("0003") + b"a/b" + bytes.fromhex("00000002000000017800000000")
     assert encode_fields("a/b", b"x", b"") == preimage
     assert tagged_hash("a/b", b"x", b"") == hashlib.sha256(preimage).digest()
@@ -23,7 +23,7 @@ def test_known_answer_of_the_tagged_hash() -> None:
 
 @pytest.mark.slow
 @given(tags, field_lists, tags, field_lists)
-def test_different_tags_or_fields_never_encode_alike(
+def test_different_tags_or_fields_never_have_the_same_encoding(
     tag: str, fields: list[bytes], other_tag: str, other_fields: list[bytes]
 ) -> None:
     assume((tag, fields) != (other_tag, other_fields))
@@ -69,7 +69,7 @@ RECORD = (
 ).done()
 
 
-def test_a_record_reads_back_as_written() -> None:
+def test_a_record_round_trips() -> None:
     assert parse_record(RECORD, 100, _read) == (1, 2, 3, 2**63, b"abc", b"de", "fg", (b"hi", b"jk"))
 
 
@@ -81,7 +81,7 @@ def test_every_truncation_and_any_extension_is_refused() -> None:
         parse_record(RECORD + b"\x00", 100, _read)
 
 
-def test_14_an_oversize_record_is_refused_before_it_is_read() -> None:
+def test_an_oversize_record_is_refused_before_it_is_read() -> None:
     with pytest.raises(EncodingError, match="longer than 10"):
         parse_record(RECORD, 10, _read)
 
@@ -92,7 +92,7 @@ def test_a_length_beyond_its_cap_is_refused_though_the_bytes_are_there() -> None
 
 
 @pytest.mark.parametrize("data", [b"\x00\x00\x00\x02a\n", b"\x00\x00\x00\x01\xff"])
-def test_text_is_printable_ascii(data: bytes) -> None:
+def test_text_that_is_not_printable_ascii_is_refused(data: bytes) -> None:
     with pytest.raises(EncodingError, match="ASCII"):
         Reader(data, 100).text(10)
 

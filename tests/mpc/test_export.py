@@ -49,7 +49,7 @@ def test_the_recipient_gets_the_root_private_keys(base: Ceremony, curves: tuple[
         ]
 
 
-def test_holders_export_in_a_session_like_any_other(base: Ceremony) -> None:
+def test_an_export_session_produces_sealed_shares_that_the_recipient_can_open(base: Ceremony) -> None:
     context = signing_context(base, EXPORT, (1, 3), [SigningItem(public_key(PRIVATE_KEY))])
     session = SigningSession(context, base.shares).start()
     sealed = {index: slots[0] for index, slots in session.sent[0].items()}
@@ -64,7 +64,7 @@ def test_holders_export_in_a_session_like_any_other(base: Ceremony) -> None:
         replace(context, items=(SigningItem(b"short"),))
 
 
-def test_n20_48_51_nobody_else_opens_it(base: Ceremony) -> None:
+def test_an_export_does_not_open_with_another_key_or_context(base: Ceremony) -> None:
     """Neither another key, nor the same recipient for another request, set or curve."""
     context = context_of(base)
     sealed = sealed_by(base, context, 1, 2)
@@ -77,7 +77,7 @@ def test_n20_48_51_nobody_else_opens_it(base: Ceremony) -> None:
         open_export(context, base.statement, PRIVATE_KEY, {2: sealed[1], 1: sealed[2]})
 
 
-def test_49_a_wrong_share_is_blamed_and_gives_nothing(base: Ceremony) -> None:
+def test_a_wrong_share_fails_the_export_and_blames_its_holder(base: Ceremony) -> None:
     context = context_of(base)
     sealed = sealed_by(base, context, 1, 2)
     for wrong in (b"\x01" * 64, bytes(64), b"\x01" * 63, b""):
@@ -87,7 +87,7 @@ def test_49_a_wrong_share_is_blamed_and_gives_nothing(base: Ceremony) -> None:
         assert (caught.value.index, caught.value.code) == (2, "bad_share")
 
 
-def test_50_shares_that_are_not_of_the_root_key_give_nothing(base: Ceremony) -> None:
+def test_shares_that_do_not_match_the_root_key_are_refused(base: Ceremony) -> None:
     """A statement whose public shares are no sharing of its root key, with shares that fit them."""
     other = run_keygen(2, 3)
     results = tuple(
@@ -104,7 +104,7 @@ def test_50_shares_that_are_not_of_the_root_key_give_nothing(base: Ceremony) -> 
         open_export(context, forged, PRIVATE_KEY, sealed)
 
 
-def test_what_is_not_agreed_is_not_sealed(base: Ceremony) -> None:
+def test_an_export_with_an_invalid_context_or_too_few_shares_is_refused(base: Ceremony) -> None:
     for changes in (
         {"certificate_hash": bytes(32)},
         {"domain": "local"},

@@ -99,7 +99,7 @@ def is_refused_at_once(session: SigningSession) -> bool:
 
 
 @PROTOCOLS
-def test_62_a_bad_partial_signature_is_blamed_on_its_signer(base: Ceremony, protocol: str) -> None:
+def test_a_bad_partial_signature_is_blamed_on_its_signer(base: Ceremony, protocol: str) -> None:
     session = session_of(base, protocol)
     for receiver in SIGNERS:
         session.deliver(receiver, 0)
@@ -116,7 +116,7 @@ def test_62_a_bad_partial_signature_is_blamed_on_its_signer(base: Ceremony, prot
 
 
 @PROTOCOLS
-def test_13_two_nonces_for_two_signers_do_not_make_an_honest_one_look_guilty(
+def test_a_signer_that_sends_two_different_nonces_causes_an_echo_mismatch(
     base: Ceremony, protocol: str
 ) -> None:
     other = session_of(base, protocol).sent[0][CHEATER][0]
@@ -134,7 +134,7 @@ def test_13_two_nonces_for_two_signers_do_not_make_an_honest_one_look_guilty(
 
 
 @PROTOCOLS
-def test_55_57_hardened_and_endless_paths_are_refused(base: Ceremony, protocol: str) -> None:
+def test_hardened_and_endless_paths_are_refused(base: Ceremony, protocol: str) -> None:
     with pytest.raises(InvalidParameters, match="index"):
         SigningSession(
             signing_context(base, protocol, SIGNERS, [SigningItem(b"", (HARDENED,))]), base.shares
@@ -149,7 +149,7 @@ def test_55_57_hardened_and_endless_paths_are_refused(base: Ceremony, protocol: 
 
 
 @PROTOCOLS
-def test_60_a_nonce_signs_once(base: Ceremony, protocol: str) -> None:
+def test_a_nonce_cannot_be_reused_after_a_failed_round(base: Ceremony, protocol: str) -> None:
     session = session_of(base, protocol)
     machine = session.machines[1]
     bodies = session.sent[0]
@@ -164,7 +164,7 @@ def test_60_a_nonce_signs_once(base: Ceremony, protocol: str) -> None:
 
 
 @pytest.mark.parametrize("curve", [SECP256K1, ED25519], ids=lambda curve: curve.name)
-def test_60_a_spent_nonce_is_no_nonce(curve: Curve) -> None:
+def test_a_spent_nonce_cannot_be_used_again(curve: Curve) -> None:
     nonce = bytearray(b"\x01" * 64)
     assert spend_nonce(curve, nonce) == (b"\x01" * 32, b"\x01" * 32)
     with pytest.raises(InvalidParameters, match="secnonce"):
@@ -172,7 +172,7 @@ def test_60_a_spent_nonce_is_no_nonce(curve: Curve) -> None:
 
 
 @PROTOCOLS
-def test_60_bad_randomness_alone_repeats_no_nonce(base: Ceremony, protocol: str) -> None:
+def test_nonces_stay_unique_even_if_the_random_source_repeats(base: Ceremony, protocol: str) -> None:
     """The same random bytes for ever, as from a cloned machine, in all items, attempts and sessions."""
     seen = []
     for attempt in (1, 2):
@@ -186,7 +186,7 @@ def test_60_bad_randomness_alone_repeats_no_nonce(base: Ceremony, protocol: str)
 
 
 @PROTOCOLS
-def test_61_nonces_are_those_of_the_signers(base: Ceremony, protocol: str) -> None:
+def test_a_round_without_exactly_the_other_signers_nonces_is_refused(base: Ceremony, protocol: str) -> None:
     session = session_of(base, protocol)
     bodies = {index: each[0] for index, each in session.sent[0].items()}
     for wrong in ({3: bodies[3]}, {3: bodies[3], 4: bodies[4], 5: bodies[4]}, bodies):
@@ -210,7 +210,7 @@ MIXED = [
     [IDENTITY, SMALL_ORDER, NON_CANONICAL, OFF_THE_CURVE, *MIXED],
     ids=["identity", "order 4", "y=p+1", "y=2", "order 2L", "order 4L"],
 )
-def test_63_bad_ed25519_points_are_refused(base: Ceremony, point: bytes) -> None:
+def test_bad_ed25519_points_are_refused(base: Ceremony, point: bytes) -> None:
     assert not sodium.crypto_core_ed25519_is_valid_point(point)
     for place in range(4):
         session = session_of(base, SIGN_ED25519)
@@ -219,14 +219,14 @@ def test_63_bad_ed25519_points_are_refused(base: Ceremony, point: bytes) -> None
         assert blame(session, 0) == {(MalformedMessage, CHEATER, "malformed_message")}
 
 
-def test_a_partial_signature_that_does_not_fit_the_nonce_that_was_sent_stays_here(base: Ceremony) -> None:
+def test_a_signer_aborts_if_its_own_partial_signature_does_not_match_its_nonce(base: Ceremony) -> None:
     session = session_of(base, SIGN_BIP340)
     vars(session.machines[1])["_secnonces"][0][31] ^= 1
     with pytest.raises(UnknownFault, match="own partial signature"):
         session.deliver(1, 0)
 
 
-def test_64_nonces_that_cancel_do_not_hide_the_cheater(base: Ceremony) -> None:
+def test_nonces_that_cancel_do_not_hide_the_cheater(base: Ceremony) -> None:
     session = session_of(base, SIGN_BIP340)
     cancelling = b""
     for at in range(0, 4 * 33, 33):
@@ -253,7 +253,7 @@ def test_64_nonces_that_cancel_do_not_hide_the_cheater(base: Ceremony) -> None:
         (SIGN_ED25519, {"message": b"pay somebody else"}),
     ],
 )
-def test_59_65_66_signers_who_were_shown_different_things_sign_nothing(
+def test_signers_with_different_signing_items_abort_with_an_echo_mismatch(
     base: Ceremony, protocol: str, change: dict[str, Any]
 ) -> None:
     session = session_of(base, protocol)
@@ -268,7 +268,7 @@ def test_59_65_66_signers_who_were_shown_different_things_sign_nothing(
 
 
 @PROTOCOLS
-def test_67_only_a_quorum_of_the_sets_holders_signs(base: Ceremony, protocol: str) -> None:
+def test_only_a_quorum_of_the_sets_holders_signs(base: Ceremony, protocol: str) -> None:
     def begin(context: SigningContext) -> None:
         SigningSession(context, base.shares).start()
 
@@ -289,7 +289,7 @@ def test_67_only_a_quorum_of_the_sets_holders_signs(base: Ceremony, protocol: st
 
 
 @PROTOCOLS
-def test_38_the_share_of_another_set_does_not_sign(base: Ceremony, protocol: str) -> None:
+def test_the_share_of_another_set_does_not_sign(base: Ceremony, protocol: str) -> None:
     context = signing_context(base, protocol, SIGNERS, items(protocol))
     with pytest.raises(InvalidParameters, match="certificate_hash"):
         SigningSession(context, run_keygen(3, 5).shares).start()

@@ -35,7 +35,7 @@ def check_ed25519(base: Ceremony, item: SigningItem, signature: Signature) -> No
 
 
 def check_bip340(base: Ceremony, item: SigningItem, signature: Signature) -> None:
-    """Test 58: the key is embit's CKDpub of the root extended public key."""
+    """The key is embit's CKDpub of the root extended public key."""
     xpub = bip32.HDKey.from_string(root(base, "secp256k1").encode())
     expected = xpub.derive(list(item.path)).key.xonly()
     assert signature.public_key == expected
@@ -50,7 +50,7 @@ PROTOCOLS = pytest.mark.parametrize("protocol", CHECKS)
 @pytest.mark.slow
 @PROTOCOLS
 @pytest.mark.parametrize("size", [2, 3, 4, pytest.param(5, marks=pytest.mark.slow)])
-def test_58_79_every_quorum_signs(protocol: str, size: int) -> None:
+def test_every_quorum_signs(protocol: str, size: int) -> None:
     for threshold in range(2, size + 1):
         base = run_keygen(threshold, size)
         for count in range(threshold, size + 1):
@@ -60,7 +60,7 @@ def test_58_79_every_quorum_signs(protocol: str, size: int) -> None:
                     CHECKS[protocol](base, item, signature)
 
 
-def test_keys_of_another_rule_for_children_sign() -> None:
+def test_a_child_key_derived_by_the_cobo_rule_gives_a_valid_signature() -> None:
     base = run_keygen(2, 3)
     (signature,) = sign(base, SIGN_ED25519_COBO, (1, 3), ITEMS[1])
     expected = replace(root(base, "ed25519"), rule=COBO).derive(ITEMS[1].path).key
@@ -75,7 +75,7 @@ def large() -> Ceremony:
 
 @pytest.mark.slow
 @PROTOCOLS
-def test_79_random_quorums_of_a_large_group_sign(large: Ceremony, protocol: str) -> None:
+def test_random_quorums_of_a_large_group_sign(large: Ceremony, protocol: str) -> None:
     for count in (14, 15, 20):
         signers = sorted(random.sample(range(1, 21), count))
         (signature,) = sign(large, protocol, signers, ITEMS[1])
@@ -105,7 +105,7 @@ def test_a_verifier_without_libsecp256k1_accepts_bip340_signatures() -> None:
         assert not verify_schnorr(signature.public_key, signature.signature, bytes(32))
 
 
-def test_published_taproot_keys() -> None:
+def test_tweaked_taproot_keys_match_the_bip341_vectors() -> None:
     vector = load("vectors/bip341/wallet-test-vectors.json")
     for case in vector["scriptPubKey"]:
         internal = bytes.fromhex(case["given"]["internalPubkey"])

@@ -79,7 +79,7 @@ def test_an_imported_xprv_keeps_its_addresses() -> None:
 
 
 @pytest.mark.parametrize("curve", CURVE_NAMES)
-def test_52_texts_that_are_no_private_key_are_refused(curve: str) -> None:
+def test_texts_that_are_no_private_key_are_refused(curve: str) -> None:
     key = ExtendedPrivateKey(
         ExtendedPublicKey(curve, ANNOUNCED[CURVE_NAMES.index(curve)].root_key, CHAIN_CODE),
         PRIVATE_KEYS[CURVE_NAMES.index(curve)],
@@ -94,7 +94,7 @@ def test_52_texts_that_are_no_private_key_are_refused(curve: str) -> None:
 
 @pytest.mark.parametrize("position", [0, 1], ids=CURVE_NAMES)
 @pytest.mark.parametrize("which", ["zero", "order", "order + 1", "another", "short"])
-def test_n21_52_54_a_wrong_private_key_is_refused_before_anything_is_said(position: int, which: str) -> None:
+def test_a_wrong_private_key_is_refused_before_any_message_is_sent(position: int, which: str) -> None:
     curve = (SECP256K1, ED25519)[position]
     wrong = {
         "zero": bytes(32),
@@ -110,7 +110,7 @@ def test_n21_52_54_a_wrong_private_key_is_refused_before_anything_is_said(positi
 
 
 @pytest.mark.parametrize("position", [0, 1], ids=CURVE_NAMES)
-def test_n21_54_a_dealer_of_another_key_is_blamed(position: int) -> None:
+def test_a_dealer_of_another_key_is_blamed(position: int) -> None:
     private_keys = (*PRIVATE_KEYS[:position], b"\x09" * 32, *PRIVATE_KEYS[position + 1 :])
     # It lies to itself about what was announced.
     cheat = import_ceremony(None, private_keys=private_keys).start()
@@ -120,7 +120,7 @@ def test_n21_54_a_dealer_of_another_key_is_blamed(position: int) -> None:
     expect_blame(ceremony, 1, "foreign_constant")
 
 
-def test_n21_a_dealer_that_does_not_know_the_announced_key_is_blamed() -> None:
+def test_a_dealer_that_does_not_know_the_announced_key_is_blamed() -> None:
     ceremony = import_ceremony().start()
     coefficients = coefficients_of(ceremony, DEALER)
     commitments = [
@@ -130,7 +130,7 @@ def test_n21_a_dealer_that_does_not_know_the_announced_key_is_blamed() -> None:
     expect_blame(ceremony, 1, "proof_of_possession")
 
 
-def test_n21_53_inconsistent_shares_are_blamed_and_nothing_is_certified() -> None:
+def test_inconsistent_shares_are_blamed_and_nothing_is_certified() -> None:
     ceremony = import_ceremony().run_until(1)
     reseal(ceremony, DEALER, 2, b"\x01" * 64)
     ceremony.run_round(1)
@@ -172,13 +172,11 @@ def import_with_polynomial(monkeypatch: pytest.MonkeyPatch, higher: Higher) -> C
 
 
 @pytest.mark.parametrize("higher", DEGENERATE.values(), ids=DEGENERATE)
-def test_a_dealer_cannot_choose_shares_that_say_more_than_they_should(
-    higher: Higher, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_dealer_of_a_degenerate_sharing_is_blamed(higher: Higher, monkeypatch: pytest.MonkeyPatch) -> None:
     expect_blame(import_with_polynomial(monkeypatch, higher).run_until(1), 1, "degenerate_sharing")
 
 
-def test_a_single_holder_is_possible_where_a_caller_allows_it() -> None:
+def test_an_import_to_a_single_holder_succeeds_with_allow_single() -> None:
     """Its share is the key, which says no more than it should."""
     context = replace(make_context(1, 1, allow_single=True), protocol=IMPORT, dealers=(Dealer(1, 0),))
     ceremony = Ceremony(context, ANNOUNCED, private_keys=PRIVATE_KEYS).run_until(4)
@@ -186,7 +184,9 @@ def test_a_single_holder_is_possible_where_a_caller_allows_it() -> None:
     assert ceremony.culprit() is None
 
 
-def test_equal_shares_of_before_are_refreshed_and_nobody_is_blamed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_refresh_of_an_old_set_with_equal_shares_gives_distinct_shares(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """The released version certified such sets; their holders are honest."""
     monkeypatch.setattr(import_rules, "_is_degenerate_sharing", lambda *_: False)
     base = import_with_polynomial(monkeypatch, DEGENERATE["two equal shares"]).run_until(4)
@@ -197,7 +197,7 @@ def test_equal_shares_of_before_are_refreshed_and_nobody_is_blamed(monkeypatch: 
     assert len(set(fresh.public_shares)) == 3
 
 
-def test_17_a_dealer_cannot_change_the_threshold() -> None:
+def test_a_dealer_cannot_change_the_threshold() -> None:
     ceremony = import_ceremony().run_until(1)
     change_deal(
         ceremony,
@@ -236,7 +236,7 @@ def test_an_import_has_one_dealer_and_no_source(field: str, changes: dict[str, A
         replace(import_context(), **changes)
 
 
-def test_only_the_dealer_brings_a_key() -> None:
+def test_an_import_with_missing_private_keys_or_a_wrong_source_is_refused() -> None:
     for private_keys in ((), PRIVATE_KEYS[:1]):
         with pytest.raises(InvalidParameters, match="imported"):
             import_ceremony(private_keys=private_keys).start()

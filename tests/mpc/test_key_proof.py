@@ -21,7 +21,7 @@ def session(base, signers=(1, 3, 4)):
 
 
 @pytest.mark.parametrize("signers", [(1, 3, 4), (2, 3, 4, 5)])
-def test_a_proof_holds_for_its_digest_and_all_curves(base, signers):
+def test_a_key_proof_is_valid_only_for_its_digest_and_with_all_curves(base, signers):
     done = session(base, signers).run()
     proof = b"".join(each.signature for each in done.combined())
     keys = [(each.curve, each.root_key) for each in base.statement.curves]
@@ -44,7 +44,7 @@ def test_a_bad_partial_signature_names_its_signer(base, at):
 
 
 @pytest.mark.parametrize("kept", [0, 33, 66, 98])
-def test_a_nonce_that_is_no_point_names_its_signer(base, kept):
+def test_an_invalid_nonce_point_blames_its_signer(base, kept):
     def tamper(number, sender, receiver, body):
         return body[:kept].ljust(len(body), b"\0") if sender == 3 else body
 

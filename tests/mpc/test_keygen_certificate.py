@@ -1,5 +1,5 @@
 """Tests of KeyGen certificates, which need all n `prepared` and all n `activated` signatures over one
-statement (R25; test 31).
+statement (R25).
 """
 
 import hashlib
@@ -38,14 +38,14 @@ def with_result(position: int, **changes: Any) -> Statement:
     return replace(STATEMENT, curves=tuple(results))
 
 
-def test_the_documented_messages_are_what_members_sign() -> None:
+def test_signing_the_documented_messages_reproduces_the_certificate() -> None:
     assert resigned(STATEMENT) == CERTIFICATE
     CERTIFICATE.verify()
 
 
 @pytest.mark.parametrize("kind", ["prepared", "activated"])
 @pytest.mark.parametrize("index", [1, 2, 3])
-def test_31_every_signature_is_needed(kind: str, index: int) -> None:
+def test_a_certificate_with_a_missing_or_wrong_signature_is_refused(kind: str, index: int) -> None:
     signatures = getattr(CERTIFICATE, kind)
     other_kind = CERTIFICATE.activated if kind == "prepared" else CERTIFICATE.prepared
     changed: dict[str, Any]
@@ -72,7 +72,7 @@ CONTEXT_CHANGES: dict[str, Any] = {
 
 
 @pytest.mark.parametrize("field", CONTEXT_CHANGES)
-def test_31_signatures_cover_every_field_of_the_context(field: str) -> None:
+def test_signatures_cover_every_field_of_the_context(field: str) -> None:
     context = replace(STATEMENT.context, **{field: CONTEXT_CHANGES[field]})
     forged = replace(CERTIFICATE, statement=replace(STATEMENT, context=context))
     with pytest.raises(InvalidCertificate, match="prepared"):
@@ -80,7 +80,7 @@ def test_31_signatures_cover_every_field_of_the_context(field: str) -> None:
 
 
 @pytest.mark.parametrize("position", [0, 1])
-def test_31_signatures_cover_the_result(position: int) -> None:
+def test_signatures_cover_the_result(position: int) -> None:
     result = STATEMENT.curves[position]
     for forged in (
         with_result(position, chain_code=bytes(32)),
@@ -93,7 +93,7 @@ def test_31_signatures_cover_the_result(position: int) -> None:
             replace(CERTIFICATE, statement=forged).verify()
 
 
-def test_31_a_member_replaced_by_an_outsider_is_refused() -> None:
+def test_a_member_replaced_by_an_outsider_is_refused() -> None:
     members = (*roster(2), replace(roster(4)[3], index=3))
     context = replace(STATEMENT.context, participants=members)
     with pytest.raises(InvalidCertificate, match="participant 1"):
@@ -101,7 +101,7 @@ def test_31_a_member_replaced_by_an_outsider_is_refused() -> None:
 
 
 @pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
-def test_31_even_fully_signed_statements_must_be_a_sharing_of_their_root(position: int) -> None:
+def test_a_fully_signed_statement_whose_shares_do_not_match_its_root_key_is_refused(position: int) -> None:
     result = STATEMENT.curves[position]
     curve = curve_named(result.curve)
     shares = result.public_shares
@@ -121,13 +121,13 @@ def test_31_even_fully_signed_statements_must_be_a_sharing_of_their_root(positio
 
 
 @pytest.mark.parametrize("threshold", [3])
-def test_31_a_threshold_other_than_the_degree_is_refused(threshold: int) -> None:
+def test_a_threshold_other_than_the_degree_is_refused(threshold: int) -> None:
     context = replace(STATEMENT.context, threshold=threshold)
     with pytest.raises(InvalidCertificate, match="public_shares"):
         resigned(replace(STATEMENT, context=context)).verify()
 
 
-def test_a_statement_for_threshold_one_is_checked_too() -> None:
+def test_a_threshold_one_certificate_verifies_only_for_a_threshold_one_sharing() -> None:
     certificate = Ceremony(make_context(1, 2, allow_single=True)).run_until(4).certificates[1]
     certificate.verify()
     forged = replace(STATEMENT, context=replace(STATEMENT.context, threshold=1, allow_single=True))
@@ -137,7 +137,7 @@ def test_a_statement_for_threshold_one_is_checked_too() -> None:
 
 @pytest.mark.parametrize("number", [2, 3])
 @pytest.mark.parametrize("forgery", ["zero", "of another", "of another run"])
-def test_31_a_wrong_signature_ends_the_run_and_blames_its_signer(number: int, forgery: str) -> None:
+def test_a_wrong_signature_ends_the_run_and_blames_its_signer(number: int, forgery: str) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     body = ceremony.sent[number][2]
     signature = {
@@ -168,7 +168,7 @@ def test_the_statement_covers_the_transcript_through_ssid_and_shares() -> None:
         assert total.encoded == result.root_key
 
 
-def test_certificates_and_statements_read_back_and_strictly() -> None:
+def test_certificates_and_statements_round_trip_and_malformed_encodings_are_refused() -> None:
     for data, parse in (
         (CERTIFICATE.encode(), Certificate.parse),
         (STATEMENT.encode(), Statement.parse),
@@ -183,7 +183,7 @@ def test_certificates_and_statements_read_back_and_strictly() -> None:
     assert Certificate.parse(CERTIFICATE.encode()).hash() == CERTIFICATE.hash()
 
 
-def test_every_bit_of_a_certificate_counts() -> None:
+def test_a_certificate_with_a_flipped_bit_is_refused() -> None:
     data = CERTIFICATE.encode()
     for at in range(0, len(data), 3):
         forged = data[:at] + bytes([data[at] ^ 0x10]) + data[at + 1 :]
@@ -204,7 +204,7 @@ def another_signature(index: int, message: bytes) -> bytes:
     return bytes(point + sodium.crypto_core_ed25519_scalar_add(product, nonce))
 
 
-def test_r25_who_signs_twice_does_not_change_the_certificates_hash() -> None:
+def test_r25_another_valid_signature_by_a_member_does_not_change_the_certificate_hash() -> None:
     """Else one member could leave the others with different anchors of one key, and no reshare would work."""
     message = activated_message(STATEMENT, CERTIFICATE.prepared)
     other = replace(

@@ -1,6 +1,4 @@
-"""Tests of KeyGen complaints about a bad share: anyone can tell who lied, and nothing else is revealed (R22;
-tests 23 to 25).
-"""
+"""KeyGen complaints about a bad share: anyone can tell who lied, and nothing else is revealed (R22)."""
 
 from dataclasses import replace
 
@@ -69,7 +67,7 @@ def wrong_plaintexts(ceremony: Ceremony, position: int) -> dict[str, bytes]:
 
 @pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
 @pytest.mark.parametrize("kind", ["another value", "zero", "the order", "the largest", "the order more"])
-def test_23_25_a_bad_share_for_one_victim_blames_its_dealer(position: int, kind: str) -> None:
+def test_a_bad_share_for_one_victim_blames_its_dealer(position: int, kind: str) -> None:
     ceremony = run_until_deals()
     plaintexts = wrong_plaintexts(ceremony, position)
     if kind not in plaintexts:
@@ -84,14 +82,14 @@ def test_23_25_a_bad_share_for_one_victim_blames_its_dealer(position: int, kind:
     assert_verdict(ceremony, DEALER, "bad_share")
 
 
-def test_23_the_harness_itself_seals_good_shares() -> None:
+def test_the_harness_itself_seals_good_shares() -> None:
     ceremony = run_until_deals()
     reseal(ceremony, DEALER, VICTIM, good_plaintext(ceremony))
     ceremony.run_round(1).run_round(2).run_round(3)
     assert len(ceremony.certificates) == 4
 
 
-def test_25_no_share_fits_where_a_polynomial_is_0() -> None:
+def test_the_share_check_fails_at_an_index_where_the_polynomial_is_zero() -> None:
     """Nobody can have dealt it: a share is never 0."""
     ceremony = run_until_deals()
     context, deal = ceremony.context, parse_deal(ceremony.context, DEALER, ceremony.sent[1][DEALER])
@@ -105,14 +103,14 @@ def test_25_no_share_fits_where_a_polynomial_is_0() -> None:
 
 
 @pytest.mark.parametrize("junk", [bytes(112), b"\x09" + bytes(111)])
-def test_23_a_share_that_does_not_open_blames_its_dealer(junk: bytes) -> None:
+def test_a_share_that_does_not_open_blames_its_dealer(junk: bytes) -> None:
     ceremony = run_until_deals()
     change_deal(ceremony, DEALER, lambda deal: replace_sealed(ceremony, deal, DEALER, VICTIM, junk))
     ceremony.run_round(1)
     assert_verdict(ceremony, DEALER, "bad_share")
 
 
-def test_23_shares_swapped_between_recipients_blame_their_dealer() -> None:
+def test_shares_swapped_between_recipients_blame_their_dealer() -> None:
     ceremony = run_until_deals()
     at = ceremony.context.other_receivers(DEALER).index(VICTIM)
     change_deal(
@@ -124,7 +122,7 @@ def test_23_shares_swapped_between_recipients_blame_their_dealer() -> None:
     assert_verdict(ceremony, DEALER, "bad_share")
 
 
-def test_23_two_errors_that_cancel_in_the_sum_harm_nobody() -> None:
+def test_two_share_errors_that_cancel_still_give_a_valid_share_and_certificate() -> None:
     # The sum is what a holder keeps: only the sum is checked unless it is wrong.
     ceremony = run_until_deals()
     for dealer, shift in ((1, 1), (DEALER, -1)):
@@ -140,13 +138,13 @@ def test_23_two_errors_that_cancel_in_the_sum_harm_nobody() -> None:
     ceremony.certificates[VICTIM].verify()
 
 
-def test_4_a_sealed_share_is_bound_to_session_dealer_and_recipient() -> None:
+def test_a_sealed_share_is_bound_to_session_dealer_and_recipient() -> None:
     ssid = bytes(32)
     contexts = {sealing_context(ssid, *pair) for pair in ((1, 2), (2, 1), (1, 3), (3, 2))}
     assert len(contexts | {sealing_context(b"\x01" * 32, 1, 2)}) == 5
 
 
-def test_4_a_message_sealed_for_another_dealer_s_slot_does_not_open() -> None:
+def test_a_message_sealed_for_another_dealer_s_slot_does_not_open() -> None:
     # A dealer that seals the right shares, to the right key, under another recipient's context.
     ceremony = run_until_deals()
     plaintext = good_plaintext(ceremony)
@@ -164,7 +162,7 @@ def forged_complaint(ceremony: Ceremony, accused: int, key: bytes) -> None:
     ceremony.forge(2, VICTIM, Complaint(own.echo, accused, key).encode())
 
 
-def test_24_a_false_complaint_blames_the_accuser() -> None:
+def test_a_false_complaint_blames_the_accuser() -> None:
     ceremony = run_until_deals()
     key = private_session_key(ceremony, VICTIM, DEALER)
     ceremony.run_round(1)
@@ -172,7 +170,7 @@ def test_24_a_false_complaint_blames_the_accuser() -> None:
     assert_verdict(ceremony, VICTIM, "false_complaint")
 
 
-def test_24_a_complaint_with_another_key_blames_the_accuser() -> None:
+def test_a_complaint_with_another_key_blames_the_accuser() -> None:
     ceremony = run_until_deals()
     other = private_session_key(ceremony, VICTIM, 1)
     reseal(ceremony, DEALER, VICTIM, bytes(64))
@@ -183,7 +181,7 @@ def test_24_a_complaint_with_another_key_blames_the_accuser() -> None:
 
 
 @pytest.mark.parametrize("accused", [VICTIM, 0, 5])
-def test_24_a_complaint_must_name_another_participant(accused: int) -> None:
+def test_a_complaint_must_name_another_participant(accused: int) -> None:
     ceremony = run_until_deals().run_round(1)
     forged_complaint(ceremony, accused, bytes(32))
     with pytest.raises(FaultyParticipant) as caught:
@@ -191,7 +189,7 @@ def test_24_a_complaint_must_name_another_participant(accused: int) -> None:
     assert (caught.value.index, caught.value.code) == (VICTIM, "malformed_message")
 
 
-def test_r22_a_complaint_opens_the_one_message_and_no_other() -> None:
+def test_r22_the_key_revealed_by_a_complaint_decrypts_only_the_disputed_share() -> None:
     ceremony = run_until_deals()
     reseal(ceremony, DEALER, VICTIM, bytes(64))
     ceremony.run_round(1)
@@ -208,7 +206,7 @@ def test_r22_a_complaint_opens_the_one_message_and_no_other() -> None:
                     dealt_shares(ceremony, dealer, recipient, key)
 
 
-def test_the_public_judgement_needs_no_secret() -> None:
+def test_a_complaint_can_be_adjudicated_from_public_messages_alone() -> None:
     ceremony = run_until_deals()
     reseal(ceremony, DEALER, VICTIM, bytes(64))
     ceremony.run_round(1)
@@ -219,7 +217,7 @@ def test_the_public_judgement_needs_no_secret() -> None:
     assert parse_deal(ceremony.context, DEALER, ceremony.sent[1][DEALER]).sealed_shares
 
 
-def test_a_complaint_beats_a_bad_signature_beside_it() -> None:
+def test_a_complaint_takes_priority_over_a_bad_signature_in_the_same_round() -> None:
     ceremony = run_until_deals()
     reseal(ceremony, DEALER, VICTIM, bytes(64))
     ceremony.run_round(1)

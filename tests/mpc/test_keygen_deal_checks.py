@@ -1,6 +1,4 @@
-"""Tests of KeyGen deal validation: any deviation from the protocol ends the ceremony and blames the dealer
-(tests 17 to 22, 30).
-"""
+"""KeyGen deal validation: any deviation from the protocol ends the ceremony and blames the dealer."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -40,7 +38,7 @@ def assert_blamed(ceremony: Ceremony, code: str, index: int = CHEAT) -> None:
 
 @CURVES
 @pytest.mark.parametrize("count", [0, 1, 3, 4])
-def test_17_wrong_commitment_length(position: int, count: int) -> None:
+def test_a_commitment_of_the_wrong_length_blames_its_dealer(position: int, count: int) -> None:
     ceremony = start_ceremony()
     coefficients = coefficients_of(ceremony, CHEAT)
     commitments = commitments_to(ceremony.context, coefficients)
@@ -81,7 +79,7 @@ def bad_points(position: int) -> list[bytes]:
     [(position, point) for position in (0, 1) for point in bad_points(position)],
     ids=lambda value: value.hex()[:8] if isinstance(value, bytes) else str(value),
 )
-def test_18_invalid_points(position: int, encoded: bytes, at: int) -> None:
+def test_an_invalid_commitment_point_blames_its_dealer(position: int, encoded: bytes, at: int) -> None:
     ceremony = start_ceremony()
     coefficients = coefficients_of(ceremony, CHEAT)
     commitments = commitments_to(ceremony.context, coefficients)
@@ -101,7 +99,7 @@ def test_18_invalid_points(position: int, encoded: bytes, at: int) -> None:
     assert_blamed(ceremony, "invalid_point")
 
 
-def test_18_an_uncompressed_point_does_not_fit_the_message() -> None:
+def test_an_uncompressed_point_blames_its_dealer() -> None:
     ceremony = start_ceremony().run_until(1)
     deal = parse_deal(ceremony.context, CHEAT, ceremony.sent[1][CHEAT])
     point = deal.curves[0].commitment[0].encoded
@@ -120,7 +118,7 @@ def honest_proofs(ceremony: Ceremony, change: Callable[[CurveDeal], CurveDeal], 
 
 
 @CURVES
-def test_19_proof_of_another_index(position: int) -> None:
+def test_a_proof_of_possession_for_another_index_blames_its_dealer(position: int) -> None:
     ceremony = start_ceremony().run_until(1)
     other = parse_deal(ceremony.context, 1, ceremony.sent[1][1]).curves[position].proof
     honest_proofs(ceremony, lambda dealing: replace(dealing, proof=other), position)
@@ -128,7 +126,7 @@ def test_19_proof_of_another_index(position: int) -> None:
 
 
 @CURVES
-def test_19_proof_from_another_session(position: int) -> None:
+def test_a_proof_of_possession_from_another_session_blames_its_dealer(position: int) -> None:
     ceremony = start_ceremony()
     # The same dealing seed in a session whose other members sent other nonces.
     twin = Ceremony(ceremony.context).start()
@@ -146,7 +144,7 @@ def test_19_proof_from_another_session(position: int) -> None:
 
 
 @CURVES
-def test_19_proof_of_another_key(position: int) -> None:
+def test_a_proof_of_possession_for_another_key_blames_its_dealer(position: int) -> None:
     ceremony = start_ceremony()
     coefficients = coefficients_of(ceremony, CHEAT)
     commitments = commitments_to(ceremony.context, coefficients)
@@ -157,7 +155,7 @@ def test_19_proof_of_another_key(position: int) -> None:
 
 
 @CURVES
-def test_19_proof_missing(position: int) -> None:
+def test_a_missing_proof_of_possession_blames_its_dealer(position: int) -> None:
     ceremony = start_ceremony().run_until(1)
     honest_proofs(ceremony, lambda dealing: replace(dealing, proof=bytes(len(dealing.proof))), position)
     assert_blamed(ceremony, "proof_of_possession")
@@ -169,7 +167,7 @@ def test_19_proof_missing(position: int) -> None:
 
 
 @CURVES
-def test_20_rogue_key(position: int) -> None:
+def test_a_rogue_key_fails_the_proof_of_possession(position: int) -> None:
     ceremony = start_ceremony()
     context = ceremony.context
     curve = curve_named(context.curves[position])
@@ -185,7 +183,7 @@ def test_20_rogue_key(position: int) -> None:
 
 
 @CURVES
-def test_21_copied_commitment_without_its_secret(position: int) -> None:
+def test_a_commitment_copied_without_its_secret_fails_the_proof_of_possession(position: int) -> None:
     ceremony = start_ceremony()
     coefficients = coefficients_of(ceremony, CHEAT)
     commitments = commitments_to(ceremony.context, coefficients)
@@ -195,7 +193,7 @@ def test_21_copied_commitment_without_its_secret(position: int) -> None:
 
 
 @CURVES
-def test_21_copied_constant_with_its_secret(position: int) -> None:
+def test_a_commitment_copied_with_its_secret_is_blamed_as_a_duplicate(position: int) -> None:
     ceremony = start_ceremony()
     stolen, own = coefficients_of(ceremony, 1), coefficients_of(ceremony, CHEAT)
     coefficients = tuple(stolen[at] if at == position else own[at] for at in (0, 1))
@@ -205,7 +203,7 @@ def test_21_copied_constant_with_its_secret(position: int) -> None:
 
 
 @CURVES
-def test_22_another_commitment_than_promised(position: int) -> None:
+def test_revealing_another_commitment_than_promised_blames_the_dealer(position: int) -> None:
     ceremony = start_ceremony().run_until(1)
     curve = curve_named(ceremony.context.curves[position])
     shifted = curve.base_multiply(curve.encode_int(31337))
@@ -218,14 +216,14 @@ def test_22_another_commitment_than_promised(position: int) -> None:
 
 
 @pytest.mark.parametrize("field", ["entropy", "salt"])
-def test_30_chain_code_contribution_changed_after_the_commitment(field: str) -> None:
+def test_changing_the_chain_code_contribution_after_committing_blames_the_dealer(field: str) -> None:
     ceremony = start_ceremony().run_until(1)
     changes: dict[str, Any] = {field: bytes(32)}
     change_deal(ceremony, CHEAT, lambda deal: replace(deal, **changes))
     assert_blamed(ceremony, "commitment_opening")
 
 
-def test_30_the_chain_code_depends_on_every_contribution() -> None:
+def test_the_chain_code_depends_on_every_contribution() -> None:
     ceremony = start_ceremony().run_until(4)
     first = ceremony.certificates[1].statement
     again = start_ceremony().run_until(4).certificates[1].statement
@@ -248,7 +246,7 @@ def test_weak_session_keys_are_refused_by_the_dealer(key: bytes) -> None:
 
 @pytest.mark.parametrize("number", [0, 1, 2, 3])
 @pytest.mark.parametrize("cut", [slice(0, -1), slice(0, 40), slice(0, 0), None], ids=str)
-def test_5_truncated_extended_and_empty_bodies_are_malformed(number: int, cut: slice | None) -> None:
+def test_truncated_extended_and_empty_bodies_are_malformed(number: int, cut: slice | None) -> None:
     ceremony = start_ceremony().run_until(number)
     body = ceremony.sent[number][CHEAT]
     ceremony.sent[number][CHEAT] = body + b"\x00" if cut is None else body[cut]
@@ -261,7 +259,7 @@ def test_5_truncated_extended_and_empty_bodies_are_malformed(number: int, cut: s
     assert isinstance(culprit, MalformedMessage)
 
 
-def test_the_curves_cannot_be_exchanged() -> None:
+def test_a_deal_with_swapped_curves_blames_its_dealer() -> None:
     ceremony = start_ceremony().run_until(1)
     change_deal(ceremony, CHEAT, lambda deal: replace(deal, curves=deal.curves[::-1]))
     with pytest.raises(FaultyParticipant) as caught:

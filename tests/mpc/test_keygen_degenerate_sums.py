@@ -1,6 +1,4 @@
-"""Tests of KeyGen deals that are each valid but sum to no key or to a lower threshold: the ceremony ends
-(tests 28, 29).
-"""
+"""Tests of KeyGen deals that are each valid but sum to no key or to a lower threshold: the ceremony ends."""
 
 from collections.abc import Callable, Sequence
 
@@ -44,7 +42,7 @@ def collude(position: int, vanishing: int) -> Draw:
 
 @pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
 @pytest.mark.parametrize(("vanishing", "name"), [(2, "leading"), (0, "constant")])
-def test_28_29_sums_that_cancel(
+def test_coefficients_that_sum_to_zero_abort_the_keygen_without_blame(
     position: int, vanishing: int, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dealing, "draw_coefficients", collude(position, vanishing))
@@ -59,7 +57,7 @@ def test_28_29_sums_that_cancel(
     assert find_culprit(ceremony.context, ceremony.sent) is None, "nobody can be named"
 
 
-def test_a_public_share_at_infinity_is_refused_too(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_public_share_at_infinity_aborts_the_keygen(monkeypatch: pytest.MonkeyPatch) -> None:
     honest = draw_coefficients
     calls: dict[bytes, Coefficients] = {}
 

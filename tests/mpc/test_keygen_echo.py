@@ -1,6 +1,4 @@
-"""Tests of the KeyGen echo broadcast: equivocation and messages from other sessions end the ceremony (tests 6
-to 8, 10, 13).
-"""
+"""Tests of the KeyGen echo broadcast: equivocation and messages from other sessions end the ceremony."""
 
 from dataclasses import replace
 
@@ -33,7 +31,7 @@ def alternative_body(ceremony: Ceremony, number: int, sender: int) -> bytes:
     return ceremony.sent[number][sender][:-1] + bytes([ceremony.sent[number][sender][-1] ^ 1])
 
 
-def test_13_two_views_of_round_0_are_found_in_round_1() -> None:
+def test_an_equivocation_in_round_0_is_detected_in_round_1() -> None:
     ceremony = Ceremony(make_context(2, 3)).start()
     other = alternative_body(ceremony, 0, 2)
     ceremony.run_round(
@@ -47,7 +45,7 @@ def test_13_two_views_of_round_0_are_found_in_round_1() -> None:
     assert not ceremony.shares
 
 
-def test_13_two_views_of_round_1_are_found_in_round_2() -> None:
+def test_an_equivocation_in_round_1_is_detected_in_round_2() -> None:
     # Two deals of one dealer that both pass every check: the seals are made anew with another ephemeral key.
     ceremony = Ceremony(make_context(2, 3)).run_until(1)
     one = dict(ceremony.sent[1])
@@ -66,7 +64,7 @@ def test_13_two_views_of_round_1_are_found_in_round_2() -> None:
     assert not ceremony.certificates
 
 
-def test_13_another_prepared_signature_for_one_receiver_must_be_valid_too() -> None:
+def test_an_invalid_prepared_signature_sent_to_one_receiver_blames_its_sender() -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(2)
     other = alternative_body(ceremony, 2, 2)
     with pytest.raises(ProtocolAbort) as caught:
@@ -74,7 +72,7 @@ def test_13_another_prepared_signature_for_one_receiver_must_be_valid_too() -> N
     assert (caught.value.index, caught.value.code) == (2, "prepared_signature")
 
 
-def test_13_two_valid_prepared_signatures_are_found_in_round_3() -> None:
+def test_two_different_valid_prepared_signatures_are_detected_in_round_3() -> None:
     # Ed25519 signatures are not unique: a signer that chooses its nonces can show a different one to each.
     ceremony = Ceremony(make_context(2, 3)).run_until(2)
     message = prepared_message(ceremony.shares[1].statement)
@@ -90,7 +88,7 @@ def test_13_two_valid_prepared_signatures_are_found_in_round_3() -> None:
 
 
 @ROUNDS
-def test_7_bodies_of_another_session_are_refused(number: int) -> None:
+def test_bodies_of_another_session_are_refused(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     for foreign in (make_context(2, 3, attempt=2), replace(make_context(2, 3), epoch=2)):
         other = Ceremony(foreign).run_until(number)
@@ -101,7 +99,7 @@ def test_7_bodies_of_another_session_are_refused(number: int) -> None:
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])
-def test_7_bodies_of_a_run_with_the_same_context_are_refused(number: int) -> None:
+def test_bodies_of_a_run_with_the_same_context_are_refused(number: int) -> None:
     # Same digest, attempt and roster: only the nonces differ, so safety does not rest on the coordinator's
     # numbers (R20).
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
@@ -112,7 +110,7 @@ def test_7_bodies_of_a_run_with_the_same_context_are_refused(number: int) -> Non
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])
-def test_7_bodies_of_another_round_are_refused(number: int) -> None:
+def test_bodies_of_another_round_are_refused(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     for earlier in range(number):
         with pytest.raises(ProtocolAbort) as caught:
@@ -121,14 +119,14 @@ def test_7_bodies_of_another_round_are_refused(number: int) -> None:
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])
-def test_8_an_own_body_reflected_as_another_s_blames_its_sender(number: int) -> None:
+def test_a_participant_that_reflects_the_receivers_own_message_is_blamed(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     with pytest.raises(ProtocolAbort) as caught:
         ceremony.deliver(1, number, substitute_for_all(2, ceremony.sent[number][1]))
     assert caught.value.index == 2
 
 
-def test_8_a_reflected_hello_splits_the_views_and_ends_the_run_a_round_later() -> None:
+def test_a_reflected_hello_splits_the_views_and_ends_the_run_a_round_later() -> None:
     ceremony = Ceremony(make_context(2, 3)).start()
     ceremony.deliver(1, 0, substitute_for_all(2, ceremony.sent[0][1]))
     ceremony.deliver(2, 0)
@@ -140,18 +138,18 @@ def test_8_a_reflected_hello_splits_the_views_and_ends_the_run_a_round_later() -
     assert caught.value.index == 1
 
 
-def test_14_the_longest_body_fits_an_envelope() -> None:
+def test_the_longest_body_fits_an_envelope() -> None:
     assert MAX_BODY < envelope.MAX_BODY
 
 
 @ROUNDS
-def test_14_oversize_bodies_are_refused_before_they_are_read(number: int) -> None:
+def test_oversize_bodies_are_refused_before_they_are_read(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     with pytest.raises(MalformedMessage, match="longer"):
         ceremony.deliver(1, number, substitute_for_all(2, bytes(MAX_BODY + 1)))
 
 
-def test_15_an_unknown_version_is_malformed() -> None:
+def test_an_unknown_version_is_malformed() -> None:
     ceremony = Ceremony(make_context(2, 3)).start()
     body = ceremony.sent[0][2]
     ceremony.forge(0, 2, body[:32] + b"\x02" + body[33:])
@@ -160,7 +158,7 @@ def test_15_an_unknown_version_is_malformed() -> None:
     assert (caught.value.index, caught.value.field) == (2, "version")
 
 
-def test_the_kind_of_an_answer_is_known() -> None:
+def test_a_round_2_message_of_an_unknown_kind_is_malformed() -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(2)
     body = ceremony.sent[2][2]
     ceremony.sent[2][2] = body[:32] + b"\x03" + body[33:]
@@ -169,7 +167,7 @@ def test_the_kind_of_an_answer_is_known() -> None:
 
 
 @ROUNDS
-def test_the_keeper_of_the_mailbox_blames_a_wrong_echo_on_its_sender(number: int) -> None:
+def test_the_transcript_check_blames_a_wrong_echo_on_its_sender(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     ceremony.sent[number][3] = bytes(32) + ceremony.sent[number][3][32:]
     culprit = find_culprit(ceremony.context, ceremony.sent)
@@ -178,7 +176,7 @@ def test_the_keeper_of_the_mailbox_blames_a_wrong_echo_on_its_sender(number: int
 
 
 @ROUNDS
-def test_an_incomplete_transcript_blames_nobody_without_proof(number: int) -> None:
+def test_an_incomplete_transcript_blames_no_participant_without_proof(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     del ceremony.sent[number][2]
     assert find_culprit(ceremony.context, ceremony.sent) is None

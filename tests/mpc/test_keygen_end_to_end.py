@@ -52,14 +52,14 @@ def test_any_threshold_of_stored_shares_gives_the_root_key_and_fewer_do_not(
         assert curve.base_multiply(curve.encode_int(secret)).encoded != root
 
 
-def test_a_single_holder_is_possible_where_a_caller_allows_it() -> None:
+def test_a_keygen_for_a_single_holder_succeeds_with_allow_single() -> None:
     ceremony = Ceremony(make_context(1, 1, allow_single=True)).run_until(4)
     ceremony.certificates[1].verify()
     ceremony.shares[1].verify()
 
 
 @pytest.mark.parametrize("curve", ["secp256k1", "ed25519"])
-def test_one_curve_alone_works_too(curve: str) -> None:
+def test_a_keygen_for_one_curve_certifies_only_that_curve(curve: str) -> None:
     ceremony = run_keygen(2, 3, curves=(curve,))
     certificate = ceremony.certificates[2]
     certificate.verify()
@@ -106,13 +106,13 @@ def test_notes_reach_every_participant_after_round_0() -> None:
     assert all(machine.notes == expected for machine in ceremony.machines.values())
 
 
-def test_a_key_gen_is_a_machine_as_the_runner_knows_it() -> None:
+def test_a_keygen_starts_in_round_0_with_one_outgoing_message() -> None:
     machine: Machine
     machine, step = Dealing.start(make_context(2, 2), 1, signer(1))
     assert (machine.round, machine.finished, len(step.outgoing)) == (0, False, 1)
 
 
-def test_the_pending_share_comes_with_the_prepared_signature_and_only_there() -> None:
+def test_the_pending_share_is_output_with_the_prepared_signature_and_never_changes() -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(1)
     assert not ceremony.shares
     ceremony.run_round(1)
@@ -123,7 +123,9 @@ def test_the_pending_share_comes_with_the_prepared_signature_and_only_there() ->
 
 
 @pytest.mark.parametrize("missing", [(2,), (3,), (2, 3)])
-def test_11_a_round_needs_every_body(missing: tuple[int, ...]) -> None:
+def test_a_round_with_missing_or_extra_messages_is_refused_without_changing_state(
+    missing: tuple[int, ...],
+) -> None:
     ceremony = Ceremony(make_context(2, 3)).start()
     machine, state = ceremony.machines[1], ceremony.machines[1].to_bytes()
     bodies = {index: body for index, body in ceremony.inbox(1, 0).items() if index not in missing}
@@ -133,7 +135,7 @@ def test_11_a_round_needs_every_body(missing: tuple[int, ...]) -> None:
     assert machine.to_bytes() == state
 
 
-def test_6_a_finished_run_takes_no_more_messages() -> None:
+def test_a_finished_run_takes_no_more_messages() -> None:
     ceremony = run_keygen(2, 2)
     with pytest.raises(WrongState):
         ceremony.machines[1].receive(ceremony.inbox(1, 3))
@@ -141,7 +143,7 @@ def test_6_a_finished_run_takes_no_more_messages() -> None:
         ceremony.machines[1].to_bytes()
 
 
-def test_start_refuses_what_it_cannot_run() -> None:
+def test_start_refuses_invalid_parameters_by_name() -> None:
     context = make_context(2, 2)
     with pytest.raises(InvalidParameters, match="protocol"):
         Dealing.start(replace(context, protocol="keygen/9"), 1, signer(1))
@@ -154,7 +156,7 @@ def test_start_refuses_what_it_cannot_run() -> None:
         Dealing.start(context, 1, signer(1), random=lambda size: bytes(size - 1))
 
 
-def test_12_signing_with_a_key_that_is_not_the_rosters_is_refused() -> None:
+def test_signing_with_a_key_that_is_not_the_rosters_is_refused() -> None:
     ceremony = Ceremony(make_context(2, 2)).run_until(1)
     ceremony.machines[1]._sign = signer(2)
     with pytest.raises(InvalidParameters, match="sign"):

@@ -1,5 +1,5 @@
 """Tests of resuming KeyGen: a participant killed between two rounds continues with the same bytes and no new
-randomness (R23; test 32).
+randomness (R23).
 """
 
 import pytest
@@ -18,7 +18,7 @@ def restore_machine(ceremony: Ceremony, index: int) -> Dealing:
 
 
 @pytest.mark.parametrize("number", [0, 1, 2, 3])
-def test_32_a_step_after_a_restart_gives_the_same_bytes(number: int) -> None:
+def test_a_step_after_a_restart_gives_the_same_bytes(number: int) -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(number)
     copy = restore_machine(ceremony, 2)
     machine = ceremony.machines[2]
@@ -29,7 +29,7 @@ def test_32_a_step_after_a_restart_gives_the_same_bytes(number: int) -> None:
         assert copy.to_bytes() == machine.to_bytes()
 
 
-def test_32_all_participants_restart_between_each_pair_of_rounds() -> None:
+def test_a_keygen_completes_if_all_participants_restart_between_rounds() -> None:
     ceremony = Ceremony(make_context(3, 5)).start()
     for number in range(4):
         for index in ceremony.context.indices:
@@ -39,7 +39,7 @@ def test_32_all_participants_restart_between_each_pair_of_rounds() -> None:
     ceremony.certificates[1].verify()
 
 
-def test_32_a_complaint_survives_a_restart() -> None:
+def test_a_complaint_survives_a_restart() -> None:
     ceremony = Ceremony(make_context(2, 3)).run_until(1)
     reseal(ceremony, 1, 2, bytes(64))
     ceremony.run_round(1)
@@ -87,7 +87,7 @@ def test_damaged_states_are_refused(number: int) -> None:
             Dealing.from_bytes(ceremony.context, data[:at] + bytes([value]) + data[at + 1 :], signer(1))
 
 
-def test_the_state_forgets_secrets_as_soon_as_it_can() -> None:
+def test_the_saved_state_drops_each_secret_once_it_is_no_longer_needed() -> None:
     ceremony = Ceremony(make_context(2, 2)).start()
     seeds = ceremony.machines[1]._secrets
     ceremony.run_round(0)

@@ -14,7 +14,7 @@ from mpc.polynomial import evaluate
 from tests.mpc.ceremony import Ceremony, make_context, run_keygen
 
 
-def test_16_nothing_that_is_sent_holds_a_secret() -> None:
+def test_nothing_that_is_sent_holds_a_secret() -> None:
     ceremony = Ceremony(make_context(2, 3)).start()
     context = ceremony.context
     secrets: set[bytes] = set()
@@ -85,7 +85,7 @@ def test_a_share_that_is_not_its_statements_is_refused_without_showing_it() -> N
         replace(share, secret_shares=share.secret_shares[:1]).verify()
 
 
-def test_a_share_of_one_curve_has_no_other() -> None:
+def test_asking_a_share_for_a_curve_that_it_lacks_raises() -> None:
     share = run_keygen(2, 2, curves=("ed25519",)).shares[1]
     with pytest.raises(InvalidCertificate, match="curves"):
         share.secret_share("secp256k1")

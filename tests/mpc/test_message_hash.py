@@ -25,7 +25,7 @@ from mpc.message_hash import MESSAGE_HASHES, hash_message
         ("none", b"\x00\x01", "0001"),
     ],
 )
-def test_known_answers(algorithm: str, message: bytes, expected: str) -> None:
+def test_each_hash_algorithm_matches_its_known_answer(algorithm: str, message: bytes, expected: str) -> None:
     assert hash_message(algorithm, message).hex() == expected
 
 

@@ -68,7 +68,7 @@ def test_the_receiver_has_the_seed_of_its_choice_and_not_the_other() -> None:
 
 
 @pytest.mark.slow
-def test_choices_are_even_and_the_points_do_not_show_them() -> None:
+def test_choice_bits_are_unbiased_and_uncorrelated_with_point_prefixes() -> None:
     """Devious Transfer (2024): keys were taken from an implementation whose choices could be told."""
     batches = 40
     ones = told = 0
@@ -101,7 +101,7 @@ def test_the_receiver_hashes_the_same_points_as_the_sender(monkeypatch: pytest.M
     assert by_receiver == sorted(hashed)
 
 
-def test_74_seeds_belong_to_one_session_and_direction() -> None:
+def test_seeds_belong_to_one_session_and_direction() -> None:
     seed = seeded(0)
     offer = choose(BASE, seed)
     for other in (OtContext(SESSION, 1, 2), OtContext(bytes(32), 2, 1), OtContext(SESSION, 3, 1)):
@@ -141,7 +141,7 @@ def test_the_receiver_has_the_pad_of_each_choice_and_not_the_other(
         assert known == both[choice] != both[1 - choice]
 
 
-def test_r20_the_same_names_give_another_request_and_other_pads() -> None:
+def test_r20_fresh_nonces_give_different_requests_and_pads_in_the_same_context() -> None:
     """Only fresh nonces keep two sessions apart to which a coordinator gave the same names."""
     choices, mask = seeded(1), seeded(2)
     messages = [request(EXTENSION, seeded(nonce), OFFERED, choices, mask)[1] for nonce in (3, 4)]
@@ -152,7 +152,7 @@ def test_r20_the_same_names_give_another_request_and_other_pads() -> None:
 
 
 @pytest.mark.parametrize("at", [0, 47, 48 * TRANSFERS - 1, 48 * TRANSFERS, 48 * TRANSFERS + 63])
-def test_68_a_request_with_any_bit_changed_is_a_reason_to_ban(at: int) -> None:
+def test_a_request_with_any_bit_changed_is_a_reason_to_ban(at: int) -> None:
     _, message = request(EXTENSION, seeded(3), OFFERED, bytes(16), bytes(32))
     forged = bytearray(message)
     forged[at] ^= 4
@@ -162,7 +162,7 @@ def test_68_a_request_with_any_bit_changed_is_a_reason_to_ban(at: int) -> None:
 
 
 @pytest.mark.parametrize("column", range(0, TRANSFERS, 9))
-def test_68_a_receiver_with_another_choice_in_one_column_bets_on_a_bit(
+def test_a_receiver_that_cheats_in_one_column_is_banned_exactly_if_the_secret_bit_is_1(
     column: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It passes where the sender's secret bit is 0, and is banned where it is 1: never a second bet."""
@@ -247,7 +247,7 @@ def test_the_challenge_of_a_product_depends_on_the_whole_request() -> None:
 
 
 @pytest.mark.parametrize("protocol", [SIGN_ECDSA, SIGN_ECDSA_1])
-def test_69_a_multiplier_with_another_scalar_in_one_transfer_bets_on_a_bit(
+def test_a_multiplier_that_cheats_in_one_transfer_is_banned_exactly_if_the_choice_bit_is_1(
     protocol: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It passes where the other's choice is 0 and is banned where it is 1."""

@@ -51,7 +51,7 @@ def test_every_two_holders_have_both_halves_in_each_direction() -> None:
 
 
 @pytest.mark.slow
-def test_r31_a_reshare_makes_new_ones_for_its_receivers_only() -> None:
+def test_r31_a_reshare_creates_new_pairwise_secrets_for_its_receivers_only() -> None:
     new = reshare(cached_keygen(), 2, (2, 4, 5), (1, 2)).run_until(4)
     assert sorted(new.pairs) == [1, 2, 3]
     assert all_seeds_match(new.pairs)
@@ -79,7 +79,7 @@ def test_r23_a_step_that_runs_again_gives_the_same_points_and_secrets() -> None:
     assert first.pairs.finish() == ceremony.pairs[1]
 
 
-def test_r25_what_is_stored_before_prepared_is_enough_to_finish() -> None:
+def test_r25_pair_setup_can_be_finished_from_the_stored_pending_state() -> None:
     ceremony = run_until_round(1)
     pending = ceremony.machines[1].receive(ceremony.inbox(1, 1)).pairs
     assert pending is not None
@@ -94,7 +94,9 @@ def test_r25_what_is_stored_before_prepared_is_enough_to_finish() -> None:
 
 
 @pytest.mark.parametrize(("number", "back"), [(0, POINT_SIZE), (1, POINT_SIZE), (1, OFFER_SIZE)])
-def test_18_r25_nothing_is_prepared_with_a_point_that_could_not_be_finished(number: int, back: int) -> None:
+def test_r25_an_invalid_pair_setup_point_is_refused_before_the_prepared_signature(
+    number: int, back: int
+) -> None:
     ceremony = run_until_round(number)
     body = ceremony.sent[number][2]
     # The last part of a deal is for the last holder.
@@ -109,7 +111,7 @@ def test_18_r25_nothing_is_prepared_with_a_point_that_could_not_be_finished(numb
 
 
 @pytest.mark.parametrize(("number", "size"), [(0, POINT_SIZE), (1, 2 * OFFER_SIZE)])
-def test_18_a_point_off_the_curve_blames_its_sender(number: int, size: int) -> None:
+def test_a_point_off_the_curve_blames_its_sender(number: int, size: int) -> None:
     """Who examines all parts, as the keeper of the mailbox does, finds it as its recipient does."""
     ceremony = run_until_round(number)
     body = ceremony.sent[number][2]

@@ -77,7 +77,7 @@ def _shamir_vectors(document: dict[str, Any]) -> list[ShamirVector]:
     ],
     ids=lambda vector: vector.curve,
 )
-def test_rfc9591_shares(vector: ShamirVector) -> None:
+def test_shares_match_the_rfc9591_vectors(vector: ShamirVector) -> None:
     curve = curve_named(vector.curve)
     coefficients = [bytes.fromhex(vector.secret), bytes.fromhex(vector.coefficient)]
     shares = [evaluate(curve, coefficients, index) for index in (1, 2, 3)]
@@ -156,7 +156,9 @@ def test_zcash_foundation_dkg_shares_fit_their_commitments(vector: dict[str, Any
 @CURVES
 @settings(max_examples=20)
 @given(data=st.data())
-def test_the_difference_table_equals_one_evaluation_each(curve: Curve, data: st.DataObject) -> None:
+def test_public_shares_from_the_difference_table_equal_direct_evaluation(
+    curve: Curve, data: st.DataObject
+) -> None:
     numbers = data.draw(st.lists(st.integers(1, 2**250), min_size=1, max_size=8))
     size = data.draw(st.integers(1, 12))
     coefficients = [curve.encode_int(number) for number in numbers]
@@ -186,7 +188,7 @@ def test_any_threshold_of_shares_gives_the_root_and_fewer_do_not(curve: Curve, d
 
 
 @CURVES
-def test_exact_degree_is_neither_lower_nor_higher(curve: Curve) -> None:
+def test_the_exact_degree_check_rejects_lower_and_higher_degrees(curve: Curve) -> None:
     coefficients = [curve.encode_int(number) for number in (11, 22, 33)]
     commitment = commit(curve, coefficients)
     values = [commitment[0], *public_shares(curve, commitment, 5)]
@@ -197,7 +199,7 @@ def test_exact_degree_is_neither_lower_nor_higher(curve: Curve) -> None:
     assert not has_exact_degree(curve, bent, 3)
 
 
-def test_exact_degree_refuses_an_empty_answer() -> None:
+def test_the_exact_degree_check_refuses_too_few_values() -> None:
     point = SECP256K1.base_multiply(SECP256K1.encode_int(1))
     with pytest.raises(InvalidParameters, match="values"):
         has_exact_degree(SECP256K1, [point, point], 2)
@@ -206,7 +208,7 @@ def test_exact_degree_refuses_an_empty_answer() -> None:
 @pytest.mark.parametrize(
     "indices", [(1, 1), (2, 3), (0, 1), (1, SECP256K1.order), (1, SECP256K1.order + 1), (1, -2)]
 )
-def test_27_interpolation_refuses_duplicate_zero_and_reduced_indices(indices: tuple[int, ...]) -> None:
+def test_interpolation_refuses_duplicate_zero_and_reduced_indices(indices: tuple[int, ...]) -> None:
     with pytest.raises(InvalidParameters, match="indices"):
         lagrange_coefficient(SECP256K1, indices, 1)
 

@@ -17,7 +17,7 @@ def make_proof(curve: Curve) -> bytes:
 
 
 @CURVES
-def test_19_a_proof_is_bound_to_session_index_and_key(curve: Curve) -> None:
+def test_a_proof_is_bound_to_session_index_and_key(curve: Curve) -> None:
     public, proof = curve.base_multiply(curve.encode_int(7)), make_proof(curve)
     assert is_valid(curve, SSID, 2, public, proof)
     assert not is_valid(curve, bytes(32), 2, public, proof)
@@ -27,7 +27,7 @@ def test_19_a_proof_is_bound_to_session_index_and_key(curve: Curve) -> None:
 
 
 @CURVES
-def test_19_every_altered_byte_and_length_is_refused(curve: Curve) -> None:
+def test_every_altered_byte_and_length_is_refused(curve: Curve) -> None:
     public, proof = curve.base_multiply(curve.encode_int(7)), make_proof(curve)
     assert len(proof) == proof_size(curve)
     for at in range(len(proof)):
@@ -37,7 +37,7 @@ def test_19_every_altered_byte_and_length_is_refused(curve: Curve) -> None:
 
 
 @CURVES
-def test_19_a_response_beyond_the_order_is_refused(curve: Curve) -> None:
+def test_a_response_beyond_the_order_is_refused(curve: Curve) -> None:
     order = curve.byte_order
     public, proof = curve.base_multiply(curve.encode_int(7)), make_proof(curve)
     response = int.from_bytes(proof[curve.point_size :], order)
@@ -49,7 +49,7 @@ def test_19_a_response_beyond_the_order_is_refused(curve: Curve) -> None:
 
 
 @CURVES
-def test_20_the_challenge_covers_the_key_itself(curve: Curve) -> None:
+def test_the_challenge_covers_the_key_itself(curve: Curve) -> None:
     # Otherwise anyone picks a response first and solves for a key that it "possesses" (weak Fiat-Shamir).
     order = curve.byte_order
     public, proof = curve.base_multiply(curve.encode_int(7)), make_proof(curve)
@@ -61,7 +61,7 @@ def test_20_the_challenge_covers_the_key_itself(curve: Curve) -> None:
 
 
 @CURVES
-def test_20_a_proof_whose_nonce_is_0_is_refused(curve: Curve) -> None:
+def test_a_proof_whose_nonce_is_0_is_refused(curve: Curve) -> None:
     """Whoever knows the key can make one, and it would show it to everybody."""
     public, commitment = curve.base_multiply(curve.encode_int(7)), bytes(curve.point_size)
     response = curve.scalar_multiply(pop.challenge(curve, SSID, 2, public, commitment), curve.encode_int(7))

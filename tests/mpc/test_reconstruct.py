@@ -53,7 +53,7 @@ def test_fewer_than_the_threshold_are_refused(curve: str) -> None:
 
 
 @CURVES
-def test_n17_a_share_of_an_earlier_epoch_is_named_and_does_not_help(curve: str) -> None:
+def test_a_share_of_an_earlier_epoch_is_named_and_does_not_help(curve: str) -> None:
     before = run_keygen(2, 3)
     after = reshare(before, 2, (1, 2, 3)).run_until(4)
     mixed = {1: before.shares[1].secret_share(curve), 2: after.shares[2].secret_share(curve)}
@@ -64,7 +64,7 @@ def test_n17_a_share_of_an_earlier_epoch_is_named_and_does_not_help(curve: str) 
 
 @CURVES
 @pytest.mark.parametrize("share", [b"", bytes(32), b"\xff" * 32, bytes(31) + b"\x07"])
-def test_what_is_no_share_is_blamed_on_its_holder_and_not_quoted(curve: str, share: bytes) -> None:
+def test_an_invalid_share_is_blamed_on_its_holder_and_not_quoted(curve: str, share: bytes) -> None:
     ceremony = run_keygen(2, 3)
     with pytest.raises(FaultyParticipant) as caught:
         reconstruct(ceremony.statement, curve, {**shares_of(ceremony, curve, (1,)), 3: share})
@@ -103,7 +103,7 @@ def test_wallets_read_the_key_and_derive_the_same_children() -> None:
         assert ec.PrivateKey.from_wif(child.wif()).secret == child.secret
 
 
-def test_bip32_private_derivation_vector() -> None:
+def test_private_derivation_matches_the_bip32_vector() -> None:
     """BIP 32, test vector 2: m to m/0."""
     text = (
         "xprv9s21ZrQH143K31xYSDQpPDxsXRTUcvj2iNHm5NUtrGiGG5e2DtALGdso3pGz6ssrdK4PFmM8NSpSBHNqPqm55Qn3LqFtT2em"
@@ -118,7 +118,7 @@ def test_bip32_private_derivation_vector() -> None:
     )
 
 
-def test_ed25519_children_are_those_of_the_public_side_and_no_wallet_takes_the_text() -> None:
+def test_ed25519_private_children_match_public_ones_and_have_no_bitcoin_wallet_encoding() -> None:
     ceremony = run_keygen(2, 3)
     root = rebuild_private_key(ceremony.statement, "ed25519", shares_of(ceremony, "ed25519", (1, 2)))
     child = root.derive([1, 2**31 - 1])
@@ -132,7 +132,7 @@ def test_ed25519_children_are_those_of_the_public_side_and_no_wallet_takes_the_t
 
 
 @CURVES
-def test_a_private_key_is_not_printed_nor_taken_for_another_one(curve: str) -> None:
+def test_a_private_key_is_hidden_in_repr_and_must_match_its_public_key(curve: str) -> None:
     secret = curve_named(curve).encode_int(5)
     public = ExtendedPublicKey(curve, curve_named(curve).base_multiply(secret).encoded, bytes(32))
     key = ExtendedPrivateKey(public, secret)

@@ -1,7 +1,7 @@
 """Tests of reshare certificates.
 
 A reshared set is valid only with both signatures of every participant, and only as the successor of its
-source set (R3, R6, R25, R26; tests 31, 34, 35, 39, 40).
+source set (R3, R6, R25, R26).
 """
 
 from collections.abc import Sequence
@@ -39,7 +39,7 @@ def with_result(position: int, **changes: Any) -> Statement:
 # ---------------------------------------------------------------------------------------- certificate
 
 
-def test_the_certificate_reads_back_strictly_and_every_bit_counts() -> None:
+def test_the_certificate_round_trips_and_a_flipped_bit_is_refused() -> None:
     data = CERTIFICATE.encode()
     assert Certificate.parse(data) == CERTIFICATE
     assert resigned(STATEMENT) == CERTIFICATE
@@ -51,7 +51,7 @@ def test_the_certificate_reads_back_strictly_and_every_bit_counts() -> None:
 
 @pytest.mark.parametrize("kind", ["prepared", "activated"])
 @pytest.mark.parametrize("index", [BOTH, RECEIVER, PURE])
-def test_31_39_the_signatures_of_dealers_and_receivers_are_all_needed(kind: str, index: int) -> None:
+def test_the_signatures_of_dealers_and_receivers_are_all_needed(kind: str, index: int) -> None:
     signatures = getattr(CERTIFICATE, kind)
     for wrong in (bytes(64), signatures[index % 4]):
         changed: dict[str, Any] = {kind: (*signatures[: index - 1], wrong, *signatures[index:])}
@@ -64,7 +64,9 @@ def test_31_39_the_signatures_of_dealers_and_receivers_are_all_needed(kind: str,
 
 @pytest.mark.parametrize("number", [2, 3])
 @pytest.mark.parametrize("silent", [BOTH, RECEIVER, PURE])
-def test_39_40_without_one_participants_last_words_nobody_has_a_certificate(number: int, silent: int) -> None:
+def test_no_certificate_exists_if_one_participants_final_messages_are_missing(
+    number: int, silent: int
+) -> None:
     # So nobody may erase an old share, and the source set signs on (R26).
     ceremony = mixed_reshare().run_until(number)
     del ceremony.sent[number][silent]
@@ -77,7 +79,7 @@ def test_39_40_without_one_participants_last_words_nobody_has_a_certificate(numb
     assert not ceremony.certificates
 
 
-def test_39_who_acknowledges_to_some_only_still_gives_all_or_none_the_certificate() -> None:
+def test_a_participant_that_gets_the_last_round_late_builds_the_same_certificate() -> None:
     # BOTH and PURE see everything and finish; the withheld body completes the others whenever it comes.
     ceremony = mixed_reshare().run_until(3)
     ceremony.deliver(BOTH, 3)
@@ -91,7 +93,7 @@ def test_39_who_acknowledges_to_some_only_still_gives_all_or_none_the_certificat
 
 @pytest.mark.parametrize("number", [2, 3])
 @pytest.mark.parametrize("signer", [BOTH, RECEIVER, PURE])
-def test_31_a_wrong_signature_ends_the_run_and_blames_its_signer(number: int, signer: int) -> None:
+def test_a_wrong_signature_ends_the_run_and_blames_its_signer(number: int, signer: int) -> None:
     ceremony = mixed_reshare().run_until(number)
     body = ceremony.sent[number][signer]
     ceremony.sent[number][signer] = body[:-64] + bytes(64)
@@ -104,7 +106,7 @@ def test_31_a_wrong_signature_ends_the_run_and_blames_its_signer(number: int, si
 
 
 @pytest.mark.parametrize("field", ["dealers", "previous_certificate_hash", "pure_dealers", "epoch", "role"])
-def test_31_signatures_cover_where_the_set_came_from(field: str) -> None:
+def test_signatures_cover_where_the_set_came_from(field: str) -> None:
     changes: dict[str, Any] = {
         "dealers": (Dealer(PURE, 1), Dealer(BOTH, 3)),
         "previous_certificate_hash": bytes(32),
@@ -124,7 +126,7 @@ def test_31_signatures_cover_where_the_set_came_from(field: str) -> None:
 # ---------------------------------------------------------------------------------------- succession
 
 
-def test_a_reshared_set_succeeds_the_one_that_dealt_it_and_no_other() -> None:
+def test_the_succession_check_accepts_only_the_actual_source_set() -> None:
     check_succession(CERTIFICATE, MAIN.certificate)
     for other in (
         run_keygen(2, 3).certificate,
@@ -138,7 +140,7 @@ def test_a_reshared_set_succeeds_the_one_that_dealt_it_and_no_other() -> None:
 
 
 @pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
-def test_35_n11_a_successor_has_the_same_root_key_and_chain_code(position: int) -> None:
+def test_a_successor_has_the_same_root_key_and_chain_code(position: int) -> None:
     # Signed by everybody, dealers included, and wrong all the same.
     stranger = run_keygen(2, 3).statement.curves[position]
     other_key = with_result(position, root_key=stranger.root_key, public_shares=stranger.public_shares)
@@ -162,7 +164,7 @@ FOREIGN_DEALERS: dict[str, dict[str, Any]] = {
 
 
 @pytest.mark.parametrize("changes", FOREIGN_DEALERS.values(), ids=FOREIGN_DEALERS)
-def test_34_a_successor_was_dealt_by_exactly_t_holders(changes: dict[str, Any]) -> None:
+def test_a_successor_was_dealt_by_exactly_t_holders(changes: dict[str, Any]) -> None:
     certificate = resigned(replace(STATEMENT, context=replace(STATEMENT.context, **changes)))
     certificate.verify()
     with pytest.raises(InvalidCertificate, match=r"dealers|domain"):
@@ -187,7 +189,7 @@ def index_by_hash(certificates: Sequence[Certificate]) -> dict[bytes, Certificat
     return {certificate.hash(): certificate for certificate in certificates}
 
 
-def test_r6_a_path_leads_from_the_tip_to_what_the_caller_trusts() -> None:
+def test_r6_a_verified_path_runs_from_the_tip_to_the_nearest_trusted_certificate() -> None:
     first, second, third, tip = CHAIN
     everything = index_by_hash(CHAIN)
     assert verify_path(everything, tip.hash(), {first.hash()}) == (tip, third, second, first)
@@ -212,7 +214,7 @@ def test_r6_a_path_with_a_gap_or_without_a_trusted_end_is_refused() -> None:
             verify_path(index_by_hash(certificates), wanted, trust)
 
 
-def test_r6_a_certificate_under_another_ones_hash_is_refused_and_no_circle_is_walked() -> None:
+def test_r6_a_certificate_indexed_under_another_hash_is_refused_without_looping() -> None:
     tip, trusted = CHAIN[-1], {CHAIN[0].hash()}
     around = dict.fromkeys((each.hash() for each in CHAIN[1:]), tip)
     with pytest.raises(InvalidCertificate, match="path"):
@@ -233,7 +235,7 @@ def test_r6_every_certificate_of_the_path_is_verified() -> None:
             verify_path(index_by_hash(path), tip.hash(), {first.hash()})
 
 
-def test_r6_strangers_who_sign_everything_correctly_lead_nowhere() -> None:
+def test_r6_a_correctly_signed_certificate_from_non_holders_fails_path_verification() -> None:
     # Public shares and root keys are copied; only the dealers' keys are not those of the anchor's holders.
     strangers = replace(STATEMENT.context, participants=roster_of((6, 7, 8, 9)))
     certificate = resigned(replace(STATEMENT, context=strangers))

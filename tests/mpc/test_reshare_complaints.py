@@ -1,5 +1,5 @@
 """Tests of reshare complaints about a bad share: anyone can tell who lied, and no other share is revealed
-(R22; tests 23 to 25, 42).
+(R22).
 """
 
 import pytest
@@ -43,7 +43,7 @@ def assert_verdict(ceremony: Ceremony, guilty: int, code: str) -> None:
 @PAIRS
 @pytest.mark.parametrize("position", [0, 1], ids=["secp256k1", "ed25519"])
 @pytest.mark.parametrize("kind", ["another value", "zero", "the order"])
-def test_23_25_42_a_bad_share_blames_its_dealer_by_its_commitment(
+def test_a_bad_share_blames_its_dealer_by_its_commitment(
     dealer: int, victim: int, position: int, kind: str
 ) -> None:
     ceremony = mixed_reshare().run_until(1)
@@ -62,7 +62,7 @@ def test_23_25_42_a_bad_share_blames_its_dealer_by_its_commitment(
 
 
 @PAIRS
-def test_23_a_share_that_does_not_open_blames_its_dealer(dealer: int, victim: int) -> None:
+def test_a_share_that_does_not_open_blames_its_dealer(dealer: int, victim: int) -> None:
     ceremony = mixed_reshare().run_until(1)
     junk = bytes(112)
     change_deal(ceremony, dealer, lambda deal: replace_sealed(ceremony, deal, dealer, victim, junk))
@@ -71,7 +71,7 @@ def test_23_a_share_that_does_not_open_blames_its_dealer(dealer: int, victim: in
 
 
 @PAIRS
-def test_24_a_false_complaint_blames_the_accuser(dealer: int, victim: int) -> None:
+def test_a_false_complaint_blames_the_accuser(dealer: int, victim: int) -> None:
     ceremony = mixed_reshare().run_until(1)
     key = private_session_key(ceremony, victim, dealer)
     ceremony.run_round(1)
@@ -85,7 +85,7 @@ def test_24_a_false_complaint_blames_the_accuser(dealer: int, victim: int) -> No
     ("accuser", "accused"),
     [(PURE, BOTH), (RECEIVER, OTHER), (RECEIVER, RECEIVER), (BOTH, BOTH), (RECEIVER, 0), (RECEIVER, 5)],
 )
-def test_24_only_a_receiver_complains_and_only_about_another_dealer(accuser: int, accused: int) -> None:
+def test_only_a_receiver_complains_and_only_about_another_dealer(accuser: int, accused: int) -> None:
     ceremony = mixed_reshare().run_until(2)
     echo = parse_prepared(ceremony.context, accuser, ceremony.sent[2][accuser]).echo
     ceremony.forge(2, accuser, Complaint(echo, accused, bytes(32)).encode())
@@ -95,7 +95,7 @@ def test_24_only_a_receiver_complains_and_only_about_another_dealer(accuser: int
     assert ceremony.culprit() == (accuser, "malformed_message")
 
 
-def test_r22_a_complaint_opens_the_one_message_and_no_other() -> None:
+def test_r22_the_key_revealed_by_a_complaint_decrypts_only_the_disputed_share() -> None:
     # In a reshare never more than this pair: the source set stays in use.
     ceremony = mixed_reshare().run_until(1)
     reseal(ceremony, PURE, RECEIVER, bytes(64))
@@ -114,7 +114,7 @@ def test_r22_a_complaint_opens_the_one_message_and_no_other() -> None:
             dealt_shares(ceremony, dealer, victim, key)
 
 
-def test_the_public_judgement_needs_no_secret_and_no_source() -> None:
+def test_a_complaint_can_be_adjudicated_without_secrets_or_the_source_set() -> None:
     ceremony = mixed_reshare().run_until(1)
     reseal(ceremony, PURE, RECEIVER, bytes(64))
     ceremony.run_round(1)
@@ -125,7 +125,7 @@ def test_the_public_judgement_needs_no_secret_and_no_source() -> None:
     assert parse_deal(ceremony.context, RECEIVER, ceremony.sent[1][RECEIVER]).sealed_shares == ()
 
 
-def test_42_a_receiver_keeps_its_shares_secret_when_another_one_complains() -> None:
+def test_a_receiver_keeps_its_shares_secret_when_another_one_complains() -> None:
     ceremony = mixed_reshare().run_until(1)
     reseal(ceremony, BOTH, RECEIVER, bytes(64))
     ceremony.run_round(1)

@@ -1,6 +1,4 @@
-"""Tests of reshare dealers: each must deal its certified share at exactly the new threshold, or it is blamed
-(tests 17, 18, 22, 33, 35, 36, 42, 45).
-"""
+"""Each reshare dealer must deal its certified share at exactly the new threshold, or it is blamed."""
 
 from dataclasses import replace
 from typing import Any
@@ -43,7 +41,7 @@ def commitments_of(ceremony: Ceremony, index: int) -> list[list[Point]]:
 
 @CHEATS
 @CURVES
-def test_33_42_a_constant_that_is_not_the_certified_share(cheat: int, position: int) -> None:
+def test_a_dealer_whose_constant_is_not_its_certified_share_is_blamed(cheat: int, position: int) -> None:
     ceremony = mixed_reshare().start()
     curve = curve_named(ceremony.context.curves[position])
     commitments = commitments_of(ceremony, cheat)
@@ -54,7 +52,7 @@ def test_33_42_a_constant_that_is_not_the_certified_share(cheat: int, position: 
 
 
 @CURVES
-def test_33_the_share_of_another_holder_is_not_its_own(position: int) -> None:
+def test_a_dealer_that_commits_to_another_holders_share_is_blamed(position: int) -> None:
     ceremony = mixed_reshare().start()
     commitments = commitments_of(ceremony, PURE)
     commitments[position][0] = commitments_of(ceremony, BOTH)[position][0]
@@ -63,7 +61,7 @@ def test_33_the_share_of_another_holder_is_not_its_own(position: int) -> None:
 
 
 @CURVES
-def test_36_a_refresh_moves_no_constant(position: int) -> None:
+def test_a_dealer_that_changes_its_constant_in_a_refresh_is_blamed(position: int) -> None:
     ceremony = reshare(MAIN, 2, (1, 2, 3)).start()
     curve = curve_named(ceremony.context.curves[position])
     commitments = commitments_of(ceremony, 2)
@@ -73,7 +71,7 @@ def test_36_a_refresh_moves_no_constant(position: int) -> None:
 
 
 @CURVES
-def test_n11_constants_shifted_so_that_the_root_key_stays_are_found_all_the_same(position: int) -> None:
+def test_shifted_constants_are_blamed_even_if_they_preserve_the_root_key(position: int) -> None:
     # The root key would be the old one and the receivers' shares none of it.
     ceremony = mixed_reshare().start()
     curve = curve_named(ceremony.context.curves[position])
@@ -98,7 +96,7 @@ def test_n11_constants_shifted_so_that_the_root_key_stays_are_found_all_the_same
 @CHEATS
 @CURVES
 @pytest.mark.parametrize("count", [0, 1, 3, 4])
-def test_17_n10_a_commitment_of_another_length(cheat: int, position: int, count: int) -> None:
+def test_a_commitment_of_the_wrong_length_blames_its_dealer(cheat: int, position: int, count: int) -> None:
     ceremony = mixed_reshare().start()
     commitments = commitments_of(ceremony, cheat)
     forged = [*commitments[position], *commitments[position]][:count]
@@ -125,7 +123,7 @@ BAD_POINTS = {
 
 @pytest.mark.parametrize("at", [0, 1])
 @pytest.mark.parametrize(("position", "encoded"), [(at, bad) for (at, _), bad in BAD_POINTS.items()], ids=str)
-def test_18_n10_invalid_points(position: int, encoded: bytes, at: int) -> None:
+def test_an_invalid_commitment_point_blames_its_dealer(position: int, encoded: bytes, at: int) -> None:
     ceremony = mixed_reshare().start()
     commitments = commitments_of(ceremony, PURE)
     commitments[position][at] = Point(encoded)
@@ -135,7 +133,7 @@ def test_18_n10_invalid_points(position: int, encoded: bytes, at: int) -> None:
 
 @CHEATS
 @CURVES
-def test_22_r22_another_commitment_than_promised(cheat: int, position: int) -> None:
+def test_r22_revealing_another_commitment_than_promised_blames_the_dealer(cheat: int, position: int) -> None:
     # Commit before reveal: no dealer chooses its polynomial after it saw another's.
     ceremony = mixed_reshare().run_until(1)
     curve = curve_named(ceremony.context.curves[position])
@@ -151,7 +149,7 @@ def test_22_r22_another_commitment_than_promised(cheat: int, position: int) -> N
 
 
 @CHEATS
-def test_22_another_salt_than_promised(cheat: int) -> None:
+def test_revealing_another_salt_than_promised_blames_the_dealer(cheat: int) -> None:
     ceremony = mixed_reshare().run_until(1)
     change_deal(ceremony, cheat, lambda deal: replace(deal, salt=bytes(32)))
     assert_blamed(ceremony, 1, cheat, "commitment_opening")
@@ -183,7 +181,9 @@ ROLES: dict[str, tuple[int, int, dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize(("number", "sender", "changes"), ROLES.values(), ids=ROLES)
-def test_a_body_has_the_form_of_its_senders_role(number: int, sender: int, changes: dict[str, Any]) -> None:
+def test_a_message_that_does_not_match_its_senders_role_is_malformed(
+    number: int, sender: int, changes: dict[str, Any]
+) -> None:
     ceremony = mixed_reshare().run_until(number)
     if number == 0:
         hello = parse_hello(ceremony.context, sender, ceremony.sent[0][sender])
@@ -193,7 +193,7 @@ def test_a_body_has_the_form_of_its_senders_role(number: int, sender: int, chang
     assert_blamed(ceremony, number, sender, "malformed_message")
 
 
-def test_a_deal_of_a_reshare_has_no_entropy() -> None:
+def test_a_reshare_deal_that_includes_entropy_blames_its_dealer() -> None:
     ceremony = mixed_reshare().run_until(1)
     # Read as a salt, the entropy puts the salt where the number of points stands.
     change_deal(ceremony, PURE, lambda deal: replace(deal, entropy=bytes(32), salt=bytes(32)))
@@ -209,7 +209,7 @@ def inconsistent_statement(position: int) -> Statement:
 
 
 @CURVES
-def test_35_45_n11_a_root_key_that_would_change_ends_the_run(position: int) -> None:
+def test_a_root_key_that_would_change_ends_the_run(position: int) -> None:
     source = inconsistent_statement(position)
     context = reshare_context(source, 2, NODES, (1, 2))
     held = {
@@ -227,7 +227,7 @@ def test_35_45_n11_a_root_key_that_would_change_ends_the_run(position: int) -> N
 
 
 @CURVES
-def test_45_chain_codes_are_the_sources(position: int) -> None:
+def test_a_reshare_keeps_the_chain_codes_of_its_source_set(position: int) -> None:
     results = list(MAIN.statement.curves)
     results[position] = replace(results[position], chain_code=bytes(32))
     source = replace(MAIN.statement, curves=tuple(results))

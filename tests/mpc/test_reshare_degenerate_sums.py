@@ -1,5 +1,5 @@
 """Tests of reshare polynomials that cancel: a lower threshold ends the ceremony, and a partial sum of 0 is
-harmless (tests 25, 28).
+harmless.
 """
 
 from collections.abc import Callable, Sequence
@@ -47,7 +47,7 @@ def weight(name: str, source_index: int) -> bytes:
 
 
 @CURVES
-def test_28_a_leading_coefficient_that_cancels_would_lower_the_threshold(
+def test_a_leading_coefficient_that_cancels_would_lower_the_threshold(
     position: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     name = BASE.context.curves[position]
@@ -74,7 +74,7 @@ def test_28_a_leading_coefficient_that_cancels_would_lower_the_threshold(
 
 
 @CURVES
-def test_25_two_dealers_whose_shares_for_a_third_party_cancel_do_not_stop_it(
+def test_a_reshare_succeeds_even_if_two_dealers_shares_for_one_receiver_cancel(
     position: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     name, victim = BASE.context.curves[position], 1

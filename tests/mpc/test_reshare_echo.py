@@ -1,5 +1,5 @@
 """Tests of the reshare echo broadcast: equivocation and messages from other sessions end the ceremony (tests
-6 to 8, 13; N03).
+6 to 8, 13).
 """
 
 from dataclasses import replace
@@ -41,7 +41,7 @@ def assert_split_is_found(ceremony: Ceremony, number: int, victim: int) -> None:
 
 
 @EVERYBODY
-def test_13_n03_two_hellos_are_found_in_round_1(liar: int) -> None:
+def test_two_different_hellos_from_one_sender_are_detected_in_round_1(liar: int) -> None:
     ceremony = mixed_reshare().start()
     hello = parse_hello(ceremony.context, liar, ceremony.sent[0][liar])
     other = replace(hello, notes=b"something else").encode()
@@ -51,7 +51,7 @@ def test_13_n03_two_hellos_are_found_in_round_1(liar: int) -> None:
 
 
 @pytest.mark.parametrize("liar", [BOTH, PURE])
-def test_13_n03_two_deals_are_found_in_round_2(liar: int) -> None:
+def test_two_different_deals_from_one_dealer_are_detected_in_round_2(liar: int) -> None:
     # Both pass every check: the share for the victim is sealed anew with another ephemeral key.
     ceremony = mixed_reshare().run_until(1)
     first = ceremony.sent[1][liar]
@@ -66,7 +66,7 @@ def test_13_n03_two_deals_are_found_in_round_2(liar: int) -> None:
 
 
 @EVERYBODY
-def test_13_n03_two_prepared_signatures_are_found_in_round_3(liar: int) -> None:
+def test_two_different_prepared_signatures_are_detected_in_round_3(liar: int) -> None:
     ceremony = mixed_reshare().run_until(2)
     message = prepared_message(ceremony.shares[BOTH].statement)
     signature = another_signature(node_at(ceremony.context, liar), message)
@@ -76,7 +76,7 @@ def test_13_n03_two_prepared_signatures_are_found_in_round_3(liar: int) -> None:
 
 
 @EVERYBODY
-def test_39_n03_two_last_messages_cannot_make_two_certificates(liar: int) -> None:
+def test_two_last_messages_cannot_make_two_certificates(liar: int) -> None:
     # A body that differs is a bad signature, or another good one under which the same set is certified.
     ceremony = mixed_reshare().run_until(3)
     body = ceremony.sent[3][liar]
@@ -89,7 +89,7 @@ def test_39_n03_two_last_messages_cannot_make_two_certificates(liar: int) -> Non
 
 @ROUNDS
 @EVERYBODY
-def test_7_bodies_of_an_earlier_attempt_or_another_target_are_refused(number: int, liar: int) -> None:
+def test_bodies_of_an_earlier_attempt_or_another_target_are_refused(number: int, liar: int) -> None:
     ceremony = mixed_reshare().run_until(number)
     for foreign in (
         reshare(MAIN, 2, NODES, (1, 2), attempt=2),
@@ -103,7 +103,7 @@ def test_7_bodies_of_an_earlier_attempt_or_another_target_are_refused(number: in
 
 
 @ROUNDS
-def test_7_bodies_of_a_key_gen_are_refused(number: int) -> None:
+def test_bodies_of_a_key_gen_are_refused(number: int) -> None:
     ceremony, foreign = mixed_reshare().run_until(number), Ceremony(make_context(2, 4)).run_until(number)
     with pytest.raises(ProtocolAbort) as caught:
         ceremony.deliver(OTHER, number, substitute_for_all(BOTH, foreign.sent[number][BOTH]))
@@ -111,7 +111,7 @@ def test_7_bodies_of_a_key_gen_are_refused(number: int) -> None:
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])
-def test_7_bodies_of_a_run_with_the_same_context_are_refused(number: int) -> None:
+def test_bodies_of_a_run_with_the_same_context_are_refused(number: int) -> None:
     ceremony, twin = mixed_reshare().run_until(number), mixed_reshare().run_until(number)
     assert twin.context == ceremony.context
     for liar in (BOTH, RECEIVER, PURE):
@@ -121,7 +121,7 @@ def test_7_bodies_of_a_run_with_the_same_context_are_refused(number: int) -> Non
 
 
 @pytest.mark.parametrize("number", [1, 2, 3])
-def test_8_an_own_body_reflected_as_another_s_blames_its_sender(number: int) -> None:
+def test_a_participant_that_reflects_the_receivers_own_message_is_blamed(number: int) -> None:
     ceremony = mixed_reshare().run_until(number)
     for receiver, sender in ((RECEIVER, OTHER), (BOTH, PURE), (PURE, BOTH)):
         reflected = ceremony.sent[number][receiver]
@@ -133,7 +133,7 @@ def test_8_an_own_body_reflected_as_another_s_blames_its_sender(number: int) -> 
 
 
 @ROUNDS
-def test_11_a_round_needs_the_body_of_every_participant(number: int) -> None:
+def test_a_round_needs_the_body_of_every_participant(number: int) -> None:
     ceremony = mixed_reshare().run_until(number)
     for receiver in ceremony.context.indices:
         machine, state = ceremony.machines[receiver], ceremony.machines[receiver].to_bytes()
@@ -148,9 +148,7 @@ def test_11_a_round_needs_the_body_of_every_participant(number: int) -> None:
 @ROUNDS
 @EVERYBODY
 @pytest.mark.parametrize("cut", [slice(0, -1), slice(0, 20), slice(0, 0), None], ids=str)
-def test_5_truncated_extended_and_empty_bodies_are_malformed(
-    number: int, liar: int, cut: slice | None
-) -> None:
+def test_truncated_extended_and_empty_bodies_are_malformed(number: int, liar: int, cut: slice | None) -> None:
     ceremony = mixed_reshare().run_until(number)
     body = ceremony.sent[number][liar]
     ceremony.sent[number][liar] = body + b"\x00" if cut is None else body[cut]
@@ -162,21 +160,21 @@ def test_5_truncated_extended_and_empty_bodies_are_malformed(
 
 @ROUNDS
 @EVERYBODY
-def test_the_keeper_of_the_mailbox_blames_a_wrong_echo_on_its_sender(number: int, liar: int) -> None:
+def test_the_transcript_check_blames_a_wrong_echo_on_its_sender(number: int, liar: int) -> None:
     ceremony = mixed_reshare().run_until(number)
     ceremony.sent[number][liar] = bytes(32) + ceremony.sent[number][liar][32:]
     assert ceremony.culprit() == (liar, "echo_mismatch")
 
 
 @ROUNDS
-def test_an_incomplete_transcript_blames_nobody(number: int) -> None:
+def test_an_incomplete_transcript_blames_no_participant(number: int) -> None:
     for missing in (BOTH, RECEIVER, PURE):
         ceremony = mixed_reshare().run_until(number)
         del ceremony.sent[number][missing]
         assert ceremony.culprit() is None
 
 
-def test_7_participants_with_different_sources_never_meet_in_one_session() -> None:
+def test_a_message_based_on_another_source_set_causes_an_echo_mismatch() -> None:
     # Another KeyGen of the same nodes: the session id differs, so that round 0 ends it.
     other = reshare(run_keygen(2, 3), 2, NODES, (1, 2)).start()
     ceremony = mixed_reshare().start()

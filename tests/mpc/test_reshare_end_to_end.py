@@ -41,7 +41,7 @@ def root_secrets(ceremony: Ceremony, quorum: Sequence[int]) -> list[int]:
 
 
 @pytest.mark.parametrize(("threshold", "nodes", "dealers"), JOBS.values(), ids=JOBS)
-def test_35_any_threshold_of_new_holders_has_the_same_root_keys(
+def test_any_threshold_of_new_holders_has_the_same_root_keys(
     threshold: int, nodes: tuple[int, ...], dealers: tuple[int, ...]
 ) -> None:
     ceremony = reshare(MAIN, threshold, nodes, dealers).run_until(4)
@@ -63,7 +63,7 @@ def test_35_any_threshold_of_new_holders_has_the_same_root_keys(
 
 
 @pytest.mark.slow
-def test_a_larger_source_and_a_chain_of_reshares() -> None:
+def test_consecutive_reshares_of_a_larger_group_keep_the_root_keys() -> None:
     base = run_keygen(3, 5)
     first = reshare(base, 5, range(4, 13), (1, 3, 5)).run_until(4)
     second = reshare(first, 3, (1, 2, 3, 4, 5), (9, 7, 5, 3, 1)).run_until(4)
@@ -72,7 +72,7 @@ def test_a_larger_source_and_a_chain_of_reshares() -> None:
 
 
 @pytest.mark.parametrize("curve", ["secp256k1", "ed25519"])
-def test_a_key_of_one_curve_is_reshared_alone(curve: str) -> None:
+def test_a_reshare_of_a_single_curve_key_keeps_the_root_key(curve: str) -> None:
     base = run_keygen(2, 2, curves=(curve,))
     ceremony = reshare(base, 2, (1, 3, 4)).run_until(4)
     assert ceremony.statement.result(curve).root_key == base.statement.result(curve).root_key
@@ -85,7 +85,7 @@ def test_each_attempt_deals_new_polynomials() -> None:
         assert len(shares) == 3
 
 
-def test_who_only_deals_checks_and_signs_all_and_holds_nothing() -> None:
+def test_a_pure_dealer_signs_the_certificate_but_gets_no_share() -> None:
     ceremony = mixed_reshare().run_until(4)
     assert set(ceremony.shares) == set(RECEIVERS)
     assert PURE in ceremony.certificates
@@ -94,7 +94,7 @@ def test_who_only_deals_checks_and_signs_all_and_holds_nothing() -> None:
         replace(ceremony.shares[BOTH], index=PURE).verify()
 
 
-def test_the_pending_share_comes_with_the_prepared_signature_and_only_there() -> None:
+def test_the_pending_share_is_output_with_the_prepared_signature_and_never_changes() -> None:
     ceremony = mixed_reshare().run_until(1)
     assert not ceremony.shares
     ceremony.run_round(1)
@@ -110,13 +110,13 @@ def test_notes_of_dealers_and_receivers_reach_everybody_after_round_0() -> None:
     assert all(machine.notes == expected for machine in ceremony.machines.values())
 
 
-def test_a_single_holder_is_possible_where_a_caller_allows_it() -> None:
+def test_a_single_holders_key_can_be_reshared_to_two_holders() -> None:
     base = Ceremony(make_context(1, 1, allow_single=True)).run_until(4)
     ceremony = reshare(base, 2, (1, 2)).run_until(4)
     assert root_secrets(ceremony, (1, 2)) == root_secrets(base, (1,))
 
 
-def test_a_reshare_is_a_machine_as_the_runner_knows_it() -> None:
+def test_a_reshare_starts_in_round_0_with_one_outgoing_message() -> None:
     ceremony = mixed_reshare()
     machine: Machine
     machine, step = Dealing.start(ceremony.context, RECEIVER, signer(4), source=ceremony.source)
@@ -134,7 +134,7 @@ def start(index: int = BOTH, **changes: Any) -> None:
     Dealing.start(index=index, sign=signer(1), **arguments)
 
 
-def test_a_dealer_brings_its_own_share_of_the_source_set_and_nobody_else_any() -> None:
+def test_start_requires_a_dealers_own_source_share_and_refuses_a_share_from_others() -> None:
     held = mixed_reshare().held
     for index in DEALERS:
         with pytest.raises(InvalidParameters, match="share"):
@@ -148,7 +148,7 @@ def test_a_dealer_brings_its_own_share_of_the_source_set_and_nobody_else_any() -
         start(BOTH, share=replace(held[BOTH], secret_shares=held[PURE].secret_shares))
 
 
-def test_a_share_has_no_place_in_a_key_gen_and_a_reshare_has_a_source() -> None:
+def test_start_refuses_a_keygen_with_a_share_or_source_and_a_reshare_without_a_source() -> None:
     with pytest.raises(InvalidParameters, match="share"):
         Dealing.start(make_context(2, 3), 1, signer(1), share=MAIN.shares[1])
     with pytest.raises(InvalidParameters, match="source"):
@@ -174,13 +174,13 @@ NOT_T_OLD_HOLDERS: dict[str, tuple[str, dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize(("field", "changes"), NOT_T_OLD_HOLDERS.values(), ids=NOT_T_OLD_HOLDERS)
-def test_34_43_dealers_are_exactly_t_holders_of_the_source_set(field: str, changes: dict[str, Any]) -> None:
+def test_dealers_are_exactly_t_holders_of_the_source_set(field: str, changes: dict[str, Any]) -> None:
     with pytest.raises(InvalidParameters, match=field):
         start(context=replace(CONTEXT, **changes))
 
 
 @pytest.mark.parametrize("field", ["verify_key", "node_id"])
-def test_34_a_dealer_is_known_by_the_key_and_id_that_it_was_certified_with(field: str) -> None:
+def test_a_dealer_whose_key_or_id_differs_from_the_certified_one_is_refused(field: str) -> None:
     members = list(CONTEXT.participants)
     other: dict[str, Any] = {"verify_key": bytes(range(32)), "node_id": "node77"}
     members[PURE - 1] = replace(members[PURE - 1], **{field: other[field]})
@@ -188,7 +188,7 @@ def test_34_a_dealer_is_known_by_the_key_and_id_that_it_was_certified_with(field
         start(context=replace(CONTEXT, participants=tuple(members)))
 
 
-def test_34_who_only_dealt_a_set_is_none_of_its_holders() -> None:
+def test_a_pure_dealer_of_a_set_cannot_deal_from_that_set() -> None:
     child = mixed_reshare().run_until(4)
     honest = reshare(child, 2, (2, 4, 1), (1, 2)).context
     context = replace(honest, dealers=(Dealer(1, 1), Dealer(3, PURE)), pure_dealers=0)
@@ -196,6 +196,6 @@ def test_34_who_only_dealt_a_set_is_none_of_its_holders() -> None:
         Dealing.start(context, 1, signer(2), source=child.statement, share=child.shares[BOTH])
 
 
-def test_the_context_of_the_scenario_is_what_the_tests_say() -> None:
+def test_the_shared_test_scenario_has_the_expected_dealers_and_participants() -> None:
     assert CONTEXT.dealers == (Dealer(PURE, 1), Dealer(BOTH, 2))
     assert [member.node_id for member in CONTEXT.participants] == [f"node{node}" for node in (*NODES, 1)]

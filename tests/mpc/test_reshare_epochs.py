@@ -1,5 +1,5 @@
 """Tests of share sets across epochs: any t shares of an active set give the key, while fewer shares or shares
-of mixed sets do not (tests 38, 41, N17).
+of mixed sets do not.
 """
 
 import random
@@ -62,7 +62,7 @@ def assert_mixed_shares_give_no_key(old: Ceremony, new: Ceremony) -> int:
 
 
 @pytest.mark.parametrize(("threshold", "size"), [(2, 2), (2, 3), (3, 4), (3, 5)])
-def test_n17_38_an_old_share_completes_no_quorum_of_refreshed_ones(threshold: int, size: int) -> None:
+def test_an_old_share_completes_no_quorum_of_refreshed_ones(threshold: int, size: int) -> None:
     # The thief has an old backup of one node, and t - 1 shares of the new epoch.
     old = run_keygen(threshold, size)
     new = reshare(old, threshold, range(1, size + 1)).run_until(4)
@@ -76,19 +76,19 @@ def test_n17_38_an_old_share_completes_no_quorum_of_refreshed_ones(threshold: in
     assert assert_mixed_shares_give_no_key(old, new)
 
 
-def test_38_sets_of_two_groups_do_not_mix() -> None:
+def test_mixed_shares_of_two_groups_do_not_reconstruct_the_key() -> None:
     signing = reshare(MAIN, 2, (4, 5, 6), (1, 2), role="signing").run_until(4)
     recovery = reshare(MAIN, 2, (4, 5, 6), (1, 2), role="recovery").run_until(4)
     for first, second in combinations((MAIN, signing, recovery), 2):
         assert assert_mixed_shares_give_no_key(first, second)
 
 
-def test_38_two_attempts_of_one_job_do_not_mix() -> None:
+def test_mixed_shares_of_two_attempts_do_not_reconstruct_the_key() -> None:
     first, second = (reshare(MAIN, 3, (1, 2, 3, 4), attempt=attempt).run_until(4) for attempt in (1, 2))
     assert assert_mixed_shares_give_no_key(first, second)
 
 
-def test_41_a_stale_share_does_not_fit_the_statement_of_the_new_epoch() -> None:
+def test_a_stale_share_does_not_fit_the_statement_of_the_new_epoch() -> None:
     new = reshare(MAIN, 2, (1, 2, 3)).run_until(4)
     for index, stale in MAIN.shares.items():
         for ours, theirs in zip(new.statement.curves, stale.statement.curves, strict=True):
@@ -172,7 +172,7 @@ SEEDS = [seed if seed < 8 else pytest.param(seed, marks=pytest.mark.story) for s
 
 @pytest.mark.many
 @pytest.mark.parametrize("seed", SEEDS)
-def test_after_any_sequence_of_jobs_any_t_shares_of_a_set_in_use_are_the_key(seed: int) -> None:
+def test_after_any_sequence_of_jobs_any_t_shares_of_an_active_set_reconstruct_the_key(seed: int) -> None:
     key = KeyHistory(random.Random(seed))
     key.live()
     everything = [*key.groups.values(), *(old for _, old in key.superseded)]

@@ -1,6 +1,4 @@
-"""Tests of resuming a reshare: participants killed between two rounds continue with the same bytes (R23; test
-32).
-"""
+"""Tests of resuming a reshare: participants killed between two rounds continue with the same bytes (R23)."""
 
 import pytest
 
@@ -16,7 +14,7 @@ KINDS = pytest.mark.parametrize("index", [BOTH, RECEIVER, PURE])
 
 @ROUNDS
 @KINDS
-def test_32_a_step_after_a_restart_gives_the_same_bytes(number: int, index: int) -> None:
+def test_a_step_after_a_restart_gives_the_same_bytes(number: int, index: int) -> None:
     ceremony = mixed_reshare().run_until(number)
     before = ceremony.machines[index]
     ceremony.restart(index)
@@ -28,7 +26,7 @@ def test_32_a_step_after_a_restart_gives_the_same_bytes(number: int, index: int)
         assert after.to_bytes() == before.to_bytes()
 
 
-def test_32_all_participants_restart_between_each_pair_of_rounds() -> None:
+def test_a_reshare_completes_if_all_participants_restart_between_rounds() -> None:
     ceremony = reshare(run_keygen(3, 5), 2, (4, 6, 7), (2, 4, 5)).start()
     for number in range(4):
         for index in ceremony.context.indices:
@@ -37,7 +35,7 @@ def test_32_all_participants_restart_between_each_pair_of_rounds() -> None:
     ceremony.certificate.verify()
 
 
-def test_32_a_complaint_survives_a_restart() -> None:
+def test_a_complaint_survives_a_restart() -> None:
     ceremony = mixed_reshare().run_until(1)
     reseal(ceremony, PURE, RECEIVER, bytes(64))
     ceremony.run_round(1)
@@ -48,7 +46,7 @@ def test_32_a_complaint_survives_a_restart() -> None:
 
 
 @ROUNDS
-def test_a_state_goes_on_only_with_its_own_session_and_source(number: int) -> None:
+def test_a_saved_state_resumes_only_with_its_own_session_and_source(number: int) -> None:
     ceremony = mixed_reshare().run_until(number)
     data, sign = ceremony.machines[BOTH].to_bytes(), ceremony.signer(BOTH)
     other = reshare(MAIN, 2, (2, 4, 5), (1, 2), attempt=2).context
@@ -71,7 +69,7 @@ def test_damaged_states_are_refused(number: int, index: int) -> None:
             Dealing.from_bytes(ceremony.context, wrong, sign, source=ceremony.source)
 
 
-def test_the_state_forgets_secrets_as_soon_as_it_can() -> None:
+def test_the_saved_state_drops_each_secret_once_it_is_no_longer_needed() -> None:
     ceremony = mixed_reshare().start()
     seeds = {index: machine._secrets for index, machine in ceremony.machines.items()}
     for index in ceremony.context.indices:

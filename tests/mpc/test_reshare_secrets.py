@@ -7,7 +7,7 @@ from tests.mpc.cheating import coefficients_of
 from tests.mpc.resharing import BOTH, DEALERS, MAIN, RECEIVERS, mixed_reshare
 
 
-def test_16_nothing_that_is_sent_holds_a_secret() -> None:
+def test_nothing_that_is_sent_holds_a_secret() -> None:
     ceremony = mixed_reshare().start()
     context = ceremony.context
     secrets: set[bytes] = set()

@@ -18,7 +18,7 @@ from mpc.rfc9591 import (
 from tests.shared_files import load
 
 
-def test_published_run() -> None:
+def test_frost_ed25519_signing_matches_the_rfc9591_vector() -> None:
     vector = load("vectors/rfc9591/frost-ed25519-sha512.json")
     inputs = vector["inputs"]
     shares = {

@@ -43,26 +43,26 @@ def test_hkdf_agrees_with_openssl(salt: bytes, size: int) -> None:
     assert hkdf_sha256(PRIVATE, salt, CONTEXT, size) == HKDF(SHA256(), size, salt, CONTEXT).derive(PRIVATE)
 
 
-def test_it_opens_for_its_recipient() -> None:
+def test_the_recipient_can_open_a_sealed_message() -> None:
     sealed = seal(b"share", public_key(PRIVATE), CONTEXT, EPHEMERAL)
     assert len(sealed) == len(b"share") + OVERHEAD
     assert b"share" not in sealed
     assert unseal(sealed, PRIVATE, CONTEXT) == b"share"
 
 
-def test_4_another_recipient_cannot_open_it() -> None:
+def test_another_recipient_cannot_open_a_sealed_message() -> None:
     sealed = seal(b"share", public_key(PRIVATE), CONTEXT, EPHEMERAL)
     with pytest.raises(DecryptionFailed):
         unseal(sealed, EPHEMERAL, CONTEXT)
 
 
-def test_7_it_does_not_open_in_another_context() -> None:
+def test_a_sealed_message_does_not_open_in_another_context() -> None:
     sealed = seal(b"share", public_key(PRIVATE), CONTEXT, EPHEMERAL)
     with pytest.raises(DecryptionFailed):
         unseal(sealed, PRIVATE, b"another session")
 
 
-def test_5_every_altered_truncated_or_extended_form_is_refused() -> None:
+def test_every_altered_truncated_or_extended_form_is_refused() -> None:
     sealed = seal(b"share", public_key(PRIVATE), CONTEXT, EPHEMERAL)
     for at in range(len(sealed)):
         # The top bit of an X25519 key is ignored by the exchange (RFC 7748, 5); the key derivation still sees

@@ -53,22 +53,22 @@ RESHARE_CHANGES: dict[str, Any] = {
 }
 
 
-def test_every_field_but_the_local_policy_is_changed_below() -> None:
+def test_the_session_id_test_cases_cover_every_context_field_except_allow_single() -> None:
     assert {each.name for each in fields(SessionContext)} == {*CHANGES, *RESHARE_CHANGES, "allow_single"}
 
 
 @pytest.mark.parametrize("field", CHANGES)
-def test_7_the_session_id_changes_with_every_field(field: str) -> None:
+def test_the_session_id_changes_with_every_field(field: str) -> None:
     assert replace(CONTEXT, **{field: CHANGES[field]}).session_id() != CONTEXT.session_id()
 
 
 @pytest.mark.parametrize("field", RESHARE_CHANGES)
-def test_7_the_session_id_of_a_reshare_covers_its_source_and_its_dealers(field: str) -> None:
+def test_the_session_id_of_a_reshare_covers_its_source_and_its_dealers(field: str) -> None:
     changed = replace(RESHARING, **{field: RESHARE_CHANGES[field]})
     assert changed.session_id() != RESHARING.session_id()
 
 
-def test_12_the_session_id_changes_with_a_node_key_or_a_node_id() -> None:
+def test_the_session_id_changes_with_a_node_key_or_a_node_id() -> None:
     one, two, three = roster(3)
     for changed in (replace(two, verify_key=bytes(32)), replace(two, node_id="other")):
         assert replace(CONTEXT, participants=(one, changed, three)).session_id() != CONTEXT.session_id()
@@ -80,7 +80,7 @@ def test_12_the_session_id_changes_with_a_node_key_or_a_node_id() -> None:
     assert replace(CONTEXT, participants=swapped).session_id() != CONTEXT.session_id()
 
 
-def test_the_encoding_reads_back() -> None:
+def test_a_session_context_round_trips() -> None:
     for context in (CONTEXT, RESHARING, replace(RESHARING, curves=("secp256k1",))):
         assert parse_record(context.encode(), MAX_CONTEXT_BYTES, read_context) == context
 
@@ -92,7 +92,7 @@ def test_truncated_and_extended_encodings_are_refused() -> None:
                 parse_record(wrong, MAX_CONTEXT_BYTES, read_context)
 
 
-def test_receivers_come_first_and_their_index_is_their_shares() -> None:
+def test_receivers_take_the_first_indices_and_pure_dealers_follow() -> None:
     assert (RESHARING.size, RESHARING.receivers) == (4, 3)
     assert list(RESHARING.receiver_indices) == [1, 2, 3]
     assert RESHARING.dealer_indices == (2, 4)
@@ -122,9 +122,7 @@ def test_receivers_come_first_and_their_index_is_their_shares() -> None:
         ("threshold", {"threshold": 1}),
     ],
 )
-def test_34_a_reshare_has_distinct_dealers_and_who_only_deals_holds_nothing(
-    field: str, changes: dict[str, Any]
-) -> None:
+def test_a_reshare_context_with_invalid_dealers_is_refused(field: str, changes: dict[str, Any]) -> None:
     with pytest.raises(InvalidParameters, match=field):
         replace(RESHARING, **changes)
 
@@ -148,19 +146,19 @@ def test_only_a_reshare_has_dealers_or_a_source() -> None:
 
 
 @pytest.mark.parametrize("index", [-1, 101, ORDER, ORDER + 1, 2**16, 1.0, "1", True])
-def test_n10_a_dealers_indices_are_small_positive_integers(index: Any) -> None:
+def test_a_dealer_index_that_is_not_a_small_positive_integer_is_refused(index: Any) -> None:
     for indices in ((index, 1), (1, index)):
         with pytest.raises(InvalidParameters, match="dealers"):
             Dealer(*indices)
 
 
 @pytest.mark.parametrize("threshold", [0, -1, 1, 4, 2**31, 2**256, "2", 2.0, True, None])
-def test_26_thresholds_below_two_or_above_n_are_refused(threshold: Any) -> None:
+def test_thresholds_below_two_or_above_n_are_refused(threshold: Any) -> None:
     with pytest.raises(InvalidParameters, match="threshold"):
         replace(CONTEXT, threshold=threshold)
 
 
-def test_26_threshold_one_needs_an_explicit_choice_that_no_peer_makes() -> None:
+def test_allow_single_permits_threshold_one_without_changing_the_session_id() -> None:
     allowed = replace(CONTEXT, threshold=1, allow_single=True)
     assert allowed.threshold == 1
     with pytest.raises(InvalidParameters, match="threshold"):
@@ -168,7 +166,7 @@ def test_26_threshold_one_needs_an_explicit_choice_that_no_peer_makes() -> None:
     assert replace(CONTEXT, allow_single=True).session_id() == CONTEXT.session_id()
 
 
-def test_26_the_number_of_participants_is_bounded() -> None:
+def test_the_number_of_participants_is_bounded() -> None:
     largest = make_context(2, MAX_PARTICIPANTS)
     assert len(largest.encode()) <= MAX_CONTEXT_BYTES
     with pytest.raises(InvalidParameters, match="participants"):
@@ -178,20 +176,20 @@ def test_26_the_number_of_participants_is_bounded() -> None:
 
 
 @pytest.mark.parametrize("index", [0, -1, 101, ORDER, ORDER + 1, 2**16, 1.0, "1", True])
-def test_27_an_index_is_a_small_positive_integer(index: Any) -> None:
+def test_a_participant_index_that_is_not_a_small_positive_integer_is_refused(index: Any) -> None:
     with pytest.raises(InvalidParameters, match="index"):
         Participant(index, "node", bytes(32))
 
 
 @pytest.mark.parametrize("indices", [(1, 1, 2), (1, 2, 4), (2, 3, 4), (3, 2, 1)])
-def test_27_indices_are_exactly_one_to_n(indices: tuple[int, ...]) -> None:
+def test_indices_are_exactly_one_to_n(indices: tuple[int, ...]) -> None:
     members = tuple(replace(member, index=index) for member, index in zip(roster(3), indices, strict=True))
     with pytest.raises(InvalidParameters, match="index"):
         replace(CONTEXT, participants=members)
 
 
 @pytest.mark.parametrize("field", ["node_id", "verify_key"])
-def test_27_a_node_stands_in_the_roster_once(field: str) -> None:
+def test_a_roster_with_a_duplicate_node_id_or_key_is_refused(field: str) -> None:
     one, two, three = roster(3)
     double = replace(two, **{field: getattr(one, field)})
     with pytest.raises(InvalidParameters, match=field):
@@ -230,6 +228,6 @@ def test_values_out_of_range_are_refused_by_name(field: str, value: Any) -> None
 @pytest.mark.parametrize(
     ("field", "value"), [("node_id", ""), ("node_id", "a" * 129), ("verify_key", bytes(31))]
 )
-def test_participants_are_checked(field: str, value: Any) -> None:
+def test_a_participant_with_an_invalid_node_id_or_key_is_refused(field: str, value: Any) -> None:
     with pytest.raises(InvalidParameters, match=field):
         replace(roster(1)[0], **{field: value})

@@ -60,14 +60,14 @@ PUBLISHED_INVALID = [
 
 
 @pytest.mark.parametrize(("parent", "number", "child"), PUBLISHED_STEPS)
-def test_bip32_published_steps(parent: str, number: int, child: str) -> None:
+def test_public_derivation_matches_the_bip32_vectors(parent: str, number: int, child: str) -> None:
     key = ExtendedPublicKey.parse(parent, "secp256k1")
     assert key.encode() == parent
     assert key.child(number).encode() == child
 
 
 @pytest.mark.parametrize("text", PUBLISHED_INVALID)
-def test_52_bip32_invalid_keys_are_refused(text: str) -> None:
+def test_bip32_invalid_keys_are_refused(text: str) -> None:
     with pytest.raises(EncodingError):
         ExtendedPublicKey.parse(text, "secp256k1")
 
@@ -134,7 +134,7 @@ SOFT_CHILDREN = [
 
 
 @pytest.mark.parametrize("child", SOFT_CHILDREN, ids=lambda child: child.path)
-def test_ed25519_children_as_an_independent_implementation_derives_them(child: SoftChild) -> None:
+def test_ed25519_child_keys_match_an_independent_implementation(child: SoftChild) -> None:
     root = ExtendedPublicKey("ed25519", bytes.fromhex(ROOT_A), bytes(range(32)))
     derived = root.derive(parse_path(child.path))
     assert derived.key.hex() == child.key
@@ -201,7 +201,7 @@ COBO_CHAINS = [
 
 
 @pytest.mark.parametrize(("texts", "steps"), COBO_CHAINS)
-def test_ed25519_children_as_cobo_derives_them(
+def test_ed25519_child_keys_under_the_cobo_rule_match_cobos_vectors(
     texts: tuple[str, str, str], steps: tuple[tuple[int, str], ...]
 ) -> None:
     secret, key = ExtendedPrivateKey.parse(texts[0], "ed25519"), ExtendedPublicKey.parse(texts[1], "ed25519")
@@ -212,7 +212,7 @@ def test_ed25519_children_as_cobo_derives_them(
     assert secret.public.encode() == key.encode() == texts[2]
 
 
-def test_each_rule_has_its_own_children_and_texts() -> None:
+def test_the_two_ed25519_derivation_rules_give_different_children_and_prefixes() -> None:
     ours = ExtendedPublicKey("ed25519", ED25519.base_multiply(b"\x01" + bytes(31)).encoded, bytes(32))
     other = replace(ours, rule=COBO)
     assert ours.child(0).key != other.child(0).key
@@ -221,33 +221,33 @@ def test_each_rule_has_its_own_children_and_texts() -> None:
         ExtendedPublicKey.parse(other.encode(), "secp256k1")
 
 
-def test_an_ed25519_text_is_no_bip32_key() -> None:
+def test_an_ed25519_xpub_is_refused_as_a_secp256k1_key() -> None:
     text = ExtendedPublicKey("ed25519", bytes.fromhex(ROOT_A), bytes(32)).encode()
     assert text.startswith("xpub")
     with pytest.raises(EncodingError):
         ExtendedPublicKey.parse(text, "secp256k1")
 
 
-def test_a_secp256k1_text_is_no_ed25519_key() -> None:
+def test_a_secp256k1_xpub_is_refused_as_an_ed25519_key() -> None:
     with pytest.raises(EncodingError, match="Ed25519"):
         ExtendedPublicKey.parse(STEPS[0][0], "ed25519")
 
 
 @pytest.mark.parametrize("curve", ["secp256k1", "ed25519"])
 @pytest.mark.parametrize("index", [HARDENED, HARDENED + 1, -1, 2**32, True])
-def test_55_hardened_and_impossible_indices_are_refused(curve: str, index: int) -> None:
+def test_hardened_and_impossible_indices_are_refused(curve: str, index: int) -> None:
     with pytest.raises(InvalidParameters, match="index"):
         _root(curve).child(index)
 
 
-def test_56_a_tweak_beyond_the_order_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_tweak_beyond_the_order_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(hmac, "digest", lambda key, message, digest: b"\xff" * 64)
     with pytest.raises(InvalidScalar):
         _root("secp256k1").child(0)
 
 
 @pytest.mark.parametrize("curve", [SECP256K1, ED25519], ids=lambda curve: curve.name)
-def test_56_a_child_at_infinity_is_refused(curve: Curve, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_child_at_infinity_is_refused(curve: Curve, monkeypatch: pytest.MonkeyPatch) -> None:
     # The root whose secret is minus the tweak that the stand-in digest gives.
     digest = bytes(31) + b"\x08" + bytes(32) if curve is SECP256K1 else b"\x01" + bytes(63)
     root = ExtendedPublicKey(curve.name, curve.base_multiply(curve.encode_int(-8)).encoded, bytes(32))
@@ -257,7 +257,7 @@ def test_56_a_child_at_infinity_is_refused(curve: Curve, monkeypatch: pytest.Mon
 
 
 @pytest.mark.parametrize("curve", ["secp256k1", "ed25519"])
-def test_57_depth_ends_at_255(curve: str) -> None:
+def test_deriving_a_child_beyond_depth_255_is_refused(curve: str) -> None:
     deep = _root(curve, depth=255, child_number=1)
     assert ExtendedPublicKey.parse(deep.encode(), curve) == deep
     with pytest.raises(InvalidParameters, match="depth"):
@@ -283,12 +283,12 @@ def test_57_depth_ends_at_255(curve: str) -> None:
         "M/1",
     ],
 )
-def test_paths_have_one_plain_form(text: str) -> None:
+def test_a_hardened_or_noncanonical_path_is_refused(text: str) -> None:
     with pytest.raises(InvalidParameters, match="path"):
         parse_path(text)
 
 
-def test_paths_parse() -> None:
+def test_a_path_parses_to_its_indices_and_256_steps_are_refused() -> None:
     assert parse_path("m") == ()
     assert parse_path("m/0/2147483647/10") == (0, 2147483647, 10)
     with pytest.raises(InvalidParameters, match="path"):
@@ -313,7 +313,7 @@ def test_truncated_extended_and_foreign_versions_are_refused() -> None:
         {"parent_fingerprint": bytes(3)},
     ],
 )
-def test_impossible_keys_cannot_be_made(change: dict[str, object]) -> None:
+def test_an_extended_key_with_an_invalid_field_is_refused(change: dict[str, object]) -> None:
     fields: dict[str, object] = {"curve": "secp256k1", "key": _root("secp256k1").key, "chain_code": bytes(32)}
     with pytest.raises(MPCError):
         ExtendedPublicKey(**{**fields, **change})  # type: ignore[arg-type]
@@ -328,7 +328,7 @@ def _root(curve: str, depth: int = 0, child_number: int = 0) -> ExtendedPublicKe
 
 
 @pytest.mark.parametrize("curve", [SECP256K1, ED25519], ids=lambda curve: curve.name)
-def test_a_computed_point_spares_the_check_of_no_other_key(curve: Curve) -> None:
+def test_a_precomputed_point_of_another_key_does_not_bypass_validation(curve: Curve) -> None:
     one, two = (curve.base_multiply(curve.encode_int(each)) for each in (1, 2))
     assert ExtendedPublicKey(curve.name, one.encoded, bytes(32), computed=two).point == one
     with pytest.raises(EncodingError):

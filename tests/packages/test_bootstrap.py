@@ -26,21 +26,21 @@ def venv(tmp_path, monkeypatch):
     return venv
 
 
-def test_one_that_holds_more_than_its_lock(venv):
+def test_an_environment_with_packages_beyond_its_lock_file_is_not_ready(venv):
     """So was .venv once: the tests' packages hid what users lacked."""
     stamp = venv / "quorate.json"
     stamp.write_text(json.dumps(json.loads(stamp.read_text()) | {"dev": _bootstrap._lock_digest("dev")}))
     assert not _bootstrap._is_ready("run")
 
 
-def test_one_that_came_with_a_copied_checkout(venv):
+def test_an_environment_copied_from_another_checkout_is_not_ready(venv):
     """It would run the code of the first one."""
     (link,) = venv.glob("lib/python*/site-packages/quorate.pth")
     link.write_text(f"{_bootstrap.REQUIREMENTS}\n")
     assert not _bootstrap._is_ready("run")
 
 
-def test_one_whose_python_is_gone(venv):
+def test_an_environment_whose_python_is_missing_is_not_ready(venv):
     python = venv / "bin" / "python"
     python.unlink()
     python.symlink_to(venv / "nowhere")
@@ -48,11 +48,11 @@ def test_one_whose_python_is_gone(venv):
 
 
 @pytest.mark.parametrize("stamp", ["", "{", "[]"])
-def test_one_that_was_never_finished(venv, stamp):
+def test_an_environment_with_an_incomplete_stamp_file_is_not_ready(venv, stamp):
     (venv / "quorate.json").write_text(stamp)
     assert not _bootstrap._is_ready("run")
 
 
-def test_every_environment_is_made_in_some_row():
+def test_every_environment_is_in_exactly_one_install_group():
     made = [name for row in _bootstrap._INSTALL_GROUPS for name in row]
     assert sorted(made) == sorted(_bootstrap.ENVIRONMENTS)

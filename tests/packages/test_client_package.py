@@ -16,7 +16,7 @@ except Unreachable as error:
 @pytest.mark.campaign
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("source", SOURCES)
-def test_pip_installs_it_and_it_calls(tmp_path, source):
+def test_the_client_package_installs_with_pip_and_runs_without_django(tmp_path, source):
     programs, packages = create_venv(tmp_path / "environment")
     before = {path.name for path in packages.iterdir()}
     run(

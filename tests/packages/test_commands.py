@@ -33,7 +33,7 @@ def write_settings_file(path, **changes):
 
 @pytest.mark.story
 @pytest.mark.slow
-def test_the_nearest_settings_count(tmp_path):
+def test_variables_override_the_env_option_which_overrides_quorate_env_file(tmp_path):
     named = write_settings_file(tmp_path / "named.env", SECRET_KEY="named" * 10)
     other = write_settings_file(tmp_path / "other.env", SECRET_KEY="other" * 10)
     known = {"QUORATE_ENV_FILE": str(other)}
@@ -44,7 +44,7 @@ def test_the_nearest_settings_count(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("process", ["web", "worker", "beat", "manage", "relay", "service-signer"])
-def test_what_is_wrong_is_told_once(tmp_path, process):
+def test_an_invalid_settings_file_gives_a_one_line_error_in_every_process(tmp_path, process):
     bad = tmp_path / "bad.env"
     for text, expected in (("no line\n", "line 1"), ("ALLOWED_HOSTS='*'\nRELAY_TOKEN=short\n", str(bad))):
         bad.write_text(text)
@@ -64,7 +64,7 @@ def test_what_is_wrong_is_told_once(tmp_path, process):
 
 @pytest.mark.slow
 @pytest.mark.story
-def test_a_site_runs_from_any_folder(tmp_path):
+def test_the_coordinator_runs_from_a_folder_that_has_its_own_config_module(tmp_path):
     """Even from one that has a `config` of its own, which Celery and uvicorn would look for there first."""
     (tmp_path / "config.py").write_text("raise SystemExit('this is not the coordinator')")
     port = free_port()

@@ -8,7 +8,7 @@ from tests.packages.building import SOURCES, check_names, create_venv, pip_requi
 @pytest.mark.campaign
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("source", SOURCES)
-def test_pip_installs_it_and_the_demo_succeeds(tmp_path, source):
+def test_the_demo_succeeds_after_a_pip_install(tmp_path, source):
     programs, packages = create_venv(tmp_path / "environment")
     before = {path.name for path in packages.iterdir()}
     run(programs / "pip", "install", "--quiet", pip_requirement("quorate", source, tmp_path), cwd=tmp_path)

@@ -34,11 +34,11 @@ def install_as_documented(program, folder):
     return folder / "bin" / program
 
 
-def test_the_coordinator_has_its_command(tmp_path):
+def test_the_documented_coordinator_install_provides_the_quorate_command(tmp_path):
     assert product.VERSION in run(install_as_documented("quorate", tmp_path), "--version")
 
 
-def test_a_holder_has_the_command_and_can_add_the_nodes_api(tmp_path):
+def test_the_documented_signer_install_works_and_says_how_to_add_the_node_api(tmp_path):
     signer = install_as_documented("quorate-signer", tmp_path)
     assert product.VERSION in run(signer, "--version")
     told = subprocess.run(

@@ -30,14 +30,14 @@ def modules() -> list[str]:
     packages = [path.parent for path in ROOT.glob("*/__init__.py") if path.parent.name not in NOT_THE_PRODUCT]
     files = [*ROOT.glob("*.py"), *(file for package in packages for file in package.rglob("*.py"))]
     names = {".".join(file.relative_to(ROOT).with_suffix("").parts) for file in files}
-    # bin/windows imports these.
+    # bin/campaign windows imports these.
     names = {name for name in names if not name.startswith("signers.platforms.windows_")}
     # The first runs in the environment of the build alone; who wants the others installs what they need.
     return sorted(names - {"signers.hatch_build", "client.ethereum_account", "client.solana_signer"})
 
 
 @pytest.mark.slow
-def test_every_module_finds_what_it_imports(tmp_path):
+def test_every_module_can_be_imported_with_the_runtime_requirements(tmp_path):
     names = modules()
     assert {"manage", "config.settings.production", "quorate.service_signer", "tss.models.requests"} <= set(
         names

@@ -1,6 +1,7 @@
 """Tests of the signer package on a machine without the coordinator: the node takes part in a key generation.
 
-bin/test installs a wheel next to the tests' own dependencies. bin/package lets pip install all dependencies.
+bin/test installs a wheel next to the tests' own dependencies. bin/campaign package lets pip install all
+dependencies.
 """
 
 import json
@@ -117,7 +118,7 @@ def join_key_generation(demo, name, node, folder):
     assert held["root_keys"] == shown[key["vault_id"]]
 
 
-def test_a_node_without_the_site_takes_part_in_a_key(demo, tmp_path):
+def test_a_node_installed_without_the_coordinator_takes_part_in_a_key_generation(demo, tmp_path):
     wheel = build("quorate-signer", "wheel", tmp_path / "dist")
     node, packages = install_with_locked_dependencies("quorate-signer", wheel, tmp_path / "node")
     assert not (packages / "django").exists()
@@ -127,7 +128,7 @@ def test_a_node_without_the_site_takes_part_in_a_key(demo, tmp_path):
 @pytest.mark.campaign
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("source", SOURCES)
-def test_pip_installs_a_node_that_takes_part_in_a_key(demo, tmp_path, source):
+def test_a_node_installed_with_pip_takes_part_in_a_key_generation(demo, tmp_path, source):
     node, packages = create_venv(tmp_path / "environment")
     before = {path.name for path in packages.iterdir()}
     run(node / "pip", "install", "--quiet", pip_requirement("quorate-signer", source, tmp_path), cwd=tmp_path)

@@ -36,7 +36,7 @@ def files(folder):
 
 
 @pytest.mark.slow
-def test_the_whole_product_is_there_and_nothing_beside_it(wheels):
+def test_the_quorate_wheel_contains_exactly_the_product_files(wheels):
     folders = [
         path
         for path in product.ROOT.iterdir()
@@ -52,7 +52,7 @@ def test_the_whole_product_is_there_and_nothing_beside_it(wheels):
     }
 
 
-def test_a_node_has_no_part_of_the_site(wheels):
+def test_the_signer_wheel_contains_no_coordinator_code(wheels):
     names = {name for name in wheels["quorate-signer"].namelist() if ".dist-info/" not in name}
     assert {name.partition("/")[0] for name in names} == {"quorate_signer"}
     tree = {name.split("/")[2] for name in names if name.startswith("quorate_signer/tree/")}
@@ -64,13 +64,13 @@ def test_a_node_has_no_part_of_the_site(wheels):
     }
 
 
-def test_the_client_is_there_and_nothing_beside_it(wheels):
+def test_the_client_wheel_contains_exactly_the_client_files(wheels):
     names = {name for name in wheels["quorate-client"].namelist() if ".dist-info/" not in name}
     own = {path.name for path in (product.ROOT / "client").glob("*.py")}
     assert names == {f"quorate_client/{name}" for name in (*own, "py.typed")}
 
 
-def test_they_ask_for_what_was_tested(wheels):
+def test_the_wheels_require_the_dependency_versions_that_were_tested(wheels):
     coordinator, node, client = (metadata(wheels[name]) for name in FOLDERS)
     assert client["Version"] == product.VERSION
     asked_by_client = {line for line in client.get_all("Requires-Dist") if "extra ==" not in line}

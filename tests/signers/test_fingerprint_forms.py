@@ -76,7 +76,7 @@ def test_a_passkey_is_removed_by_either_form(tmp_path: Path, form: Callable[[byt
 @pytest.mark.parametrize(
     "text", ["", "abandon " * 11, "abandon " * 12, "abandon " * 11 + "abut", "face " * 16]
 )
-def test_mistyped_words_name_no_hash(text: str) -> None:
+def test_invalid_fingerprint_words_convert_to_an_empty_hash(text: str) -> None:
     assert words_to_hex(text) == ""
 
 

@@ -165,7 +165,9 @@ WITH_A_TITLE = {
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_file_means_the_same_however_it_is_saved(kind: str, tmp_path: Path) -> None:
+def test_an_input_file_parses_the_same_or_fails_clearly_however_it_was_saved(
+    kind: str, tmp_path: Path
+) -> None:
     text, read = KINDS[kind]
     path = tmp_path / kind.split()[-1]
     path.write_bytes(text.encode())
@@ -183,7 +185,9 @@ def test_a_file_means_the_same_however_it_is_saved(kind: str, tmp_path: Path) ->
 
 
 @pytest.mark.slow
-def test_files_that_one_command_reads(tmp_path: Path) -> None:
+def test_environment_token_and_tls_files_with_a_byte_order_mark_are_accepted_or_clearly_refused(
+    tmp_path: Path,
+) -> None:
     folder, given_file = tmp_path / "n1", tmp_path / "given"
     run_ok(folder, "init")
     given_file.write_bytes(b"\xef\xbb\xbfNAME=value\r\n")
@@ -197,7 +201,7 @@ def test_files_that_one_command_reads(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_files_that_people_really_have(tmp_path: Path) -> None:
+def test_a_utf16_card_is_refused_and_an_anchor_with_a_utf8_bom_is_accepted(tmp_path: Path) -> None:
     card, anchor = str(require("inputs/card-utf16.json")), str(require("inputs/anchor-utf8-bom.json"))
     run_ok(tmp_path / "n1", "init")
     assert "is saved as UTF-16" in run(tmp_path / "n1", "pin", card, "--checked-how", "x").output

@@ -37,7 +37,7 @@ def keyless_vault(tmp_path: Path) -> Iterator[VaultHistory]:
 # who gets the private keys
 
 
-def test_n20_holders_let_the_keys_go_to_a_node_that_they_have_pinned(vault: VaultHistory) -> None:
+def test_an_export_is_accepted_only_for_a_pinned_recipient(vault: VaultHistory) -> None:
     proposal = vault.export("x")
     assert vault.judge("a", proposal).voter
     vault.members["a"].store.pins.remove(vault.id("x"))
@@ -45,7 +45,7 @@ def test_n20_holders_let_the_keys_go_to_a_node_that_they_have_pinned(vault: Vaul
     assert vault.judge("b", proposal).voter
 
 
-def test_n20_48_a_swapped_recipient_is_refused_by_every_node(vault: VaultHistory) -> None:
+def test_a_swapped_recipient_is_refused_by_every_node(vault: VaultHistory) -> None:
     approved = vault.decide(vault.export("x"), *"abc")
     mine = vault.export("y").intent.export
     assert mine is not None
@@ -61,7 +61,7 @@ def test_n20_48_a_swapped_recipient_is_refused_by_every_node(vault: VaultHistory
     assert {proposal_refusal(vault, name, forged) for name in "abc"} == {"forged_recipient"}
 
 
-def test_r1_no_whole_key_goes_to_or_comes_from_the_service(tmp_path: Path) -> None:
+def test_r1_a_service_signer_can_neither_import_a_key_nor_receive_an_export(tmp_path: Path) -> None:
     """It would have the key alone, for good."""
     vault = VaultHistory(tmp_path / "v", "abcs", {"s": "service"})
     try:
@@ -74,18 +74,18 @@ def test_r1_no_whole_key_goes_to_or_comes_from_the_service(tmp_path: Path) -> No
         vault.close()
 
 
-def test_r6_no_whole_key_goes_to_a_node_that_was_replaced(vault: VaultHistory) -> None:
+def test_r6_an_export_to_a_replaced_node_is_refused(vault: VaultHistory) -> None:
     proposal = vault.export("x")
     vault.members["a"].store.anchors.revoke(VAULT, vault.id("x"))
     assert proposal_refusal(vault, "a", proposal) == "revoked_node"
 
 
-def test_r33_no_code_lets_the_keys_go(vault: VaultHistory) -> None:
+def test_r33_a_confirmation_code_cannot_approve_an_export(vault: VaultHistory) -> None:
     assert vault.judge("a", vault.sign()).by_code
     assert not vault.judge("a", vault.export("x")).by_code
 
 
-def test_only_the_main_group_lets_the_keys_go(vault: VaultHistory) -> None:
+def test_only_the_whole_main_group_can_vote_on_an_export(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "d", vault.export("x", SIGNING)) == "source_not_main"
     proposal = vault.export("x")
     assert proposal_refusal(vault, "a", proposal.but(eligible=vault.ids("ab"))) == "bad_eligible"
@@ -127,7 +127,7 @@ def export_package(
     return json.dumps(shown | changes).encode()
 
 
-def test_the_recipient_and_nobody_else_opens_an_export(vault: VaultHistory) -> None:
+def test_only_the_recipient_can_open_an_export(vault: VaultHistory) -> None:
     proposal, held = vault.export("x"), vault.sets[MAIN]
     data = export_package(vault, proposal, held, "a", "c")
     keys = key_import_export.open_export_package(vault.node("x"), data)
@@ -143,7 +143,7 @@ def test_the_recipient_and_nobody_else_opens_an_export(vault: VaultHistory) -> N
         key_import_export.open_export_package(vault.node("x"), data)
 
 
-def test_49_50_51_a_package_that_was_tampered_with_gives_nothing(vault: VaultHistory) -> None:
+def test_a_tampered_export_package_is_refused(vault: VaultHistory) -> None:
     proposal, held = vault.export("x"), vault.sets[MAIN]
     node = vault.node("x")
     good = json.loads(export_package(vault, proposal, held, "a", "b"))
@@ -176,7 +176,7 @@ def keys_to_import() -> list[ParsedPrivateKey]:
     return [ParsedPrivateKey("secp256k1", "", b"\x05" * 32), ParsedPrivateKey("ed25519", "", b"\x06" * 32)]
 
 
-def test_r26_the_first_set_of_a_key_retires_nothing(keyless_vault: VaultHistory) -> None:
+def test_r26_a_keygen_that_retires_share_sets_is_refused(keyless_vault: VaultHistory) -> None:
     others = RetiredSets("group-9", 1, bytes(32))
     assert (
         proposal_refusal(keyless_vault, "a", keyless_vault.key_gen("abc").but(retires=(others,)))
@@ -184,7 +184,9 @@ def test_r26_the_first_set_of_a_key_retires_nothing(keyless_vault: VaultHistory)
     )
 
 
-def test_n21_an_import_is_of_the_keys_that_its_importer_has(keyless_vault: VaultHistory) -> None:
+def test_an_import_is_refused_unless_its_importer_is_a_holder_with_the_announced_keys(
+    keyless_vault: VaultHistory,
+) -> None:
     keys = key_import_export.load_keys_for_import(keyless_vault.node("a"), VAULT, keys_to_import())
     proposal = keyless_vault.bring("abc", "a", keys)
     assert all(keyless_vault.judge(name, proposal).voter for name in "abc")
@@ -198,12 +200,12 @@ def test_n21_an_import_is_of_the_keys_that_its_importer_has(keyless_vault: Vault
     assert proposal_refusal(keyless_vault, "a", keyless_vault.bring("abc", "d", keys)) == "bad_importer"
 
 
-def test_n21_a_vault_with_a_key_takes_no_other(vault: VaultHistory) -> None:
+def test_an_import_into_a_vault_that_has_a_key_is_refused(vault: VaultHistory) -> None:
     keys = key_import_export.load_keys_for_import(vault.node("a"), VAULT, keys_to_import())
     assert proposal_refusal(vault, "a", vault.bring("abc", "a", keys)) == "vault_has_key"
 
 
-def test_a_brought_key_is_sealed_at_rest(keyless_vault: VaultHistory) -> None:
+def test_a_key_loaded_for_import_is_encrypted_at_rest(keyless_vault: VaultHistory) -> None:
     key_import_export.load_keys_for_import(keyless_vault.node("a"), VAULT, keys_to_import())
     (waiting,) = keyless_vault.members["a"].store.private_keys.all()
     assert b"\x05" * 32 not in waiting.sealed

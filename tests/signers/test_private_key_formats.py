@@ -52,7 +52,7 @@ OWN = ExtendedPrivateKey(ExtendedPublicKey(ED, ED25519.base_multiply(SCALAR).enc
         b64encode(pkcs8(SECP, Encoding.DER)).decode(),
     ],
 )
-def test_one_key_of_secp256k1_in_all_its_forms(text: str) -> None:
+def test_every_format_of_a_secp256k1_key_parses_to_the_same_key(text: str) -> None:
     key = parse_private_key(text, SECP)
     assert (key.secret, key.public_key) == (SECRET, WALLET.get_public_key().sec())
     assert key.chain_code == (WALLET.chain_code if "prv" in text else b"")
@@ -71,7 +71,7 @@ def test_one_key_of_secp256k1_in_all_its_forms(text: str) -> None:
         b64encode(pkcs8(ED, Encoding.DER)).decode(),
     ],
 )
-def test_one_key_of_ed25519_in_all_its_forms(text: str) -> None:
+def test_every_format_of_an_ed25519_key_parses_to_the_same_key(text: str) -> None:
     assert parse_private_key(text, ED).public_key == SigningKey(SEED).verify_key.encode()
 
 
@@ -91,7 +91,7 @@ def test_a_mnemonic_gives_the_address_that_the_chains_wallets_show(
     assert address in parse_chain_private_key(on, f" {MNEMONIC.title()}\r\n").describe()
 
 
-def test_a_path_behind_a_text_says_which_key_is_meant() -> None:
+def test_a_path_after_an_xprv_or_mnemonic_selects_the_derived_key() -> None:
     wallet = independent.HDKey.from_seed(b"\x02" * 32)
     for path in ("m/44'/60'/0'", "m/44h/60H/0h/0/3", "m"):
         expected = wallet.derive(path.replace("'", "h").replace("H", "h"))
@@ -106,7 +106,7 @@ def test_a_path_behind_a_text_says_which_key_is_meant() -> None:
         assert derive_ed25519_seed(bytes(range(16)), parse_hardened_path(path)).hex() == seed
 
 
-def test_what_goes_out_comes_in_again() -> None:
+def test_an_exported_private_key_parses_back_to_the_same_key() -> None:
     for chain, kind in (("EVM", ""), ("SVM", ""), ("BTC", "taproot"), ("BTC", "native_segwit")):
         on = get_wallet_chain(chain, kind, imported=True)
         root = OWN if chain == "SVM" else ExtendedPrivateKey.parse(WALLET.to_base58(), SECP)
@@ -116,7 +116,7 @@ def test_what_goes_out_comes_in_again() -> None:
     assert (key.secret, key.chain_code) == (OWN.secret, OWN.public.chain_code)
 
 
-def test_a_root_key_of_cobos_tools_comes_in_with_its_children() -> None:
+def test_a_cobo_root_key_is_parsed_and_derives_children_by_the_cobo_rule() -> None:
     cobo = OWN.with_rule(COBO)
     assert cobo.encode().startswith("cprv")
     for path, key in (("m", cobo), ("m/44/501", cobo.derive((44, 501)))):
@@ -166,7 +166,7 @@ REFUSED = {
 
 
 @pytest.mark.parametrize(("why", "text"), [(why, text) for why, texts in REFUSED.items() for text in texts])
-def test_n21_52_what_is_no_private_key_is_refused_by_name_and_never_quoted(why: str, text: str) -> None:
+def test_an_invalid_private_key_is_refused_with_the_reason_and_never_quoted(why: str, text: str) -> None:
     for curve in (SECP, ED):
         if why == "outside the valid range" and curve == ED:
             continue  # any 32 bytes are a seed
@@ -183,7 +183,7 @@ def parse_error_message(text: str, curve: str) -> str:
     return caught.value.message
 
 
-def test_a_key_of_the_other_curve_is_named() -> None:
+def test_a_key_of_the_wrong_curve_is_refused_with_the_name_of_its_curve() -> None:
     assert "for the curve secp256k1" in parse_error_message(WALLET.key.wif(), ED)
     assert "for the curve secp256k1" in parse_error_message(WALLET.to_base58(), ED)
     for text in (b58encode(PAIR), pkcs8(ED).decode(), OWN.encode()):
@@ -191,7 +191,7 @@ def test_a_key_of_the_other_curve_is_named() -> None:
     assert "the key's derivation path" in parse_error_message(MNEMONIC, SECP)
 
 
-def test_hex_digits_that_could_be_a_seed_or_a_scalar_need_a_word() -> None:
+def test_hex_that_could_be_a_seed_or_a_scalar_requires_the_ed25519_hex_option() -> None:
     assert "--ed25519-hex" in parse_error_message(SCALAR.hex(), ED)
     assert parse_private_key(SCALAR.hex(), ED, ed25519_hex="scalar").secret == SCALAR
     seed = parse_private_key(SCALAR.hex(), ED, ed25519_hex="seed")
@@ -204,7 +204,7 @@ def test_hex_digits_that_could_be_a_seed_or_a_scalar_need_a_word() -> None:
 
 
 @pytest.mark.slow
-def test_import_bring_shows_the_key_and_says_where_it_is_already(world: World) -> None:
+def test_import_bring_shows_the_public_key_and_reports_if_it_is_already_loaded(world: World) -> None:
     folder = as_key_file(world, "a")
     bring = ("import", "bring", VAULT, "--curve", SECP)
     first = run(folder, *bring, input=f"0x{SECRET.hex()}\r\n")
@@ -231,7 +231,7 @@ def test_import_bring_shows_the_key_and_says_where_it_is_already(world: World) -
         ),
     ],
 )
-def test_keys_that_people_really_have(chain: str, names: tuple[str, ...]) -> None:
+def test_sample_key_files_are_parsed_or_refused_with_the_reason(chain: str, names: tuple[str, ...]) -> None:
     on = get_wallet_chain(chain, imported=True)
     texts = [require(f"inputs/{name}").read_bytes().decode() for name in names]
     if chain == "EVM":

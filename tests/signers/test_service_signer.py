@@ -82,7 +82,7 @@ def approved_request(world: ServiceWorld) -> Request:
     return request
 
 
-def test_a_ceremony_with_a_node_on_postgres_restarted_between_all_rounds(world: ServiceWorld) -> None:
+def test_a_ceremony_completes_if_a_node_on_postgres_restarts_between_all_rounds(world: ServiceWorld) -> None:
     request = approved_request(world)
     for _ in range(20):
         world.sync("a", "b")
@@ -95,7 +95,7 @@ def test_a_ceremony_with_a_node_on_postgres_restarted_between_all_rounds(world: 
 
 
 @pytest.mark.paired
-def test_the_service_signer_finishes_its_pairs_before_it_rests(world: ServiceWorld) -> None:
+def test_the_service_signer_finishes_pair_setup_before_it_becomes_idle(world: ServiceWorld) -> None:
     world.finish(approved_request(world))
     node = world.restart("s")
     while node.sync_once(0):
@@ -114,7 +114,7 @@ def test_the_database_of_the_service_signer_holds_no_share_in_the_clear(world: S
     assert bytes(rows[0][0])[4:40].find(b"share") > 0  # the header of a sealed record
 
 
-def test_one_process_at_a_time_is_the_node(world: ServiceWorld, database_url: str) -> None:
+def test_only_one_process_at_a_time_holds_the_node_lock(world: ServiceWorld, database_url: str) -> None:
     assert world.store("s").database.lock()
     second = open_database(world.state("s"), database_url)
     assert not second.lock()
@@ -138,7 +138,9 @@ def end_sessions(url: str) -> None:
 
 
 @pytest.mark.story
-def test_a_node_goes_on_when_its_database_is_back(world: ServiceWorld, database_url: str) -> None:
+def test_a_node_reconnects_and_keeps_its_lock_after_losing_its_database_session(
+    world: ServiceWorld, database_url: str
+) -> None:
     """And is still the only one that does."""
     store = world.store("s")
     assert store.database.lock()
@@ -165,7 +167,7 @@ def test_a_node_ends_when_another_process_has_taken_over(world: ServiceWorld, da
     second.close()
 
 
-def test_a_session_that_only_the_server_still_has_is_no_other_process(
+def test_a_node_reconnects_although_the_server_still_has_its_stale_session(
     world: ServiceWorld, database_url: str
 ) -> None:
     """As after a cut in the network, or a firewall that forgot the connection."""
@@ -201,7 +203,9 @@ def test_all_connections_of_a_process_work_under_its_lock(world: ServiceWorld, d
         each.close()
 
 
-def test_half_a_transaction_is_not_kept(world: ServiceWorld, database_url: str) -> None:
+def test_a_transaction_interrupted_by_a_lost_connection_writes_nothing(
+    world: ServiceWorld, database_url: str
+) -> None:
     """Whatever goes on after the session broke belongs to what was lost."""
     store = world.store("s")
 
@@ -240,7 +244,9 @@ def test_an_address_that_libpq_misreads_is_refused(tmp_path: Path, password: str
 @pytest.mark.parametrize(
     "command", [("keys",), ("run",), ("init", "--kind", "service"), ("wallet-signer",), ("api", "admin-key")]
 )
-def test_a_database_that_is_away_is_told_in_one_line(tmp_path: Path, command: tuple[str, ...]) -> None:
+def test_an_unreachable_database_gives_a_one_line_error_without_the_password(
+    tmp_path: Path, command: tuple[str, ...]
+) -> None:
     (tmp_path / "key").write_text("ab" * 32)
     (tmp_path / "key").chmod(0o600)
     url = f"postgresql://me:secret@127.0.0.1:{free_port()}/node"
@@ -262,8 +268,8 @@ def test_a_transaction_that_fails_leaves_nothing(world: ServiceWorld) -> None:
     assert store.setting("half") == ""
 
 
-def test_a_pin_inserted_by_sql_is_no_pin(world: ServiceWorld) -> None:
-    """P10 on the service's own database: its server is not its operator."""
+def test_a_pin_edited_by_sql_is_refused_as_tampered(world: ServiceWorld) -> None:
+    """The service signer trusts its operator, but not the server of its database."""
     world.store("s").database.execute("UPDATE pins SET pinned_by = 'the database administrator'")
     request = world.open_request(manifest=world.manifest(["a", "b", "s"]))
     world.sync("s")
@@ -272,7 +278,7 @@ def test_a_pin_inserted_by_sql_is_no_pin(world: ServiceWorld) -> None:
     assert record.code == "pin_tampered"
 
 
-def test_another_kind_of_address_is_refused(tmp_path: Path) -> None:
+def test_an_unsupported_database_url_is_refused(tmp_path: Path) -> None:
     with pytest.raises(NodeError) as caught:
         open_database(tmp_path / "s", "mysql://localhost/x")
     assert caught.value.code == "bad_database_url"
@@ -314,7 +320,9 @@ def start_service_signer(
 
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.story
-def test_it_says_that_its_database_is_away_and_stays(world: ServiceWorld, command: str) -> None:
+def test_the_service_signer_reports_an_unreachable_database_without_its_password(
+    world: ServiceWorld, command: str
+) -> None:
     url = f"postgresql://me:secret@127.0.0.1:{free_port()}/node"
     with start_service_signer(world, command, "error: ", SERVICE_SIGNER_DATABASE_URL=url) as said:
         pass
@@ -333,7 +341,9 @@ def service_signer(monkeypatch: pytest.MonkeyPatch) -> Any:
     return importlib.import_module("quorate.service_signer")
 
 
-def test_it_tries_again_until_it_is_stopped(service_signer: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_service_signer_restarts_until_it_exits_with_status_0(
+    service_signer: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     ends = [1, 3, 0, 1]
     monkeypatch.setattr(service_signer, "signer", lambda *_, **__: sys.exit(ends.pop(0)))
     monkeypatch.setattr(service_signer, "_RETRY_DELAY_S", 0)
@@ -341,7 +351,9 @@ def test_it_tries_again_until_it_is_stopped(service_signer: Any, monkeypatch: py
     assert ends == [1]
 
 
-def test_a_fault_ends_the_celery_worker(service_signer: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unexpected_exception_ends_the_celery_worker(
+    service_signer: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(service_signer, "signer", lambda *_, **__: 1 / 0)
     with pytest.raises(SystemExit, match="ZeroDivisionError"):
         signals.celeryd_init.send(sender="worker")
@@ -349,7 +361,9 @@ def test_a_fault_ends_the_celery_worker(service_signer: Any, monkeypatch: pytest
 
 @pytest.mark.story
 @pytest.mark.parametrize("command", COMMANDS)
-def test_it_takes_its_key_from_a_program_and_calls_the_coordinator(world: ServiceWorld, command: str) -> None:
+def test_the_service_signer_unlocks_with_a_key_command_and_contacts_the_coordinator(
+    world: ServiceWorld, command: str
+) -> None:
     key = world.state("s") / "key"
     with server(reply(EMPTY)) as (url, seen):
         world.store("s").set_setting("coordinator", url)
@@ -363,7 +377,7 @@ def test_it_takes_its_key_from_a_program_and_calls_the_coordinator(world: Servic
     assert key.read_text().strip() not in "".join(said)
 
 
-def test_it_loads_nothing_of_the_coordinator(world: ServiceWorld) -> None:
+def test_the_service_signer_imports_no_coordinator_packages(world: ServiceWorld) -> None:
     with start_service_signer(world, "celery", "event=started", PYTHONPROFILEIMPORTTIME="1") as said:
         pass
     loaded = {
@@ -373,7 +387,7 @@ def test_it_loads_nothing_of_the_coordinator(world: ServiceWorld) -> None:
     assert not loaded & {"vaults", "tss", "webhooks", "audit"}
 
 
-def test_a_backup_fills_an_empty_database_again(world: ServiceWorld) -> None:
+def test_a_backup_can_be_restored_into_an_empty_postgres_database(world: ServiceWorld) -> None:
     world.finish(approved_request(world))
     path, password = world.folder / "s.quorate", encryption.parse_password("a password for backups")
     node, state = world.nodes["s"], world.state("s")

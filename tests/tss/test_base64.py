@@ -9,7 +9,7 @@ from tss.proofs import from_base64, to_base64
 
 
 @pytest.mark.parametrize("size", [0, 1, 2, 3, 766, 767, 768])
-def test_both_directions_agree_with_the_standard_library(size):
+def test_encoding_and_decoding_match_the_standard_library(size):
     data = (bytes(range(256)) * 3)[:size]
     text = b64encode(data).decode()
     assert to_base64(data) == text
@@ -19,6 +19,6 @@ def test_both_directions_agree_with_the_standard_library(size):
 @pytest.mark.parametrize(
     "text", ["QQ", "QQ=", "Q===", "=QUJ", "QU=D", "QQ==QQ==", "QQ==\n", "QU D", "-_-_", "éQQ=", "QUJ\ud800"]
 )
-def test_anything_else_is_refused(text):
+def test_invalid_base64_is_refused(text):
     with pytest.raises(ItemRefused, match="not valid Base64"):
         from_base64(text)

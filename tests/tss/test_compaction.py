@@ -98,7 +98,7 @@ def test_the_stored_format_does_not_change():
     assert packing.pack(text, ("a", "c")) == (own, own[:33], shared)
 
 
-def test_a_second_request_stores_no_document_again(keyed, django_assert_num_queries):
+def test_a_second_request_reuses_the_stored_shared_documents(keyed, django_assert_num_queries):
     first = keyed.request(**sign_params())
     count = SharedText.objects.count()
     second = keyed.request(**sign_params())
@@ -159,7 +159,7 @@ def test_a_compacted_signature_is_small_and_reads_as_before(signed, from_earlier
     assert not Participant.objects.filter(ceremony__request=signed).exists()
 
 
-def test_only_old_and_final_sign_requests_lose_rows(keyed, signed):
+def test_compaction_removes_rows_only_of_old_and_finished_sign_requests(keyed, signed):
     keyed.request(**sign_params())
     failed = keyed.started(**sign_params()).request
     TssRequest.objects.filter(pk=failed.pk).update(state="Failed")
@@ -172,7 +172,7 @@ def test_only_old_and_final_sign_requests_lose_rows(keyed, signed):
     assert Ceremony.objects.get(members=None).request == signed
 
 
-def test_a_request_that_is_visited_again_keeps_its_archive(signed):
+def test_compacting_a_request_twice_keeps_its_archive(signed):
     before = everything_shown(signed)
     compact()
     CompactionProgress.objects.all().delete()

@@ -64,7 +64,7 @@ def test_readers_get_the_same_bytes_as_from_an_event_of_an_earlier_release(keyed
     assert [event.data for event in feed.events] == [data for _, data in emitted]
 
 
-def test_another_signature_stores_only_its_own_fields(keyed, emitted):
+def test_events_of_a_second_signature_reuse_the_stored_templates(keyed, emitted):
     sign(keyed, description="one")
     templates = EventTemplate.objects.count()
     emitted.clear()

@@ -48,14 +48,14 @@ def enqueued_jobs(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, str]]:
     return found
 
 
-def test_one_claim_at_a_time(coordinator: SimulatedCoordinator) -> None:
+def test_a_leased_job_cannot_be_claimed_again(coordinator: SimulatedCoordinator) -> None:
     request, other = coordinator.approved(), coordinator.approved(coordinator.new_group())
     acquire_lease(START, request.id)
     assert job_queue.claim_job(START, request.id) is None
     assert (job_queue.list_due_jobs(), job_queue.count_open_jobs()) == ([(START, other.id)], 2)
 
 
-def test_what_is_not_due_is_left_alone(coordinator: SimulatedCoordinator) -> None:
+def test_a_job_that_is_not_due_is_neither_listed_nor_claimed(coordinator: SimulatedCoordinator) -> None:
     ceremony, request = coordinator.started(), coordinator.request(coordinator.new_group())
     assert job_queue.claim_job(START, request.id) is None
     assert (job_queue.list_due_jobs(), job_queue.oldest_due_s(), job_queue.count_open_jobs()) == ([], None, 1)
@@ -66,7 +66,7 @@ def test_what_is_not_due_is_left_alone(coordinator: SimulatedCoordinator) -> Non
 
 
 @pytest.mark.parametrize(("column", "limit"), [("progress_at", "ROUND_TIMEOUT_S"), ("deadline", "")])
-def test_a_ceremony_is_due_when_its_time_is_over(
+def test_a_ceremony_job_is_due_after_its_round_timeout_or_deadline(
     coordinator: SimulatedCoordinator, column: str, limit: str
 ) -> None:
     ceremony = coordinator.started()
@@ -80,7 +80,7 @@ def test_a_ceremony_is_due_when_its_time_is_over(
     assert (job_queue.oldest_due_s() or 0) >= 30
 
 
-def test_a_turn_that_ran_out_is_taken_over_and_its_worker_says_no_more(
+def test_an_expired_lease_is_taken_over_and_its_old_worker_cannot_change_the_job(
     coordinator: SimulatedCoordinator,
 ) -> None:
     request = coordinator.approved()
@@ -93,7 +93,9 @@ def test_a_turn_that_ran_out_is_taken_over_and_its_worker_says_no_more(
     assert reload_request(request).look_at == successor.until
 
 
-def test_last_message_during_the_work_is_not_lost(coordinator: SimulatedCoordinator) -> None:
+def test_job_is_due_again_if_the_last_message_arrives_during_its_lease(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     Ceremony.objects.update(look_at=ceremony.started_at)
     turn = acquire_lease(DRIVE, ceremony.pk)
@@ -102,7 +104,9 @@ def test_last_message_during_the_work_is_not_lost(coordinator: SimulatedCoordina
     assert job_queue.list_due_jobs() == [(DRIVE, ceremony.pk)]
 
 
-def test_progress_gives_a_ceremony_its_time_and_its_tries_again(coordinator: SimulatedCoordinator) -> None:
+def test_progress_resets_the_due_time_and_the_retry_count_of_a_ceremony(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     Ceremony.objects.update(look_at=ceremony.started_at, looks=4)
     coordinator.play(ceremony, rounds=0)
@@ -116,7 +120,9 @@ def test_a_request_that_is_approved_anew_is_due_at_once(coordinator: SimulatedCo
     assert job_queue.list_due_jobs() == [(START, request.id)]
 
 
-def test_a_stalled_ceremony_is_due_with_its_last_message_only(coordinator: SimulatedCoordinator) -> None:
+def test_a_stalled_ceremony_becomes_due_only_when_its_last_message_arrives(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     coordinator.play(ceremony, rounds=2)
     *others, last = coordinator.signers
@@ -131,7 +137,7 @@ def test_a_stalled_ceremony_is_due_with_its_last_message_only(coordinator: Simul
     assert (reload_request(ceremony.request).state, job_queue.count_open_jobs()) == ("Succeeded", 0)
 
 
-def test_a_stalled_ceremony_that_comes_to_nothing_is_looked_at_once(
+def test_an_incomplete_stalled_ceremony_has_no_open_job_after_one_check(
     coordinator: SimulatedCoordinator,
 ) -> None:
     ceremony = coordinator.started()
@@ -140,7 +146,9 @@ def test_a_stalled_ceremony_that_comes_to_nothing_is_looked_at_once(
     assert job_queue.count_open_jobs() == 0
 
 
-def test_a_ceremony_that_nothing_ends_does_not_hold_up_the_sweep(coordinator: SimulatedCoordinator) -> None:
+def test_an_overdue_ceremony_of_a_cancelled_request_does_not_stay_due(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     TssRequest.objects.update(state="Cancelled")
     Ceremony.objects.update(deadline=ceremony.started_at)
@@ -175,7 +183,7 @@ def test_running_a_job_twice_starts_one_ceremony(coordinator: SimulatedCoordinat
     assert Ceremony.objects.count() == 1
 
 
-def test_t02_sweeper_rings_for_what_was_lost(
+def test_sweeper_enqueues_a_job_whose_task_message_was_lost(
     coordinator: SimulatedCoordinator, enqueued_jobs: list[tuple[str, str]]
 ) -> None:
     """The message is gone, as after a flush of Redis, or is one of 0.1.0: the next sweep finds the row."""
@@ -187,7 +195,7 @@ def test_t02_sweeper_rings_for_what_was_lost(
     assert reload_request(request).state == "Running"
 
 
-def test_t01_sweeper_rings_for_the_job_of_a_dead_worker(
+def test_sweeper_enqueues_the_job_of_a_dead_worker_after_its_lease_expires(
     coordinator: SimulatedCoordinator, enqueued_jobs: list[tuple[str, str]]
 ) -> None:
     request = coordinator.approved()
@@ -217,7 +225,7 @@ def test_dead_broker_does_not_fail_the_caller(
     assert job_queue.list_due_jobs() == [(START, request.id)]
 
 
-def test_broker_is_rung_after_the_commit_only(
+def test_jobs_are_enqueued_only_after_the_commit(
     coordinator: SimulatedCoordinator,
     enqueued_jobs: list[tuple[str, str]],
     django_capture_on_commit_callbacks: Any,
@@ -229,7 +237,7 @@ def test_broker_is_rung_after_the_commit_only(
     assert enqueued_jobs == [(START, ceremony.request_id), (DRIVE, ceremony.pk)]
 
 
-def test_a_sign_that_goes_well_needs_no_worker(
+def test_a_successful_sign_request_enqueues_no_job(
     keyed: SimulatedCoordinator, enqueued_jobs: list[tuple[str, str]], django_capture_on_commit_callbacks: Any
 ) -> None:
     with django_capture_on_commit_callbacks(execute=True):
@@ -239,7 +247,7 @@ def test_a_sign_that_goes_well_needs_no_worker(
 
 @pytest.mark.slow
 @pytest.mark.story
-def test_open_work_goes_back_to_the_table_of_jobs_and_comes_from_it(
+def test_open_jobs_survive_the_job_table_migration_in_both_directions(
     coordinator: SimulatedCoordinator,
 ) -> None:
     ceremony, waiting = coordinator.started(), coordinator.approved(coordinator.new_group())
@@ -258,7 +266,7 @@ def test_open_work_goes_back_to_the_table_of_jobs_and_comes_from_it(
     assert set(job_queue.list_due_jobs()) == {(DRIVE, ceremony.pk), (START, waiting.id)}
 
 
-def test_a_turn_is_longer_than_the_sweep_interval() -> None:
+def test_a_job_lease_is_longer_than_two_sweep_intervals() -> None:
     """Otherwise a step that works would be done a second time beside it."""
     interval = app.conf.beat_schedule["sweep"]["schedule"]
     assert settings.QUORATE["JOB_LEASE_S"] > 2 * interval

@@ -1,4 +1,4 @@
-"""T07: with many pending requests, the frequent operations still make few queries and use indexes."""
+"""With many pending requests, the frequent operations still make few queries and use indexes."""
 
 import pytest
 from django.db import connection
@@ -38,7 +38,9 @@ def many_pending_requests(db: None) -> SimulatedCoordinator:
 
 
 @pytest.mark.story
-def test_t07_everything_that_runs_all_the_time(many_pending_requests: SimulatedCoordinator) -> None:
+def test_sweeps_syncs_and_request_pages_scan_no_large_table(
+    many_pending_requests: SimulatedCoordinator,
+) -> None:
     """One test, since the rows take the time."""
     assert count_queries_and_scans(lambda: list(TssRequest.objects.filter(description="no index"))) == (
         1,
@@ -52,7 +54,9 @@ def test_t07_everything_that_runs_all_the_time(many_pending_requests: SimulatedC
 
 
 @pytest.mark.story
-def test_t07_call_of_a_node_that_has_signed_for_years(coordinator: SimulatedCoordinator) -> None:
+def test_sync_of_a_node_with_a_long_signing_history_scans_no_large_table(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """It is told of the one ceremony that is open."""
     ceremony = coordinator.started()
     columns = "request_id, vault_id, protocol, changes_shares, dealers, participants, rounds, round, reason,"

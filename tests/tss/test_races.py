@@ -1,4 +1,4 @@
-"""Concurrent decisions on real connections: exactly one wins, and nothing counts twice (P06, P07).
+"""Concurrent decisions on real connections: exactly one wins, and nothing counts twice.
 
 Each race runs with many random interleavings (tests/tss/racing.py).
 """
@@ -98,7 +98,9 @@ def count_refusals(results: list[Any]) -> int:
 
 
 @rounds_of
-def test_p06_last_approval_against_cancel(coordinator: SimulatedCoordinator, rounds: int) -> None:
+def test_last_approval_racing_a_cancel_leaves_the_request_cancelled_or_running(
+    coordinator: SimulatedCoordinator, rounds: int
+) -> None:
     """After a cancel that won there is no ceremony; a start that won cannot be cancelled."""
     approval, cancel = 0, 1
     with racers(3) as run:
@@ -120,7 +122,9 @@ def test_p06_last_approval_against_cancel(coordinator: SimulatedCoordinator, rou
 
 
 @rounds_of
-def test_p07_last_approval_against_reject(keyed: SimulatedCoordinator, rounds: int) -> None:
+def test_last_approval_racing_a_rejection_leaves_the_request_rejected_or_running(
+    keyed: SimulatedCoordinator, rounds: int
+) -> None:
     """Of a vote that needs two of three the third may reject, as long as the ceremony has not begun."""
     a, b, c = keyed.signers
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
@@ -139,7 +143,9 @@ def test_p07_last_approval_against_reject(keyed: SimulatedCoordinator, rounds: i
 
 
 @rounds_of
-def test_p07_last_approval_against_expiry(coordinator: SimulatedCoordinator, rounds: int) -> None:
+def test_last_approval_racing_the_expiry_leaves_the_request_expired_or_running(
+    coordinator: SimulatedCoordinator, rounds: int
+) -> None:
     seen = set()
     with racers(3) as run:
         for number in range(rounds):
@@ -157,7 +163,9 @@ def test_p07_last_approval_against_expiry(coordinator: SimulatedCoordinator, rou
 
 
 @rounds_of
-def test_p15_last_approval_against_withdraw(keyed: SimulatedCoordinator, rounds: int) -> None:
+def test_withdrawal_racing_the_last_approval_counts_before_the_start_or_is_refused(
+    keyed: SimulatedCoordinator, rounds: int
+) -> None:
     """A withdrawal either comes before the start and counts, or is refused."""
     a, b, _ = keyed.signers
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
@@ -176,7 +184,9 @@ def test_p15_last_approval_against_withdraw(keyed: SimulatedCoordinator, rounds:
 
 
 @rounds_of
-def test_a10_two_creates_for_one_target(coordinator: SimulatedCoordinator, rounds: int) -> None:
+def test_only_one_of_two_concurrent_requests_for_a_group_is_created(
+    coordinator: SimulatedCoordinator, rounds: int
+) -> None:
     with racers(2) as run:
         for number in range(1, rounds + 1):
             results = run.race(coordinator.request, coordinator.request)
@@ -189,7 +199,9 @@ def test_a10_two_creates_for_one_target(coordinator: SimulatedCoordinator, round
 
 
 @rounds_of
-def test_approvals_arriving_at_once(coordinator: SimulatedCoordinator, rounds: int) -> None:
+def test_concurrent_approvals_are_all_stored_and_approve_the_request_once(
+    coordinator: SimulatedCoordinator, rounds: int
+) -> None:
     with racers(4) as run:
         for _ in range(rounds):
             request = coordinator.request()
@@ -206,7 +218,7 @@ def test_approvals_arriving_at_once(coordinator: SimulatedCoordinator, rounds: i
 
 
 @rounds_of
-def test_refresh_against_key_gen_from_key_group_of_one_main_group(
+def test_only_one_of_a_concurrent_refresh_and_key_gen_from_key_group_starts(
     keyed: SimulatedCoordinator, rounds: int
 ) -> None:
     """R24: two workers, two approved requests of one key: one begins, the other waits its turn."""
@@ -230,7 +242,7 @@ def test_refresh_against_key_gen_from_key_group_of_one_main_group(
 
 
 @fewer_rounds
-def test_47_success_of_a_refresh_against_the_start_of_a_key_gen_from_key_group(
+def test_key_gen_from_key_group_never_starts_from_shares_that_a_racing_refresh_replaces(
     keyed: SimulatedCoordinator, rounds: int
 ) -> None:
     """Nothing is ever dealt from a set that was superseded, and no share set is lost on the way."""
@@ -256,7 +268,7 @@ def test_47_success_of_a_refresh_against_the_start_of_a_key_gen_from_key_group(
 
 
 @fewer_rounds
-def test_p12_governance_change_against_the_start_of_a_ceremony(
+def test_ceremony_racing_a_policy_change_starts_only_under_the_policy_of_its_intent(
     keyed: SimulatedCoordinator, rounds: int
 ) -> None:
     """What begins, begins under the policy that its intent names."""
@@ -275,7 +287,7 @@ def test_p12_governance_change_against_the_start_of_a_ceremony(
 
 
 @pytest.mark.slow
-def test_p12_a_sign_begins_when_whoever_changes_its_vault_is_done(keyed: SimulatedCoordinator) -> None:
+def test_signing_starts_only_after_the_vault_lock_is_released(keyed: SimulatedCoordinator) -> None:
     request, (first, last, _) = keyed.request(**sign_params()), keyed.signers
     first.decide(request)
 
@@ -296,7 +308,7 @@ def test_p12_a_sign_begins_when_whoever_changes_its_vault_is_done(keyed: Simulat
 
 
 @fewer_rounds
-def test_t06_sweepers_that_ask_for_a_scheduled_refresh(keyed: SimulatedCoordinator, rounds: int) -> None:
+def test_concurrent_sweepers_create_one_scheduled_refresh(keyed: SimulatedCoordinator, rounds: int) -> None:
     vaults.schedule_refresh(actor=keyed.actor, group=keyed.group, every_days=1)
     with racers(3) as run:
         for number in range(1, rounds + 1):
@@ -311,7 +323,9 @@ def test_t06_sweepers_that_ask_for_a_scheduled_refresh(keyed: SimulatedCoordinat
 
 
 @fewer_rounds
-def test_same_holder_decides_twice_at_once(coordinator: SimulatedCoordinator, rounds: int) -> None:
+def test_only_one_of_two_concurrent_decisions_of_a_holder_is_stored(
+    coordinator: SimulatedCoordinator, rounds: int
+) -> None:
     alice = coordinator.signers[0]
     with racers(2) as run:
         for _ in range(rounds):
@@ -326,7 +340,9 @@ def test_same_holder_decides_twice_at_once(coordinator: SimulatedCoordinator, ro
 
 
 @fewer_rounds
-def test_one_job_and_many_workers(coordinator: SimulatedCoordinator, rounds: int) -> None:
+def test_only_one_of_several_concurrent_workers_runs_a_job(
+    coordinator: SimulatedCoordinator, rounds: int
+) -> None:
     with racers(4) as run:
         for _ in range(rounds):
             request = coordinator.approved()
@@ -337,7 +353,9 @@ def test_one_job_and_many_workers(coordinator: SimulatedCoordinator, rounds: int
 
 
 @fewer_rounds
-def test_workers_whose_turns_overlap(coordinator: SimulatedCoordinator, rounds: int) -> None:
+def test_workers_with_overlapping_leases_start_a_request_once(
+    coordinator: SimulatedCoordinator, rounds: int
+) -> None:
     with racers(3) as run:
         for _ in range(rounds):
             request = coordinator.approved()
@@ -347,7 +365,7 @@ def test_workers_whose_turns_overlap(coordinator: SimulatedCoordinator, rounds: 
 
 
 @fewer_rounds
-def test_last_messages_of_a_round_at_once(coordinator: SimulatedCoordinator, rounds: int) -> None:
+def test_concurrent_last_messages_complete_the_round(coordinator: SimulatedCoordinator, rounds: int) -> None:
     """Whoever comes last counts all: a round is never left complete and uncounted."""
     with racers(3) as run:
         for _ in range(rounds):
@@ -358,7 +376,9 @@ def test_last_messages_of_a_round_at_once(coordinator: SimulatedCoordinator, rou
 
 
 @fewer_rounds
-def test_certificate_against_failure(keyed: SimulatedCoordinator, rounds: int) -> None:
+def test_ceremony_with_all_its_messages_succeeds_despite_a_concurrent_failure(
+    keyed: SimulatedCoordinator, rounds: int
+) -> None:
     """R25: once all messages are in, nobody's word makes the set fail."""
     with racers(3) as run:
         for epoch in range(2, rounds + 2):
@@ -374,7 +394,9 @@ def test_certificate_against_failure(keyed: SimulatedCoordinator, rounds: int) -
 
 
 @fewer_rounds
-def test_two_messages_for_one_slot_at_once(coordinator: SimulatedCoordinator, rounds: int) -> None:
+def test_two_concurrent_messages_for_one_slot_are_recorded_as_equivocation(
+    coordinator: SimulatedCoordinator, rounds: int
+) -> None:
     with racers(2) as run:
         for _ in range(rounds):
             ceremony = coordinator.started(coordinator.new_group())
@@ -391,7 +413,9 @@ def test_two_messages_for_one_slot_at_once(coordinator: SimulatedCoordinator, ro
 
 
 @fewer_rounds
-def test_p06_submitted_items_race_with_sync_requests(keyed: SimulatedCoordinator, rounds: int) -> None:
+def test_signing_stays_consistent_when_submitted_items_race_with_sync_requests(
+    keyed: SimulatedCoordinator, rounds: int
+) -> None:
     """A request or mailbox that was read before the lock never overrides what others write meanwhile."""
     alice, bob, carol = keyed.signers
     with racers(3) as run:

@@ -96,13 +96,13 @@ def test_an_export_and_a_signature_with_evidence_keep_their_messages_for_a_week(
     assert not Message.objects.exists()
 
 
-def test_a_shorter_retention_reaches_postponed_messages_within_a_day(keyed, settings):
+def test_a_shortened_retention_period_applies_to_existing_messages_within_a_day(keyed, settings):
     assert prune_after(hours=1)["messages"] == 0
     settings.QUORATE = settings.QUORATE | {"MAILBOX_RETENTION_S": 60}
     assert prune_after(hours=26)["messages"] > 0
 
 
-def test_pruning_loads_no_content_and_does_not_return_to_what_it_keeps(keyed):
+def test_pruning_loads_no_content_and_does_not_rescan_retained_messages(keyed):
     keyed.sign(keyed.started(**sign_params()))
     with CaptureQueriesContext(connection) as first:
         assert prune_after(hours=1)["messages"] == 4
@@ -130,7 +130,7 @@ def test_one_thread_of_a_worker_prunes_at_a_time(monkeypatch):
     assert len(runs) == 2
 
 
-def test_stored_answers_outlive_the_window_in_which_a_replay_is_accepted(
+def test_stored_responses_are_kept_until_the_replay_window_has_passed(
     coordinator: SimulatedCoordinator,
 ) -> None:
     api_key = coordinator.actor.api_key
@@ -147,7 +147,7 @@ def test_stored_answers_outlive_the_window_in_which_a_replay_is_accepted(
     assert SignedRequest.objects.count() == 2
 
 
-def test_old_events_go_but_the_newest(coordinator: SimulatedCoordinator) -> None:
+def test_old_events_are_pruned_except_the_newest(coordinator: SimulatedCoordinator) -> None:
     """A stream whose reader knows its number goes on after a silent month."""
     coordinator.request()
     OutboxEvent.objects.update(created_at=timezone.now() - timedelta(days=31))

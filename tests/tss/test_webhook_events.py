@@ -31,7 +31,7 @@ def count_by_type(news: dict[str, list[dict[str, Any]]]) -> Counter[str]:
     return Counter({type: len(each) for type, each in news.items()})
 
 
-def test_a_key_gen(coordinator: SimulatedCoordinator) -> None:
+def test_a_key_gen_emits_approval_share_set_group_and_vault_events(coordinator: SimulatedCoordinator) -> None:
     news = EventCollector()
     coordinator.succeeded()
     found = news.since()
@@ -46,7 +46,9 @@ def test_a_key_gen(coordinator: SimulatedCoordinator) -> None:
     }
 
 
-def test_a_rejection_and_a_withdrawal(coordinator: SimulatedCoordinator) -> None:
+def test_an_approval_a_withdrawal_and_a_rejection_each_emit_one_event(
+    coordinator: SimulatedCoordinator,
+) -> None:
     news = EventCollector()
     request = coordinator.request()
     alice, bob, _ = coordinator.signers
@@ -59,7 +61,9 @@ def test_a_rejection_and_a_withdrawal(coordinator: SimulatedCoordinator) -> None
     )
 
 
-def test_a_refresh_and_the_erasing_of_the_old_shares(keyed: SimulatedCoordinator) -> None:
+def test_a_refresh_and_an_erasure_emit_activated_superseded_and_erased_events(
+    keyed: SimulatedCoordinator,
+) -> None:
     old = Ceremony.objects.get()
     news = EventCollector()
     keyed.succeeded(type="Refresh")
@@ -77,7 +81,7 @@ def test_a_refresh_and_the_erasing_of_the_old_shares(keyed: SimulatedCoordinator
     assert (found["share_set.superseded"][0]["epoch"], found["share_set.activated"][0]["epoch"]) == (1, 2)
 
 
-def test_another_policy(keyed: SimulatedCoordinator) -> None:
+def test_a_policy_change_emits_an_event_with_the_new_policy_hash(keyed: SimulatedCoordinator) -> None:
     news = EventCollector()
     apply_change(keyed, type="PolicyChange", target_group_id="", policy={"erase_grace": 1000})
     found = news.since()
@@ -87,7 +91,9 @@ def test_another_policy(keyed: SimulatedCoordinator) -> None:
     assert changed["policy_hash"] == policies.current_policy(keyed.vault).hash().hex()
 
 
-def test_another_main_group(keyed: SimulatedCoordinator, signing_group: Group) -> None:
+def test_a_role_change_emits_updates_for_the_old_and_the_new_main_group(
+    keyed: SimulatedCoordinator, signing_group: Group
+) -> None:
     news = EventCollector()
     apply_change(keyed, signing_group, type="RoleChange", original_main="retired")
     found = news.since()

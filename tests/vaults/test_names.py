@@ -24,7 +24,7 @@ ACCENT = "Tre\u0301sor"
         ("e\u0301" * 30, "\u00e9" * 30),
     ],
 )
-def test_what_looks_the_same_is_the_same(typed: str, kept: str) -> None:
+def test_accents_and_spaces_in_a_name_are_normalised(typed: str, kept: str) -> None:
     assert validate_name(typed, field="name", max_length=30) == kept
 
 
@@ -32,7 +32,7 @@ def test_what_looks_the_same_is_the_same(typed: str, kept: str) -> None:
     "character",
     ["\u3164", "\u2800", "\u200b", "\u202e", "\u034f", "\uffa0", "\ufe0f", "\U000e0101", "\n", "\u00ad"],
 )
-def test_what_nobody_sees_is_refused(character: str) -> None:
+def test_a_name_with_an_invisible_character_is_refused(character: str) -> None:
     for name in (f"Treasury{character}", f"Trea{character}sury"):
         with pytest.raises(ServiceError, match="name: must not"):
             validate_name(name, field="name", max_length=30)
@@ -45,7 +45,7 @@ def test_holders_of_a_group_have_different_names() -> None:
         unique_holder_names([("Ann", ""), ("Bob", ""), ("ann", "")], "holders")
 
 
-def test_two_holders_of_one_name(tenant: Tenant) -> None:
+def test_a_group_with_two_holders_of_the_same_name_is_refused(tenant: Tenant) -> None:
     path = f"/wallets/mpc/vaults/{tenant.vault()}/key_share_holder_groups"
     holders = tenant.holders()
     same = tenant.group_body(key_share_holders=[each | {"name": "alice"} for each in holders])

@@ -35,7 +35,7 @@ DAY_MS = 24 * 3600 * 1000
 ON = [type for type in REQUEST_TYPES if type not in ("Import", "Export", "Erase")]
 
 
-def test_first_policy(tenant: Tenant, policy_path: str) -> None:
+def test_a_new_vault_has_the_default_policy(tenant: Tenant, policy_path: str) -> None:
     shown = tenant.client.get(policy_path).json
     assert set(shown) == {"vault_id", "policy", "policy_hash", "canonical"}
     policy = VaultPolicy.parse(shown["canonical"].encode())
@@ -51,7 +51,9 @@ def test_first_policy(tenant: Tenant, policy_path: str) -> None:
     )
 
 
-def test_rules_are_changed_one_by_one_before_there_is_a_key(tenant: Tenant, policy_path: str) -> None:
+def test_individual_policy_rules_can_be_edited_before_the_vault_has_a_key(
+    tenant: Tenant, policy_path: str
+) -> None:
     before = tenant.client.get(policy_path).json["policy"]
     changes = {"required_approvals": 3, "shared_nodes": False}
     reply = tenant.client.put(policy_path, changes)
@@ -63,7 +65,7 @@ def test_rules_are_changed_one_by_one_before_there_is_a_key(tenant: Tenant, poli
     assert audited == {"policy_hash": reply.json["policy_hash"], "policy": reply.json["policy"]}
 
 
-def test_r35_lists_of_the_book_are_replaced_one_by_one(tenant: Tenant, policy_path: str) -> None:
+def test_r35_each_list_of_the_address_book_is_replaced_separately(tenant: Tenant, policy_path: str) -> None:
     book = BOOK.to_json()
     assert (
         tenant.client.put(policy_path, {"book": {"payees": book["payees"]}}).json["policy"]["book"]["tokens"]
@@ -87,7 +89,7 @@ def test_creators_are_replaced_as_a_whole(tenant: Tenant, policy_path: str) -> N
     assert tenant.client.put(policy_path, {"creators": creators}).json["policy"]["creators"] == creators
 
 
-def test_r12_an_export_is_allowed_together_with_its_number_of_approvals(
+def test_r12_export_creators_and_export_approvals_must_be_set_together(
     tenant: Tenant, policy_path: str
 ) -> None:
     exporting = {"creators": {"Export": ["admin"]}}
@@ -127,14 +129,16 @@ def test_r12_an_export_is_allowed_together_with_its_number_of_approvals(
         ({"spending": {"ETH": "5"}}, "spending"),
     ],
 )
-def test_r12_rules_have_bounds(tenant: Tenant, policy_path: str, changes: dict[str, Any], field: str) -> None:
+def test_r12_a_policy_value_out_of_range_is_refused(
+    tenant: Tenant, policy_path: str, changes: dict[str, Any], field: str
+) -> None:
     before = tenant.client.get(policy_path).json
     assert tenant.client.put(policy_path, changes).error == (400, 2006, field)
     assert tenant.client.get(policy_path).json == before
 
 
 @pytest.mark.parametrize("field", ["v", "vault_id", "predecessor", "required_aproval"])
-def test_a11_the_rest_of_the_document_is_not_the_callers(
+def test_read_only_and_unknown_policy_fields_are_refused(
     tenant: Tenant, policy_path: str, field: str
 ) -> None:
     before = tenant.client.get(policy_path).json
@@ -142,7 +146,7 @@ def test_a11_the_rest_of_the_document_is_not_the_callers(
     assert tenant.client.get(policy_path).json == before
 
 
-def test_r12_no_change_past_a_request_that_names_the_policy(tenant: Tenant) -> None:
+def test_r12_a_policy_edit_is_refused_while_a_key_gen_request_is_open(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     path = f"/vaults/{vault_id}/policy"
     request_id = tenant.request(vault_id, tenant.group(vault_id))
@@ -156,7 +160,7 @@ def test_r12_no_change_past_a_request_that_names_the_policy(tenant: Tenant) -> N
     assert tenant.client.put(path, {"erase_grace": 0}).status == 200
 
 
-def test_r12_no_request_names_a_policy_that_changed_under_it(tenant: Tenant) -> None:
+def test_r12_a_key_gen_racing_a_policy_edit_always_names_the_current_policy(tenant: Tenant) -> None:
     """Asking for the key and changing its first policy at once: whoever comes second sees the other."""
     for turn in range(20):
         vault_id = tenant.vault()
@@ -170,14 +174,16 @@ def test_r12_no_request_names_a_policy_that_changed_under_it(tenant: Tenant) -> 
         assert TssRequest.objects.get(vault_id=vault_id).policy == Vault.objects.get(pk=vault_id).policy
 
 
-def test_r12_no_change_once_there_is_a_key(tenant: Tenant, policy_path: str) -> None:
+def test_r12_a_direct_policy_edit_is_refused_once_the_vault_has_a_key(
+    tenant: Tenant, policy_path: str
+) -> None:
     RootKey.objects.create(vault=Vault.objects.get(), curve="ED25519", root_extended_public_key="xpub")
     refused = tenant.client.put(policy_path, {"erase_grace": 0})
     assert refused.error == (400, 2029, "")
     assert "PolicyChange" in refused.json["error_message"]
 
 
-def test_r12_no_change_by_a_caller_that_read_the_vault_before_there_was_a_key(
+def test_r12_a_policy_edit_is_refused_if_the_vault_got_its_key_after_it_was_read(
     tenant: Tenant, policy_path: str
 ) -> None:
     """It waited for the vault while the KeyGen was published: what it read then no longer counts."""
@@ -187,7 +193,7 @@ def test_r12_no_change_by_a_caller_that_read_the_vault_before_there_was_a_key(
         guarded_group_changes.set_first_policy(actor=ACTOR, vault=read, changes={"erase_grace": 0})
 
 
-def test_changing_needs_the_right_to(tenant: Tenant, policy_path: str) -> None:
+def test_a_read_only_api_key_cannot_edit_the_policy(tenant: Tenant, policy_path: str) -> None:
     key = services.generate_api_key(
         actor=ACTOR, organisation=tenant.organisation, name="reader", scopes=READ_SCOPES
     )
@@ -196,7 +202,7 @@ def test_changing_needs_the_right_to(tenant: Tenant, policy_path: str) -> None:
     assert reader.put(policy_path, {"erase_grace": 0}).error == (403, 2025, "")
 
 
-def test_r17_a_request_outlives_what_a_new_node_lets_pass_before_it_agrees() -> None:
+def test_r17_the_default_request_lifetime_exceeds_the_longest_example_rule_delay_by_a_day() -> None:
     rules = tomllib.loads((ROOT / "signers/checks/policy.example.toml").read_text())["rule"]
     longest = max(rule.get("delay", 0) for rule in rules)
     assert longest >= 86_400
@@ -204,7 +210,9 @@ def test_r17_a_request_outlives_what_a_new_node_lets_pass_before_it_agrees() -> 
     assert settings.QUORATE["REQUEST_LIFETIME_MS"] >= (longest + 86_400) * 1000
 
 
-def test_a_book_of_5000_recipients_is_set_read_and_kept(tenant: Tenant, policy_path: str) -> None:
+def test_an_address_book_of_5000_recipients_is_stored_and_survives_other_edits(
+    tenant: Tenant, policy_path: str
+) -> None:
     book = AddressBook(many_recipients(5000), BOOK.tokens)
     assert len(book.encode()) > settings.MAX_API_BODY_BYTES
     assert tenant.client.put(policy_path, {"book": book.to_json()}).status == 200

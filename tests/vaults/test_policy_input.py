@@ -49,5 +49,5 @@ def recipient(**changes):
         ({"spending": [{"above": {"ETH": "1", "eth": "9"}, "approvals": 3}]}, "spending[0].above"),
     ],
 )
-def test_a_value_in_doubt_is_refused_with_its_field(tenant, policy_path, changes, field):
+def test_an_ambiguous_value_is_refused_with_its_field_name(tenant, policy_path, changes, field):
     assert tenant.client.put(policy_path, changes).error == (400, 2006, field)

@@ -16,7 +16,9 @@ from vaults.scopes import ALL_SCOPES, READ_SCOPES, has_scope
         (Role.AUDITOR, READ_SCOPES),
     ],
 )
-def test_a_key_may_do_what_it_is_for_and_its_members_role_allows(role: str, scopes: tuple[str, ...]) -> None:
+def test_a_key_has_only_the_scopes_that_it_lists_and_its_members_role_allows(
+    role: str, scopes: tuple[str, ...]
+) -> None:
     member = Member(role=role) if role else None
     everything = ApiKey(scopes=list(ALL_SCOPES), member=member)
     assert tuple(scope for scope in ALL_SCOPES if has_scope(everything, scope)) == scopes

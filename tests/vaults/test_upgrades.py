@@ -53,7 +53,7 @@ def test_a_process_of_another_release_prevents_the_last_step(during_upgrade, nam
         assert "is finished" in manage("upgrade", "finish", "--ignore-sessions")
 
 
-def test_the_upgrade_is_finished_and_reopened_once(during_upgrade):
+def test_upgrade_finish_and_reopen_are_idempotent(during_upgrade):
     with session(f"quorate {VERSION}"), session("psql"):
         for act in ("finish", "finish", "reopen", "reopen"):
             manage("upgrade", act)
@@ -82,7 +82,7 @@ def test_the_setup_prints_a_holders_invitation_during_an_upgrade(during_upgrade)
     assert "/#node=" in lines[-1]
 
 
-def test_a_name_that_all_releases_share_proves_nothing(during_upgrade):
+def test_a_session_with_a_custom_application_name_blocks_finishing_the_upgrade(during_upgrade):
     connection.cursor().execute("SET LOCAL application_name = 'custody'")
     with session("custody"), pytest.raises(CommandError, match="another release"):
         manage("upgrade", "finish")
@@ -120,5 +120,5 @@ def test_the_migrations_since_the_oldest_rolling_release_only_add():
     ],
     ids=lambda operation: operation.describe(),
 )
-def test_the_rule_notices_what_would_break_a_running_release(operation):
+def test_the_migration_check_finds_operations_that_break_a_running_release(operation):
     assert find_breaking([("payments", operation)]) == [operation]

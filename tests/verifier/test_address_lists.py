@@ -43,7 +43,7 @@ def fault_of(document: Document, **known: Any) -> str:
 @pytest.mark.parametrize(
     ("chain", "type"), [(chain, type) for chain in ADDRESS_TYPES for type in ADDRESS_TYPES[chain]]
 )
-def test_r3_a_list_holds_for_who_knows_one_holders_node(chain: str, type: str) -> None:
+def test_r3_an_address_list_verifies_against_one_known_holders_node_id(chain: str, type: str) -> None:
     document = address_list_response(chain, type)
     if chain == "btc-regtest":
         assert "must be one of" in fault_of(document)
@@ -53,7 +53,7 @@ def test_r3_a_list_holds_for_who_knows_one_holders_node(chain: str, type: str) -
     assert document["addresses"][0]["address"] in dict(report.passed).values()
 
 
-def test_r3_an_address_that_the_site_has_changed_is_found() -> None:
+def test_r3_a_changed_address_path_or_descriptor_fails_verification() -> None:
     document = address_list_response("btc")
     (row,) = document["addresses"]
     stranger = {**row, "address": "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"}
@@ -68,7 +68,7 @@ def test_r3_an_address_that_the_site_has_changed_is_found() -> None:
         assert "descriptors" in fault_of(document | changes)
 
 
-def test_r3_an_address_of_another_chain_is_found() -> None:
+def test_r3_an_address_of_another_chain_fails_verification() -> None:
     """Who sends coins to one of the same key on another chain may never see them again."""
     eth, btc, sol = (address_list_response(chain)["addresses"][0] for chain in ("eth", "btc", "sol"))
     root = next(each for each in vault().anchor().to_json()["root_keys"] if each["curve"] == "secp256k1")
@@ -80,7 +80,7 @@ def test_r3_an_address_of_another_chain_is_found() -> None:
         ), (chain, row)
 
 
-def test_r3_a_key_that_the_known_node_has_not_signed_is_found() -> None:
+def test_r3_a_key_that_the_known_node_has_not_signed_fails_verification() -> None:
     """The coordinator shows a key of its own, with everything in order."""
     assert f"{node_id('carol')} is not a holder" in fault_of(address_list_response(), node=node_id("carol"))
     other = another_vault().groups[vault().anchor().main_group_id]
@@ -92,7 +92,7 @@ def test_r3_a_key_that_the_known_node_has_not_signed_is_found() -> None:
     )
 
 
-def test_r3_r25_a_certificate_that_not_all_signed_for_a_vault_is_found() -> None:
+def test_r3_r25_a_certificate_with_a_bad_signature_or_a_non_vault_domain_fails_verification() -> None:
     attested = address_list_response()["attested"]
     certificate = bytearray(base64.b64decode(attested["certificate"]))
     certificate[-1] ^= 1
@@ -107,7 +107,7 @@ def test_r3_r25_a_certificate_that_not_all_signed_for_a_vault_is_found() -> None
     )
 
 
-def test_r3_another_vault_of_the_same_holders_is_found() -> None:
+def test_r3_a_list_of_another_vault_fails_verification_if_the_vault_id_is_given() -> None:
     """The coordinator could show one with the same name."""
     report, fault = check(address_list_response())
     assert fault is None
@@ -118,7 +118,7 @@ def test_r3_another_vault_of_the_same_holders_is_found() -> None:
     assert str(fault) == f"vault: the addresses belong to vault {VAULT}"
 
 
-def test_r3_a_list_is_checked_against_an_anchor_too() -> None:
+def test_r3_an_address_list_verifies_only_against_its_own_trust_anchor() -> None:
     anchor = vault().anchor().encode().decode()
     plain = address_list_response()
     del plain["attested"]

@@ -38,7 +38,7 @@ def fault_of(path: str, *, address: str | None = None, xpub: str | None = None) 
 
 @pytest.mark.many
 @pytest.mark.parametrize("path", ["m", "m/0", "m/84/0/2147483647"])
-def test_r3_every_kind_of_address_at_a_path_is_known(path: str) -> None:
+def test_r3_every_address_type_of_the_key_at_a_path_verifies(path: str) -> None:
     key = child(path)
     assert fault_of(path, xpub=key.encode()) is None
     for address in addresses(key.key).values():
@@ -50,33 +50,33 @@ def test_r3_every_kind_of_address_at_a_path_is_known(path: str) -> None:
     ("chain", "prefix"),
     [*((chain, "") for chain in ADDRESS_TYPES if chain != "btc-regtest"), ("cosmos", "osmo")],
 )
-def test_r3_every_address_that_the_site_lists_is_known(chain: str, prefix: str) -> None:
+def test_r3_every_address_that_the_coordinator_lists_verifies(chain: str, prefix: str) -> None:
     for type in ADDRESS_TYPES[chain]:
         wanted = AddressQuery(chain=chain, type=type, prefix=prefix, first=3, count=1)
         (row,) = list_addresses([root("secp256k1"), root("ed25519")], wanted)["addresses"]
         assert fault_of(row["path"], address=row["address"]) is None, type
 
 
-def test_a_cosmos_address_with_bitcoins_prefix_is_none() -> None:
+def test_a_cosmos_address_with_bitcoins_prefix_fails_verification() -> None:
     """No program of Bitcoin takes it: its checksum holds, and it has no witness version."""
     address = bech32("bc", hash160(child("m/0").key))
     assert fault_of("m/0", address=address) is not None
     assert fault_of("m/0", address=bech32("osmo", hash160(child("m/0").key))) is None
 
 
-def test_an_ethereum_address_may_do_without_its_checksum_but_not_have_a_wrong_one() -> None:
+def test_an_ethereum_address_verifies_in_lowercase_but_not_with_a_wrong_checksum() -> None:
     address = addresses(child("m/0").key)["Ethereum"]
     assert fault_of("m/0", address=address.lower()) is None
     assert fault_of("m/0", address="0x" + address[2:].swapcase()) is not None
 
 
-def test_an_address_may_come_in_the_capitals_of_a_qr_code() -> None:
+def test_uppercase_segwit_and_ethereum_addresses_verify_but_base58_ones_do_not() -> None:
     own = addresses(child("m/0").key)
     for kind, good in (("Bitcoin P2WPKH", True), ("Ethereum", True), ("Bitcoin P2PKH", False)):
         assert (fault_of("m/0", address=f" {own[kind].upper()}\n") is None) == good, kind
 
 
-def test_r3_an_address_of_another_key_or_path_is_found() -> None:
+def test_r3_an_address_of_another_key_or_path_fails_verification() -> None:
     own = addresses(child("m/0").key)
     for path, address in (
         ("m/1", own["Bitcoin P2PKH"]),
@@ -89,7 +89,7 @@ def test_r3_an_address_of_another_key_or_path_is_found() -> None:
         assert fault.what == "address"
 
 
-def test_no_address_is_none_of_a_key_without_ethereum() -> None:
+def test_an_empty_address_fails_verification_against_an_ed25519_only_anchor() -> None:
     anchor = {"root_keys": vault().anchor().to_json()["root_keys"][1:]}
     with pytest.raises(Fault, match="does not belong to any of the trust anchor's keys"):
         check_address(anchor, "m", "", None, VerificationReport())
@@ -97,7 +97,7 @@ def test_no_address_is_none_of_a_key_without_ethereum() -> None:
 
 @pytest.mark.many
 @pytest.mark.parametrize("at", [0, 2, 20, -1])
-def test_r3_one_changed_character_of_an_address_is_found(at: int) -> None:
+def test_r3_one_changed_character_of_an_address_fails_verification(at: int) -> None:
     for address in addresses(child("m/0").key).values():
         changed = list(address)
         changed[at] = "q" if changed[at] != "q" else "p"
@@ -106,7 +106,7 @@ def test_r3_one_changed_character_of_an_address_is_found(at: int) -> None:
         assert fault.what == "address"
 
 
-def test_r3_an_extended_public_key_of_another_path_is_found() -> None:
+def test_r3_an_extended_public_key_of_another_path_fails_verification() -> None:
     for path, xpub in (("m", child("m/0")), ("m/0", child("m")), ("m/0", root("ed25519"))):
         fault = fault_of(path, xpub=xpub.encode())
         assert fault is not None
@@ -118,7 +118,7 @@ def test_r3_an_extended_public_key_of_another_path_is_found() -> None:
 
 
 @pytest.mark.parametrize("rule", ["", COBO])
-def test_r3_keys_below_an_ed25519_root_are_known_by_both_rules(rule: str) -> None:
+def test_r3_ed25519_child_keys_verify_under_both_derivation_rules(rule: str) -> None:
     key = replace(root("ed25519"), rule=rule)
     for path in ("m", "m/44/501"):
         below = key.derive(parse_path(path))
@@ -128,7 +128,7 @@ def test_r3_keys_below_an_ed25519_root_are_known_by_both_rules(rule: str) -> Non
     assert fault_of("m/44", address=b58encode(below.key)) is not None
 
 
-def test_nothing_is_said_of_an_address_without_an_anchor() -> None:
+def test_an_address_or_xpub_cannot_be_verified_without_an_anchor() -> None:
     for asked in ({"address": addresses(child("m").key)["Ethereum"]}, {"xpub": child("m").encode()}):
         _, fault = verify(request_text(), None, is_open=True, **asked)
         assert fault is not None
@@ -136,7 +136,7 @@ def test_nothing_is_said_of_an_address_without_an_anchor() -> None:
     assert verify(request_text(), None, is_open=True)[1] is None
 
 
-def test_a_known_node_or_vault_proves_nothing_of_a_request() -> None:
+def test_the_node_and_vault_options_are_refused_for_a_request() -> None:
     for known in ({"node_id": "quo"}, {"vault": "6e46d04f"}):
         _, fault = verify(request_text(), vault().anchor().encode().decode(), **known)
         assert fault is not None

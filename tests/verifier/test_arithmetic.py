@@ -76,7 +76,7 @@ RFC_8032 = [
 
 
 @pytest.mark.parametrize(("key", "message", "signature"), RFC_8032)
-def test_rfc_8032_vectors(key: str, message: str, signature: str) -> None:
+def test_ed25519_verification_accepts_the_rfc_8032_vectors(key: str, message: str, signature: str) -> None:
     assert is_signed(bytes.fromhex(key), bytes.fromhex(message), bytes.fromhex(signature))
     assert not is_signed(bytes.fromhex(key), bytes.fromhex(message) + b"x", bytes.fromhex(signature))
 
@@ -117,7 +117,7 @@ def edge_case_signatures() -> list[tuple[bytes, bytes, bytes]]:
 
 
 @pytest.mark.slow
-def test_it_takes_and_refuses_the_same_signatures_as_the_nodes_do() -> None:
+def test_the_verifier_accepts_and_refuses_the_same_signatures_as_the_nodes() -> None:
     """A signature that one of them accepts alone would be a request that only half the world believes."""
     answers = {True: 0, False: 0}
     for key, message, signature in edge_case_signatures():
@@ -130,7 +130,7 @@ def test_it_takes_and_refuses_the_same_signatures_as_the_nodes_do() -> None:
 @pytest.mark.slow
 @settings(max_examples=40)
 @given(seed=st.binary(min_size=32, max_size=32), message=st.binary(max_size=80), at=st.integers(0, 511))
-def test_signatures_of_another_library(seed: bytes, message: bytes, at: int) -> None:
+def test_a_libsodium_signature_verifies_unless_a_bit_is_flipped(seed: bytes, message: bytes, at: int) -> None:
     key = SigningKey(seed)
     signature = key.sign(message).signature
     assert is_signed(bytes(key.verify_key), message, signature)
@@ -140,14 +140,14 @@ def test_signatures_of_another_library(seed: bytes, message: bytes, at: int) -> 
 
 
 @pytest.mark.parametrize("size", [0, 63, 65])
-def test_a_signature_of_another_size_is_none(size: int) -> None:
+def test_a_signature_of_the_wrong_length_is_refused(size: int) -> None:
     key, message, signature = (bytes.fromhex(each) for each in RFC_8032[0])
     assert not is_signed(key, message, (signature + signature)[:size])
     assert not is_signed(key, message, signature + b"\0")
 
 
 @pytest.mark.parametrize("curve", [SECP256K1, P256], ids=lambda curve: curve.name)
-def test_an_ecdsa_signature_has_one_pair_of_numbers(curve: Weierstrass) -> None:
+def test_an_ecdsa_signature_with_out_of_range_values_or_a_wrong_digest_is_refused(curve: Weierstrass) -> None:
     secret, nonce, order = 5, curve.multiply(7, curve.base), curve.order
     key, r = curve.multiply(secret, curve.base), nonce[0] % order
     s = (int.from_bytes(b"d" * 32, "big") + r * secret) * pow(7, -1, order) % order
@@ -163,7 +163,7 @@ def test_an_ecdsa_signature_has_one_pair_of_numbers(curve: Weierstrass) -> None:
         assert ecdsa_point(curve, key, digest, *numbers) == ()
 
 
-def test_a_passkeys_es256_signature_has_one_form() -> None:
+def test_an_es256_signature_with_malformed_der_is_refused() -> None:
     device = authenticator()
     good = device.sign(b"message")
     assert is_p256_signed(device.public_key, b"message", good)
@@ -176,7 +176,7 @@ def test_a_passkeys_es256_signature_has_one_form() -> None:
         assert not is_p256_signed(device.public_key, b"message", signature)
 
 
-def test_a_passkeys_rs256_signature_has_one_form() -> None:
+def test_a_noncanonical_rs256_signature_or_a_short_modulus_is_refused() -> None:
     """By keys that everybody knows the factors of: Mersenne's primes."""
 
     def signed(*exponents: int) -> tuple[int, int, int]:
@@ -197,7 +197,7 @@ def test_a_passkeys_rs256_signature_has_one_form() -> None:
     )
 
 
-def test_a_bip340_signature_has_one_nonce() -> None:
+def test_a_bip340_signature_with_an_invalid_nonce_is_refused() -> None:
     # Both 2 and 3 times the base have an even y, 6 times an odd one.
     (x, _), order = SECP256K1.multiply(2, SECP256K1.base), SECP256K1.order
     key = x.to_bytes(32, "big")
@@ -222,7 +222,7 @@ def test_a_bip340_signature_has_one_nonce() -> None:
 
 @settings(max_examples=25)
 @given(left=st.integers(1, 2**251), right=st.integers(1, 2**251))
-def test_points_of_the_libraries_that_the_nodes_use(left: int, right: int) -> None:
+def test_point_arithmetic_matches_the_libraries_that_the_nodes_use(left: int, right: int) -> None:
     for own, fast in ((SECP256K1, FAST_SECP256K1), (ED25519, FAST_ED25519)):
         one = fast.base_multiply(fast.encode_int(left))
         both = fast.add(one, fast.base_multiply(fast.encode_int(right)))
@@ -234,7 +234,7 @@ def test_points_of_the_libraries_that_the_nodes_use(left: int, right: int) -> No
 
 
 @pytest.mark.parametrize("curve", [SECP256K1, P256], ids=lambda curve: curve.name)
-def test_multiples_go_round_the_whole_curve(curve: Weierstrass) -> None:
+def test_scalar_multiplication_wraps_around_at_the_group_order(curve: Weierstrass) -> None:
     """At both ends a point meets itself, its negative and infinity."""
     total = curve.neutral
     for number in range(5):
@@ -248,12 +248,12 @@ def test_multiples_go_round_the_whole_curve(curve: Weierstrass) -> None:
 @pytest.mark.parametrize(
     "encoding", ["00" * 33, "04" + "11" * 32, "02" + "ff" * 32, "02" + "00" * 31 + "05", "02" * 32]
 )
-def test_what_is_no_point_of_secp256k1_is_refused(encoding: str) -> None:
+def test_an_invalid_secp256k1_point_is_refused(encoding: str) -> None:
     with pytest.raises(Fault):
         SECP256K1.decode_key(bytes.fromhex(encoding), "key")
 
 
-def test_a_point_has_one_encoding() -> None:
+def test_a_noncanonical_point_encoding_is_refused() -> None:
     """Not a number that is too large by p, nor one with a zero more, nor another kind."""
     one, base = SECP256K1.p + 1, SECP256K1.encode(SECP256K1.base)
     assert SECP256K1.decode(b"\2" + (1).to_bytes(32, "big"), "key")[0] == 1
@@ -281,7 +281,7 @@ def test_points_outside_of_the_prime_order_group_are_refused() -> None:
 
 
 @pytest.mark.parametrize("curve", [SECP256K1, ED25519])
-def test_a_sharing_has_exactly_its_degree(curve: Curve) -> None:
+def test_a_sharing_is_accepted_only_with_its_exact_degree(curve: Curve) -> None:
     def values(*coefficients: int) -> list[Point]:
         return [
             curve.multiply(sum(c * x**k for k, c in enumerate(coefficients)) % curve.order, curve.base)
@@ -299,14 +299,14 @@ def test_a_sharing_has_exactly_its_degree(curve: Curve) -> None:
 
 
 @pytest.mark.parametrize(("parent", "number", "child"), PUBLISHED_STEPS)
-def test_bip32_published_steps(parent: str, number: int, child: str) -> None:
+def test_public_derivation_matches_the_bip32_vectors(parent: str, number: int, child: str) -> None:
     key = HDKey.from_string(parent)
     own = ExtendedKey(key.key.sec(), key.chain_code, key.depth, key.fingerprint, key.child_number)
     assert own.text() == parent
     assert own.child(number).text() == child
 
 
-def test_bip32_skips_a_child_that_would_be_none(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_deriving_an_invalid_bip32_child_raises_a_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     order = SECP256K1.order
     parent = ExtendedKey(SECP256K1.encode(SECP256K1.multiply(5, SECP256K1.base)), bytes(32))
     for tweak in (order, order + 1, order - 5):
@@ -315,13 +315,13 @@ def test_bip32_skips_a_child_that_would_be_none(monkeypatch: pytest.MonkeyPatch)
             parent.child(7)
 
 
-def test_bip32_text_of_a_private_key() -> None:
+def test_the_xprv_encoding_matches_an_independent_library() -> None:
     key = HDKey.from_seed(bytes(range(32))).derive("m/1/2")
     own = ExtendedKey(key.key.sec(), key.chain_code, key.depth, key.fingerprint, key.child_number)
     assert own.text("0488ade4", b"\0" + key.key.serialize()) == key.to_base58()
 
 
-def test_bip445_tweaks() -> None:
+def test_bip445_tweaks_give_the_expected_keys_and_infinity_is_refused() -> None:
     def tweak(scalar: int, x_only: bool) -> dict[str, Any]:
         return {"scalar": f"{scalar:064x}", "x_only": x_only}
 
@@ -336,7 +336,7 @@ def test_bip445_tweaks() -> None:
 @pytest.mark.parametrize(
     "path", ["", "0", "m/", "m/0'", "m/0h", "m/2147483648", "m/01", "m/-1", "m/ 1", "m/٣"]
 )
-def test_55_only_plain_non_hardened_paths_are_taken(path: str) -> None:
+def test_only_plain_non_hardened_paths_are_accepted(path: str) -> None:
     with pytest.raises(Fault, match="path"):
         parse_path(path)
     assert parse_path("m") == []
@@ -383,14 +383,14 @@ def test_55_only_plain_non_hardened_paths_are_taken(path: str) -> None:
         ),
     ],
 )
-def test_published_addresses(kind: str, key: str, address: str) -> None:
+def test_addresses_match_the_published_vectors(kind: str, key: str, address: str) -> None:
     assert addresses(bytes.fromhex(key))[kind] == address
 
 
 @pytest.mark.slow
 @settings(max_examples=20)
 @given(secret=st.integers(1, 2**255))
-def test_bitcoin_addresses_of_another_library(secret: int) -> None:
+def test_bitcoin_addresses_match_an_independent_library(secret: int) -> None:
     key = SECP256K1.encode(SECP256K1.multiply(secret, SECP256K1.base))
     theirs = PublicKey.parse(key)
     own = addresses(key)
@@ -400,7 +400,7 @@ def test_bitcoin_addresses_of_another_library(secret: int) -> None:
     assert own["Bitcoin P2TR (BIP 86)"] == script.p2tr(theirs).address()
 
 
-def test_bip_173_and_350_addresses() -> None:
+def test_segwit_addresses_match_the_bip_173_and_350_vectors() -> None:
     key = bytes.fromhex("79be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798")
     program = bytes.fromhex("751e76e8199196d454941c45d1b3a323f1433bd6")
     assert segwit_address("bc", 0, program) == "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"
@@ -416,12 +416,12 @@ def test_bip_173_and_350_addresses() -> None:
         (b"abc", "4e03657aea45a94fc7d47ba826c8d667c0d1e6e33a64a036ec44f58fa12d6c45"),
     ],
 )
-def test_keccak_known_answers(message: bytes, digest: str) -> None:
+def test_keccak256_matches_its_known_answers(message: bytes, digest: str) -> None:
     assert keccak256(message).hex() == digest
 
 
 @pytest.mark.parametrize("size", [0, 1, 134, 135, 136, 137, 271, 272, 500])
-def test_the_same_sponge_with_its_own_padding_is_sha3(size: int) -> None:
+def test_the_keccak_sponge_with_sha3_padding_matches_hashlib(size: int) -> None:
     message = bytes(range(256)) * 2
     assert sponge(message[:size], 0x06) == hashlib.sha3_256(message[:size]).digest()
 
@@ -436,7 +436,7 @@ def test_the_same_sponge_with_its_own_padding_is_sha3(size: int) -> None:
         (b"1234567890" * 8, "9b752e45573d4b39f4dbd3323cab82bf63326bfb"),
     ],
 )
-def test_ripemd160_known_answers(message: bytes, digest: str) -> None:
+def test_ripemd160_matches_its_known_answers(message: bytes, digest: str) -> None:
     assert ripemd160(message).hex() == digest
 
 
@@ -445,7 +445,7 @@ def test_base58check_keeps_leading_zeros() -> None:
 
 
 # RFC 8785, 3.2.3: the order of names is that of UTF-16 code units, not of code points.
-def test_rfc_8785_order_of_names() -> None:
+def test_canonical_json_sorts_keys_as_rfc_8785_requires() -> None:
     names = ["\u20ac", "\r", "\ufb33", "1", "\U0001f600", "\u0080", "\u00f6"]
     ordered = json.loads(canonical(dict.fromkeys(names, 0)))
     assert [ord(name) for name in ordered] == [0x0D, 0x31, 0x80, 0xF6, 0x20AC, 0x1F600, 0xFB33]
@@ -460,7 +460,7 @@ JSON = st.recursive(
 
 @pytest.mark.slow
 @given(JSON)
-def test_canonical_json_is_the_nodes_canonical_json(value: object) -> None:
+def test_the_verifiers_canonical_json_matches_the_nodes(value: object) -> None:
     try:
         theirs = canonical_bytes(value)
     except CanonicalError:

@@ -72,7 +72,7 @@ ROSTER, WANTED = main_group(), intent("KeyGen")
 ALICE = card("alice").node_id
 
 
-def test_files_are_read_as_editors_save_them() -> None:
+def test_utf8_files_with_a_bom_or_crlf_are_accepted_and_other_encodings_are_refused() -> None:
     assert read_text("\ufeffä\r\n".encode(), "it") == "ä\r\n"
     assert read_lines(b"\xef\xbb\xbfone \r\n\r\n \t\n\ttwo", "it") == [b"one", b"two"]
     for encoding in ("utf-16", "utf-16-le", "utf-16-be"):
@@ -125,7 +125,9 @@ def test_files_are_read_as_editors_save_them() -> None:
     ],
     ids=lambda given: getattr(given, "__qualname__", "").partition(".")[0],
 )
-def test_r8_a_value_has_one_form(check: Check, good: list[Any], bad: list[Any]) -> None:
+def test_r8_each_value_check_accepts_only_the_canonical_form(
+    check: Check, good: list[Any], bad: list[Any]
+) -> None:
     for value in good:
         check(value, "it")
     for value in bad:
@@ -133,7 +135,7 @@ def test_r8_a_value_has_one_form(check: Check, good: list[Any], bad: list[Any]) 
             check(value, "it")
 
 
-def test_r8_a_document_has_one_text() -> None:
+def test_r8_a_noncanonical_json_document_is_refused() -> None:
     assert parse_canonical('{"a":["é",1],"b":null}', "it") == {"a": ["é", 1], "b": None}
     for text in (
         '{"b":0,"a":0}',
@@ -158,7 +160,7 @@ def test_r8_a_document_has_one_text() -> None:
     assert not is_canonical("[]", nested)
 
 
-def test_a_field_too_many_and_one_too_few_are_named() -> None:
+def test_a_missing_or_unknown_field_is_refused_by_name() -> None:
     for value, said in (
         ({}, "it.a: is missing"),
         ({"a": 0, "b": 0}, "it.b: is not supported by this program"),
@@ -176,14 +178,14 @@ def fault_of_roster(shown: dict[str, Any]) -> str:
     return caught.value.what
 
 
-def test_r7_a_roster_is_of_the_intents_vault_group_and_epoch() -> None:
+def test_r7_a_roster_that_differs_from_the_intent_fails_verification() -> None:
     others: dict[str, Any] = dict.fromkeys(("organisation_id", "vault_id", "group_id"), "another")
     others |= {"role": "recovery", "threshold": 3, "epoch": 2, "more": 1}
     for name, value in others.items():
         assert fault_of_roster(ROSTER.to_json() | {name: value}) == f"manifest.{name}"
 
 
-def test_r7_every_card_of_a_roster_is_its_holders_own() -> None:
+def test_r7_a_card_with_a_wrong_index_node_id_or_signature_fails_verification() -> None:
     first, *others = ROSTER.to_json()["holders"]
     for name, changed in {
         "index": first | {"index": 2},
@@ -196,13 +198,13 @@ def test_r7_every_card_of_a_roster_is_its_holders_own() -> None:
     assert read_manifest(everybody, "manifest")["threshold"] == 3
 
 
-def test_r7_of_two_cards_the_later_one_holds() -> None:
+def test_r7_the_newer_of_two_cards_of_a_holder_is_used() -> None:
     first, later = (replace(ROSTER, holders=(card("alice", version=number),)).to_json() for number in (1, 2))
     for given in ((first, later), (later, first), (None, later)):
         assert newest_cards(*given)[ALICE]["version"] == 2
 
 
-def test_r1_the_service_may_hold_all_shares_but_one_of_those_that_sign() -> None:
+def test_r1_a_roster_is_refused_if_service_signers_reach_the_threshold() -> None:
     def found(*kinds: str) -> str:
         cards = tuple(
             card(name, kind=kind) for name, kind in zip(("alice", "bob", "carol"), kinds, strict=True)
@@ -218,7 +220,7 @@ def test_r1_the_service_may_hold_all_shares_but_one_of_those_that_sign() -> None
     assert (found("api", "service", "api"), found("api", "service", "service")) == ("", "target roster")
 
 
-def test_r8_who_is_asked_are_different_holders_of_the_source() -> None:
+def test_r8_an_eligible_list_with_a_duplicate_or_a_non_holder_is_refused() -> None:
     target, source = rosters("Refresh")
     assert source is not None
     shown = {"manifest": target.encode().decode(), "source_manifest": source.encode().decode()}
@@ -230,7 +232,7 @@ def test_r8_who_is_asked_are_different_holders_of_the_source() -> None:
 
 
 @pytest.mark.parametrize("same", ["id", "public_key"])
-def test_p04_r7_one_passkey_under_two_holders_is_found(same: str) -> None:
+def test_r7_one_passkey_under_two_holders_fails_verification(same: str) -> None:
     first, second = (authenticator(name).credential() for name in ("alice", "bob"))
     twin = replace(second, **{same: getattr(first, same)})
     holders = (with_passkeys("alice", first), with_passkeys("bob", twin), card("carol"))
@@ -277,17 +279,19 @@ REFRESH, MOVE = intent("Refresh").to_json(), intent("RoleChange").to_json()
         ("Refresh", {"expires": NOW}, "expires"),
     ],
 )
-def test_r8_what_fits_a_type(type: str, changes: dict[str, Any], part: str) -> None:
+def test_r8_an_intent_field_that_does_not_fit_the_request_type_is_refused(
+    type: str, changes: dict[str, Any], part: str
+) -> None:
     assert intent_fault(type, changes) == (part and f"intent.{part}")
 
 
-def test_private_keys_go_only_to_a_key_that_their_recipient_has_signed() -> None:
+def test_an_export_key_that_its_recipient_has_not_signed_is_refused() -> None:
     export = intent("Export").to_json()["export"]
     for name, value, part in (("node_id", ALICE, "node_id"), ("key", "11" * 32, "signature")):
         assert intent_fault("Export", {"export": export | {name: value}}) == f"intent.export.{part}"
 
 
-def test_r12_a_policy_follows_the_one_that_governs() -> None:
+def test_r12_a_new_policy_with_a_wrong_predecessor_is_refused() -> None:
     new = policy(predecessor=bytes(range(32)))
     shown = {"policy": policy().encode().decode(), "new_policy": new.encode().decode()}
     with pytest.raises(Fault) as caught:
@@ -296,7 +300,7 @@ def test_r12_a_policy_follows_the_one_that_governs() -> None:
 
 
 @pytest.mark.parametrize("type", REQUEST_TYPES)
-def test_r12_it_asks_for_as_many_votes_as_nodes_do(type: str) -> None:
+def test_r12_the_verifier_requires_the_same_votes_as_the_nodes(type: str) -> None:
     target, _ = rosters(type)
     creators = dict.fromkeys(REQUEST_TYPES, ("admin",))
     for required, for_export in ((2, 2), (2, 3), (3, 2), (2, 5)):
@@ -309,14 +313,14 @@ def test_r12_it_asks_for_as_many_votes_as_nodes_do(type: str) -> None:
         ]
 
 
-def test_r16_of_a_group_that_becomes_main_as_many_agree_as_can_sign() -> None:
+def test_r16_a_promotion_needs_a_threshold_of_approvals_from_the_promoted_group() -> None:
     target = manifest("dave", "erin", "frank", role="signing")
     asked = intent("RoleChange", target=reference(target))
     _, found = required_votes(asked.to_json(), target.node_ids, policy().to_json())
     assert (found.side, found.needed) == ("target", votes(asked, target, policy())[1].needed) == ("target", 2)
 
 
-def test_r35_a_large_payment_asks_for_more_votes(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_r35_a_payment_above_a_spending_tier_requires_more_approvals(monkeypatch: pytest.MonkeyPatch) -> None:
     rules = policy(book=BOOK, spending=(SpendingTier({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
     target, _ = rosters("Sign")
     for type, amount, needed in (("Sign", 1, 2), ("Sign", 12_500_000_001, 3), ("PolicyChange", 0, 3)):
@@ -331,7 +335,7 @@ def test_r35_a_large_payment_asks_for_more_votes(monkeypatch: pytest.MonkeyPatch
     assert required_votes(intent("Sign").to_json(), target.node_ids, policy().to_json())
 
 
-def test_a_rejection_loses_a_vote_that_is_not_open_any_more() -> None:
+def test_a_rejection_fails_verification_unless_the_request_is_checked_as_open() -> None:
     votes, decisions = [RequiredVote("target", ["a", "b", "c"], 2)], {"a": "reject", "b": "approve"}
     report = VerificationReport()
     check_votes(votes, decisions, True, report)
@@ -362,7 +366,7 @@ def test_r7_a_holder_approves_with_all_its_signatures_and_rejects_with_one(
     assert merge_decisions(given[0], given[1], {ALICE: {"method": "both"}}).get(ALICE, "") == said
 
 
-def test_p08_a_node_rejects_whenever_it_likes() -> None:
+def test_a_rejection_counts_outside_the_requests_lifetime_and_an_approval_at_its_expiry() -> None:
     digest = WANTED.digest()
     late = approval("alice", digest, "reject", time=NOW - 1).to_json()
     keys = {ALICE: card("alice").signing_key}
@@ -371,7 +375,7 @@ def test_p08_a_node_rejects_whenever_it_likes() -> None:
     assert check_approvals([last], WANTED.to_json(), digest, keys) == {ALICE: "approve"}
 
 
-def test_p08_p09_a_passkey_decides_once_in_time_and_in_one_reading() -> None:
+def test_a_duplicate_mistimed_or_malformed_passkey_vote_is_refused() -> None:
     device = authenticator(algorithm=EDDSA)
     cards = {ALICE: with_passkeys("alice", device.credential(), method="both").body()}
 

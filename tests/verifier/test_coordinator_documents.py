@@ -23,7 +23,7 @@ def intent_response(request: TssRequest) -> str:
 
 
 @pytest.mark.django_db
-def test_r3_the_site_proves_every_request_of_a_vaults_life() -> None:
+def test_r3_the_coordinators_documents_verify_for_every_request_in_a_vaults_history() -> None:
     coordinator = SimulatedCoordinator.make()
     key_gen = coordinator.succeeded()
     source = {"source_group_id": str(coordinator.group.id)}
@@ -65,7 +65,7 @@ def test_r3_a_request_that_waits_for_approvals_is_only_accepted_as_open() -> Non
 
 
 @pytest.mark.django_db
-def test_r12_r16_a_change_of_policy_or_role_is_proved_and_what_follows_it_too() -> None:
+def test_r12_r16_policy_and_role_changes_and_a_later_refresh_pass_verification() -> None:
     coordinator = SimulatedCoordinator.make()
     key_gen = coordinator.succeeded()
     signing = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Desk", "Server", "Safe"))
@@ -88,7 +88,7 @@ def test_r12_r16_a_change_of_policy_or_role_is_proved_and_what_follows_it_too() 
 
 
 @pytest.mark.django_db
-def test_r9_r34_the_receipt_of_a_signature_holds_and_can_be_read() -> None:
+def test_r9_r34_a_signature_receipt_verifies_and_shows_the_message_and_its_approver() -> None:
     coordinator = cached_setup(SimulatedCoordinator.with_key)
     alice = coordinator.signers[0]
     message = SignBatch("ed25519", "none", (BatchItem(b"I owe you 5 ETH", (0, 7)),))

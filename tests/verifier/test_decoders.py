@@ -124,12 +124,12 @@ OTHERS = [
 
 @pytest.mark.parametrize("hash", ["keccak256", "sha256", "sha256d", "none"])
 @pytest.mark.parametrize("scheme", ["ecdsa", "ed25519"])
-def test_r34_both_readers_say_the_same(scheme: str, hash: str) -> None:
+def test_r34_both_decoders_agree_on_all_sample_messages(scheme: str, hash: str) -> None:
     for message in (*EVM, *SOL, *OTHERS):
         decode_with_both(message, scheme, hash)
 
 
-def test_r35_both_say_the_names_of_the_book_and_count_the_same_approvals() -> None:
+def test_r35_both_decoders_use_the_address_book_and_require_the_same_approvals() -> None:
     said = [reader.say(each, NAMES) for each in reader.decode_message(*ETHEREUM, usdc_transfer())]
     assert said[0] == f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum."
     wanted = []
@@ -140,14 +140,14 @@ def test_r35_both_say_the_names_of_the_book_and_count_the_same_approvals() -> No
     assert wanted[:2] == [0, 3]
 
 
-def test_what_they_say_is_read_and_not_just_unknown() -> None:
+def test_the_sample_transactions_decode_to_more_than_unknown_effects() -> None:
     """Else two readers that read nothing would agree."""
     said = [" ".join(decode_with_both(message, *ETHEREUM)) for message in EVM]
     said += [" ".join(decode_with_both(message, *SOLANA)) for message in SOL]
     assert sum("Pay a fee of at most" in words for words in said) == len(said) - 1
 
 
-def test_functions_are_known_by_the_hash_of_their_names() -> None:
+def test_each_function_selector_matches_the_hash_of_its_signature() -> None:
     for selector, name in {
         **reader.FUNCTIONS,
         **reader.DANGEROUS_FUNCTIONS,
@@ -189,7 +189,7 @@ FORMS = [
 
 
 @pytest.mark.slow
-def test_r34_both_refuse_all_other_forms_of_a_transaction() -> None:
+def test_r34_both_decoders_agree_on_noncanonical_transactions() -> None:
     for message in FORMS:
         decode_with_both(message, *ETHEREUM)
     for message in (rlp.encode(LEGACY), EVM[-1], EVM[-3]):
@@ -203,7 +203,7 @@ def test_r34_both_refuse_all_other_forms_of_a_transaction() -> None:
 
 
 @pytest.mark.slow
-def test_r34_both_refuse_arguments_in_any_other_form() -> None:
+def test_r34_both_decoders_agree_on_mutated_call_arguments() -> None:
     """Each word of each call: one bit too many, another place, one more or less."""
     for data in CALLS:
         for at in range(4, len(data), 32):
@@ -215,7 +215,7 @@ def test_r34_both_refuse_arguments_in_any_other_form() -> None:
             decode_with_both(transaction(USDC, data + end), *ETHEREUM)
 
 
-def test_both_read_the_transactions_of_ethers_alike() -> None:
+def test_both_decoders_agree_on_the_ethers_transaction_vectors() -> None:
     cases = load("vectors/evm/transactions.json.gz")
     forms = ("unsignedLegacy", "unsignedEip155", "unsignedBerlin", "unsignedLondon", "unsignedCancun")
     # Each form of every fifth: Keccak is slow in Python.
@@ -238,25 +238,25 @@ def random_mutation(messages: list[bytes]) -> Any:
 
 @settings(max_examples=80)
 @given(random_mutation(EVM))
-def test_r34_both_read_a_spoilt_transaction_alike(message: bytes) -> None:
+def test_r34_both_decoders_agree_on_mutated_evm_transactions(message: bytes) -> None:
     decode_with_both(message, *ETHEREUM)
 
 
 @settings(max_examples=80)
 @given(random_mutation(SOL))
-def test_r34_both_read_a_spoilt_message_of_solana_alike(message: bytes) -> None:
+def test_r34_both_decoders_agree_on_mutated_solana_messages(message: bytes) -> None:
     decode_with_both(message, *SOLANA)
 
 
 @settings(max_examples=80)
 @given(random_mutation([COINS, TETHERS, PAYMENT, WITH_A_NOTE, amino()]))
-def test_r34_both_read_a_spoilt_transaction_of_tron_or_cosmos_alike(message: bytes) -> None:
+def test_r34_both_decoders_agree_on_mutated_tron_and_cosmos_transactions(message: bytes) -> None:
     decode_with_both(message, "ecdsa", "sha256")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("chain", ["tron", "cosmos", "amino"])
-def test_r34_both_read_changed_transactions_of_the_libraries_alike(chain: str) -> None:
+def test_r34_both_decoders_agree_on_mutated_library_transactions(chain: str) -> None:
     for name, message in MESSAGES.items():
         random = Random(name)
         for at in random.sample(range(len(message)), 25) if name.startswith(chain) else ():
@@ -272,14 +272,14 @@ LETTERS = st.text("ab \n\t\u00fc\u202e\u3164", max_size=60).map(str.encode)
 
 @settings(max_examples=60)
 @given(st.binary(max_size=200) | LETTERS, st.sampled_from([ETHEREUM, SOLANA]))
-def test_r34_both_read_any_bytes_alike(message: bytes, form: tuple[str, str]) -> None:
+def test_r34_both_decoders_agree_on_arbitrary_bytes(message: bytes, form: tuple[str, str]) -> None:
     decode_with_both(message, *form)
 
 
 # typed data
 
 
-def test_both_read_the_typed_data_of_ethers_alike() -> None:
+def test_both_decoders_agree_on_the_ethers_typed_data_vectors() -> None:
     for case in load("vectors/evm/typed-data.json.gz")[::8]:
         members = {name: case[name] for name in ("types", "domain", "primaryType")}
         assert decode_typed_data_with_both({**members, "message": case["data"]})
@@ -297,7 +297,7 @@ OTHER_VALUES = (None, True, -1, 256, 1.5, "", "1", "0x11", "uint7", "Permit", []
 
 
 @pytest.mark.slow
-def test_r34_both_refuse_the_same_typed_data() -> None:
+def test_r34_both_decoders_refuse_the_same_typed_data() -> None:
     """Each part of the document is replaced by other values in turn."""
     assert decode_typed_data_with_both(EVERYTHING)
     for known in (
@@ -348,7 +348,7 @@ def test_r34_both_refuse_the_same_typed_data() -> None:
     ],
     ids=str,
 )
-def test_r34_both_refuse_types_that_no_wallet_has(types: dict[str, Any]) -> None:
+def test_r34_both_decoders_refuse_invalid_eip712_type_definitions(types: dict[str, Any]) -> None:
     document = permit(deadline=[1]) if "[ 1]" in str(types) else permit()
     if "SafeTx" in types:
         document = permit(dataGas=1, baseGas=1) | {"primaryType": "SafeTx"}
@@ -361,7 +361,7 @@ def test_r34_both_refuse_types_that_no_wallet_has(types: dict[str, Any]) -> None
 # PSBTs
 
 
-def test_psbts_are_what_their_bips_call_them() -> None:
+def test_valid_bip_psbt_vectors_parse_and_invalid_ones_are_refused() -> None:
     cases = load("vectors/psbt/psbt.json")
     for case in cases:
         data = base64.b64decode(case["base64"])
@@ -406,7 +406,7 @@ HEIGHT, TIME = {b"\x12": b"\1\0\0\0"}, {b"\x11": b"\xff" * 4}
         (make_psbt(NEW, COIN | HEIGHT, COIN | TIME), False),
     ],
 )
-def test_r34_both_take_the_same_for_a_psbt(psbt: bytes, is_good: bool) -> None:
+def test_r34_both_decoders_accept_and_refuse_the_same_psbts(psbt: bytes, is_good: bool) -> None:
     if is_good:
         assert Psbt.parse(psbt).transaction.lock_time == reader.read_psbt(psbt)[0].lock_time
         return
@@ -416,13 +416,13 @@ def test_r34_both_take_the_same_for_a_psbt(psbt: bytes, is_good: bool) -> None:
         reader.read_psbt(psbt)
 
 
-def test_r34_a_script_that_comes_along_is_the_one_that_is_spent() -> None:
+def test_r34_both_decoders_refuse_a_witness_script_that_does_not_match_its_input() -> None:
     psbt = payment_psbt()
     psbt.inputs[0].witness_script = Script(b"\x51")
     assert not decode_psbt_with_both(psbt.serialize(), "ecdsa")
 
 
-def test_r34_both_read_all_kinds_of_coins_alike() -> None:
+def test_r34_both_decoders_agree_on_psbts_with_every_input_type() -> None:
     """With change, others' inputs, data, and coins of a test network among the others."""
     strange = [(0, Script(b"\x6a\4data")), (7, Script(b"\x51")), (BTC, STRANGER)]
     coins = [*(Coin(BTC, kind) for kind in PATHS), Coin(BTC, path="m/84/1/0/0/0")]
@@ -436,7 +436,7 @@ def test_r34_both_read_all_kinds_of_coins_alike() -> None:
 
 
 @pytest.mark.parametrize(("corrupt", "why"), LIES)
-def test_r34_lies_are_refused_by_both(corrupt: Callable[[PSBT], None], why: str) -> None:
+def test_r34_both_decoders_refuse_psbts_with_false_data(corrupt: Callable[[PSBT], None], why: str) -> None:
     psbt = payment_psbt()
     corrupt(psbt)
     assert not decode_psbt_with_both(psbt.serialize(), "ecdsa"), why
@@ -444,5 +444,5 @@ def test_r34_lies_are_refused_by_both(corrupt: Callable[[PSBT], None], why: str)
 
 @settings(max_examples=60)
 @given(random_mutation(SEEDS), st.sampled_from(["ecdsa", "bip340"]))
-def test_r34_both_read_a_spoilt_psbt_alike(data: bytes, scheme: str) -> None:
+def test_r34_both_decoders_agree_on_mutated_psbts(data: bytes, scheme: str) -> None:
     decode_psbt_with_both(data, scheme)

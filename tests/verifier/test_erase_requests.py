@@ -111,7 +111,7 @@ def ed25519_proof_holds(nonce: bytes, secret_nonce: int, excess: int = 0, size: 
     return is_key_proof("ed25519", key.encoded, BOUND, nonce + response.to_bytes(size, "little"))
 
 
-def test_a_key_proof_has_one_encoding_and_a_real_nonce() -> None:
+def test_a_key_proof_with_a_noncanonical_scalar_or_an_identity_nonce_is_refused() -> None:
     nonce = ED25519.base_multiply(ED25519.encode_int(7)).encoded
     assert ed25519_proof_holds(nonce, 7)
     assert not ed25519_proof_holds(nonce, 7, excess=ED25519.order)

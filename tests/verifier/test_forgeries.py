@@ -42,13 +42,13 @@ def with_curve(change: Callable[[CurveResult], CurveResult]) -> Statement:
     return replace(original(), curves=(change(first), second))
 
 
-def test_the_forger_can_sign() -> None:
+def test_the_forging_helper_reproduces_an_unchanged_document() -> None:
     """What follows fails for its reason alone: the unchanged statement passes."""
     document = forged_request(original())
     assert document == copy_of_document(SIGNING)
 
 
-def test_35_another_root_key_is_found_though_it_is_a_good_sharing() -> None:
+def test_a_valid_sharing_of_another_root_key_fails_verification() -> None:
     other = another_vault().groups[group_of(SIGNING).roster.group_id].certificate.statement
     fault = fault_of(forged_request(replace(original(), curves=other.curves)))
     assert (fault.what, fault.message) == (
@@ -57,12 +57,12 @@ def test_35_another_root_key_is_found_though_it_is_a_good_sharing() -> None:
     )
 
 
-def test_35_another_chain_code_is_found() -> None:
+def test_another_chain_code_fails_verification() -> None:
     fault = fault_of(forged_request(with_curve(lambda result: replace(result, chain_code=bytes(32)))))
     assert fault.what == "certificate.secp256k1.chain_code"
 
 
-def test_r25_public_shares_that_are_no_sharing_of_the_root_key_are_found() -> None:
+def test_r25_public_shares_that_do_not_match_the_root_key_fail_verification() -> None:
     swapped = with_curve(lambda result: replace(result, public_shares=result.public_shares[::-1]))
     same = with_curve(lambda result: replace(result, public_shares=(result.root_key,) * 2))
     for statement in (swapped, same):
@@ -70,7 +70,7 @@ def test_r25_public_shares_that_are_no_sharing_of_the_root_key_are_found() -> No
 
 
 @pytest.mark.parametrize("encoding", ["05" + "11" * 32, "02" + "ff" * 32])
-def test_a_public_share_that_is_no_point_is_found(encoding: str) -> None:
+def test_a_public_share_that_is_not_a_curve_point_fails_verification(encoding: str) -> None:
     shares = (bytes.fromhex(encoding), original().curves[0].public_shares[1])
     fault = fault_of(forged_request(with_curve(lambda result: replace(result, public_shares=shares))))
     assert fault.what == "certificate.secp256k1.public_shares[0]"
@@ -90,7 +90,7 @@ def test_a_public_share_that_is_no_point_is_found(encoding: str) -> None:
     ],
     ids=str,
 )
-def test_r25_a_result_of_another_request_is_found(change: dict[str, Any], what: str) -> None:
+def test_r25_a_result_of_another_request_fails_verification(change: dict[str, Any], what: str) -> None:
     context = replace(original().context, **change)
     curves = tuple(result for result in original().curves if result.curve in context.curves)
     assert fault_of(forged_request(replace(original(), context=context, curves=curves))).what == what
@@ -108,12 +108,12 @@ def false_dealers() -> list[SessionContext]:
 
 
 @pytest.mark.parametrize("case", range(3), ids=["shares of others", "no share", "a receiver for bob"])
-def test_34_dealers_that_do_not_hold_what_they_deal_are_found(case: int) -> None:
+def test_dealers_that_are_not_holders_of_the_source_set_fail_verification(case: int) -> None:
     statement = replace(original(), context=false_dealers()[case])
     assert fault_of(forged_request(statement)).what == "certificate.dealers"
 
 
-def test_r21_too_few_dealers_are_found() -> None:
+def test_r21_too_few_dealers_fail_verification() -> None:
     context = original().context
     fewer = replace(
         context, dealers=context.dealers[:1], participants=context.participants[:3], pure_dealers=1
@@ -126,7 +126,7 @@ def test_r21_too_few_dealers_are_found() -> None:
 
 
 @pytest.mark.parametrize("withdraws", [False, True])
-def test_r21_a_dealer_that_did_not_approve_is_found(withdraws: bool) -> None:
+def test_r21_a_dealer_that_did_not_approve_fails_verification(withdraws: bool) -> None:
     document = copy_of_document(SIGNING)
     wanted = Intent.parse(document["canonical"].encode())
     target = Manifest.parse(document["manifest"].encode())
@@ -138,7 +138,7 @@ def test_r21_a_dealer_that_did_not_approve_is_found(withdraws: bool) -> None:
     assert node_id("bob") in fault.message
 
 
-def test_r6_a_whole_other_vault_with_the_same_names_is_found() -> None:
+def test_r6_a_whole_other_vault_with_the_same_names_fails_verification() -> None:
     """The coordinator shows a key of its own with everything in order: only the anchor tells."""
     for document in another_vault().documents.values():
         fault_of(document)
@@ -148,19 +148,19 @@ def test_r6_a_whole_other_vault_with_the_same_names_is_found() -> None:
         assert "not the certificate that the trust anchor names" in str(fault_of(document, mixed))
 
 
-def test_key_that_was_refreshed_every_day_is_read() -> None:
+def test_a_document_with_a_thousand_certificates_verifies() -> None:
     document = copy_of_document(SIGNING)
     document["certificates"] *= 1000
     assert check(document)[1] is None
 
 
-def test_r6_a_set_that_descends_from_another_key_gen_is_found() -> None:
+def test_r6_a_set_that_descends_from_another_key_gen_fails_verification() -> None:
     document = copy_of_document(SIGNING)
     document["certificates"] += another_vault().documents[SIGNING]["certificates"]
     assert "not the certificate that the trust anchor names" in str(fault_of(document))
 
 
-def test_r8_a_source_that_the_certificates_do_not_describe_is_found() -> None:
+def test_r8_a_source_that_the_certificates_do_not_describe_fails_verification() -> None:
     """The roster shown as source is well signed, but no certificate is of it."""
     document = copy_of_document(SIGNING)
     roster = manifest("alice", "bob", "ivan")
@@ -181,7 +181,7 @@ def test_r8_a_source_that_the_certificates_do_not_describe_is_found() -> None:
     assert fault_of(document).what == "certificates[0].manifest_hash"
 
 
-def test_r1_a_roster_that_gives_the_service_a_threshold_is_found() -> None:
+def test_r1_a_roster_that_gives_the_service_a_threshold_fails_verification() -> None:
     """Nobody's signature is missing: every card, approval and hash is real."""
     document = copy_of_document("KeyGen")
     cards = (card("alice"), card("bob", kind="service"), card("carol", kind="service"))

@@ -61,7 +61,7 @@ MEMBERS = tuple(participant(index, name) for index, name in enumerate(("dave", "
 MALLORY = participant(1, "mallory")
 
 
-def test_the_ceremony_to_be_changed_is_known() -> None:
+def test_the_sample_ceremony_has_the_expected_dealers_and_participants() -> None:
     context = group_of(SIGNING).certificate.statement.context
     assert (context.dealers, context.participants) == ((FIRST, SECOND), MEMBERS)
 
@@ -85,7 +85,7 @@ def test_the_ceremony_to_be_changed_is_known() -> None:
     ],
     ids=str,
 )
-def test_r25_an_impossible_ceremony_is_found(changes: dict[str, Any], part: str) -> None:
+def test_r25_an_impossible_ceremony_fails_verification(changes: dict[str, Any], part: str) -> None:
     assert fault_of(with_context(SIGNING, **changes)).what == f"certificate.{part}"
 
 
@@ -120,7 +120,9 @@ CEREMONIES: dict[str, dict[str, Any]] = {
     ],
     ids=str,
 )
-def test_r25_which_ceremonies_there_can_be(protocol: str, changes: dict[str, Any], part: str) -> None:
+def test_r25_valid_ceremony_contexts_are_accepted_and_invalid_ones_name_their_field(
+    protocol: str, changes: dict[str, Any], part: str
+) -> None:
     given = (
         {"attempt": 1, "threshold": 2, "members": PEOPLE, "curves": CURVES} | CEREMONIES[protocol] | changes
     )
@@ -133,7 +135,7 @@ def test_r25_which_ceremonies_there_can_be(protocol: str, changes: dict[str, Any
     assert caught.value.what == f"it.{part}"
 
 
-def test_r25_a_certificate_ends_where_it_ends_and_says_nothing_unknown() -> None:
+def test_r25_a_certificate_with_trailing_bytes_or_out_of_range_values_is_refused() -> None:
     def cut(data: bytes) -> tuple[bytes, bytes]:
         size = int.from_bytes(data[1:5], "big")
         return data[5 : 5 + size], data[5 + size :]
@@ -162,7 +164,7 @@ def test_r25_a_certificate_ends_where_it_ends_and_says_nothing_unknown() -> None
 
 
 @pytest.mark.parametrize("name", ["KeyGen", "Import", SIGNING])
-def test_r25_a_set_is_the_one_that_was_asked_for(name: str) -> None:
+def test_r25_a_share_set_that_differs_from_the_approved_request_is_refused(name: str) -> None:
     document = copy_of_document(name)
     asked, digest = document["intent"], bytes.fromhex(document["digest"])
     source = json.loads(document["source_manifest"]) if document["source_manifest"] else None
@@ -193,7 +195,7 @@ def test_r25_a_set_is_the_one_that_was_asked_for(name: str) -> None:
                 check_result(made, fewer[0], digest, source, fewer[1])
 
 
-def test_r16_who_becomes_main_is_the_group_that_its_certificate_describes() -> None:
+def test_r16_a_role_change_roster_that_differs_from_its_certificate_is_refused() -> None:
     document = copy_of_document("RoleChange")
     target, source = (json.loads(document[name]) for name in ("manifest", "source_manifest"))
     by_hash = {
@@ -205,7 +207,7 @@ def test_r16_who_becomes_main_is_the_group_that_its_certificate_describes() -> N
             check_sets_before(document["intent"], *others, by_hash)
 
 
-def test_r6_a_set_follows_the_one_whose_holders_dealt_it() -> None:
+def test_r6_a_share_set_that_does_not_follow_from_its_predecessor_is_refused() -> None:
     made, before = (
         parse_certificate(copy_of_document(name)["certificate"], "it") for name in (SIGNING, "KeyGen")
     )
@@ -228,11 +230,11 @@ def test_r6_a_set_follows_the_one_whose_holders_dealt_it() -> None:
         assert caught.value.what == f"it.{part}"
 
 
-def test_r25_a_participant_that_neither_deals_nor_receives_is_found() -> None:
+def test_r25_a_participant_that_neither_deals_nor_receives_fails_verification() -> None:
     assert fault_of(with_context(RECOVERY, pure_dealers=3)).what == "certificate.pure_dealers"
 
 
-def test_r21_pure_dealers_in_another_order_are_found() -> None:
+def test_r21_pure_dealers_in_another_order_fail_verification() -> None:
     """A second way to write one ceremony would have another session id (R20)."""
     dave, erin, alice, bob = MEMBERS
     swapped = (dave, erin, replace(bob, index=3), replace(alice, index=4))
@@ -244,7 +246,7 @@ def test_r21_pure_dealers_in_another_order_are_found() -> None:
     )
 
 
-def test_r8_a_set_dealt_by_another_group_than_the_intent_names_is_found() -> None:
+def test_r8_a_set_dealt_by_another_group_than_the_intent_names_fails_verification() -> None:
     """The Recovery group has the key too, and its holders could have dealt this very set."""
     recovery = group_of(RECOVERY)
     others = [recovery.certificate.statement.context.participants[at] for at in (0, 2)]
@@ -259,7 +261,7 @@ def test_r8_a_set_dealt_by_another_group_than_the_intent_names_is_found() -> Non
     assert fault_of(document).what == "certificate.previous"
 
 
-def test_r6_an_intent_that_expects_other_root_keys_is_found_though_all_approved_it() -> None:
+def test_r6_an_approved_intent_that_expects_other_root_keys_fails_verification() -> None:
     document = copy_of_document(SIGNING)
     wanted = Intent.parse(document["canonical"].encode())
     first, second = wanted.expected
@@ -273,7 +275,7 @@ def test_r6_an_intent_that_expects_other_root_keys_is_found_though_all_approved_
     assert fault_of(document).what == "intent.expected"
 
 
-def test_r8_a_reshare_is_no_key_gen() -> None:
+def test_r8_a_reshare_certificate_for_a_keygen_request_fails_verification() -> None:
     """Same people, same key, same digest: but a set that was dealt by others is not what was asked for."""
     first = Certificate.parse(base64.b64decode(copy_of_document("KeyGen")["certificate"])).statement
     changes: dict[str, Any] = {
@@ -290,7 +292,9 @@ def test_r8_a_reshare_is_no_key_gen() -> None:
 @pytest.mark.parametrize(
     ("change", "part"), [({"domain": "wallet"}, "domain"), ({"curves": ("secp256k1",)}, "curves")]
 )
-def test_r2_a_key_gen_of_another_kind_than_was_approved_is_found(change: dict[str, Any], part: str) -> None:
+def test_r2_a_key_gen_of_another_kind_than_was_approved_fails_verification(
+    change: dict[str, Any], part: str
+) -> None:
     """Even where somebody has pinned its anchor."""
     first = Certificate.parse(base64.b64decode(copy_of_document("KeyGen")["certificate"])).statement
     context = replace(first.context, **change)
@@ -310,13 +314,13 @@ def test_r2_a_key_gen_of_another_kind_than_was_approved_is_found(change: dict[st
         assert fault.what == "anchor.root_keys"
 
 
-def test_a_curve_that_this_program_does_not_know_is_found() -> None:
+def test_a_curve_that_this_program_does_not_know_fails_verification() -> None:
     data = base64.b64decode(copy_of_document(SIGNING)["certificate"]).replace(b"ed25519", b"ed25518")
     document = copy_of_document(SIGNING) | {"certificate": base64.b64encode(data).decode()}
     assert fault_of(document).what == "certificate.curves"
 
 
-def test_one_certificate_has_one_base64_text() -> None:
+def test_a_certificate_in_noncanonical_base64_fails_verification() -> None:
     """The last letter before a pad has spare bits, which decoders overlook."""
     letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
     for document in map(copy_of_document, vault().documents):
@@ -330,24 +334,24 @@ def test_one_certificate_has_one_base64_text() -> None:
     raise AssertionError("no certificate ends in a pad")
 
 
-def test_a_wrong_digest_alone_is_found() -> None:
+def test_a_wrong_digest_alone_fails_verification() -> None:
     assert fault_of(copy_of_document("Refresh") | {"digest": "00" * 32}).what == "digest"
 
 
 @pytest.mark.parametrize("field", ["canonical", "manifest", "source_manifest", "policy"])
 @pytest.mark.parametrize("value", [None, 1, {}, [], True], ids=repr)
-def test_a_document_of_another_kind_is_found(field: str, value: Any) -> None:
+def test_a_document_field_that_is_not_a_string_fails_verification(field: str, value: Any) -> None:
     assert fault_of(copy_of_document("Refresh") | {field: value}).what == field
 
 
 @pytest.mark.parametrize("creators", [[], "admin", None], ids=repr)
-def test_a_policy_whose_creators_are_no_object_is_found(creators: Any) -> None:
+def test_a_policy_whose_creators_are_not_an_object_fails_verification(creators: Any) -> None:
     document = copy_of_document("KeyGen")
     rules = canonical_bytes(json.loads(document["policy"]) | {"creators": creators}).decode()
     assert fault_of(document | {"policy": rules}).what == "policy.creators"
 
 
-def test_r7_another_well_signed_roster_is_not_the_one_that_was_approved() -> None:
+def test_r7_a_validly_signed_roster_other_than_the_approved_one_fails_verification() -> None:
     """bob's own, later card: all of its signatures are good."""
     roster = replace(
         manifest("alice", "bob", "carol"), holders=(card("alice"), card("bob", version=2), card("carol"))
@@ -372,7 +376,7 @@ def approved_document(roster: Manifest, rules: VaultPolicy, **changes: Any) -> D
 ROSTER = manifest("alice", "bob", "carol")
 
 
-def test_r12_what_the_policy_forbids_is_found_though_all_approved_it() -> None:
+def test_r12_an_approved_request_that_the_policy_forbids_fails_verification() -> None:
     forbidden = policy(creators={"Refresh": ("admin",)})
     assert fault_of(approved_document(ROSTER, forbidden)).what == "policy.creators"
     hasty = policy(request_lifetime=DAY - 1)
@@ -381,18 +385,18 @@ def test_r12_what_the_policy_forbids_is_found_though_all_approved_it() -> None:
     assert fault_of(approved_document(ROSTER, elsewhere)).what == "policy.vault_id"
 
 
-def test_r15_a_request_that_lives_too_long_or_ends_before_it_begins_is_found() -> None:
+def test_r15_a_request_that_lives_too_long_or_ends_before_it_begins_fails_verification() -> None:
     begins = intent().not_before
     for expires in (begins, begins - 1, begins + 7 * DAY + 1):
         assert fault_of(approved_document(ROSTER, policy(), expires=expires)).what == "intent.expires"
 
 
-def test_p04_r7_one_holder_at_two_places_is_found() -> None:
+def test_r7_a_roster_that_lists_a_holder_twice_fails_verification() -> None:
     twice = replace(ROSTER, holders=(card("alice"), card("bob"), card("alice")))
     assert fault_of(approved_document(twice, policy())).what == "manifest.holders"
 
 
-def test_a_roster_with_another_number_of_holders_than_it_says_is_found() -> None:
+def test_a_roster_with_another_number_of_holders_than_it_says_fails_verification() -> None:
     assert fault_of(approved_document(replace(ROSTER, threshold=4), policy())).what == "manifest.holders"
     document = approved_document(ROSTER, policy())
     text = canonical_bytes(ROSTER.to_json() | {"participants": 2})
@@ -454,7 +458,7 @@ def test_the_first_set_of_a_group_has_epoch_1_and_each_later_one_the_next() -> N
     ],
     ids=str,
 )
-def test_r8_a_field_that_no_node_would_take_is_found_though_all_approved_it(change: dict[str, Any]) -> None:
+def test_r8_an_approved_intent_with_an_invalid_field_fails_verification(change: dict[str, Any]) -> None:
     shown = intent("KeyGen").to_json() | change
     text = canonical_bytes(shown)
     digest = intent_digest(text)
@@ -467,7 +471,7 @@ def test_r8_a_field_that_no_node_would_take_is_found_though_all_approved_it(chan
     assert fault_of(document).what.startswith(("canonical", "intent"))
 
 
-def test_r8_a_name_that_is_there_twice_is_found() -> None:
+def test_r8_a_duplicate_json_key_fails_verification() -> None:
     """Whoever reads the first and whoever reads the last would see two requests."""
     text = json.dumps(copy_of_document("KeyGen"))
     _, fault = verify('{"digest":"00",' + text[1:], vault().anchor().encode().decode())
@@ -475,7 +479,7 @@ def test_r8_a_name_that_is_there_twice_is_found() -> None:
     assert (fault.what, fault.message) == ("request", "contains a duplicate key")
 
 
-def test_either_version_of_ecdsa_signs() -> None:
+def test_an_intent_with_either_ecdsa_protocol_version_is_accepted() -> None:
     batch = SignBatch("ecdsa", "sha256", (BATCH.items[1],))
     for protocol in batch.protocols:
         wanted = intent("Sign", sign=batch, protocol=protocol)

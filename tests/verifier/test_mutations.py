@@ -45,7 +45,7 @@ def test_r3_every_real_request_is_accepted() -> None:
 
 @pytest.mark.many
 @pytest.mark.parametrize("type", REQUEST_TYPES)
-def test_p09_a_changed_field_of_the_intent_is_found(type: str) -> None:
+def test_a_changed_field_of_the_intent_fails_verification(type: str) -> None:
     for path in leaves(copy_of_document(type)["intent"]):
         document = copy_of_document(type)
         shown = with_leaf(document["intent"], path)
@@ -62,7 +62,7 @@ def test_p09_a_changed_field_of_the_intent_is_found(type: str) -> None:
 
 @pytest.mark.many
 @pytest.mark.parametrize("field", ["manifest", "source_manifest", "policy", "new_policy"])
-def test_every_changed_field_of_rosters_and_policies_is_found(field: str) -> None:
+def test_every_changed_field_of_rosters_and_policies_fails_verification(field: str) -> None:
     leaf = every_leaf(field)
     assert leaf
     for type, path in leaf:
@@ -72,7 +72,7 @@ def test_every_changed_field_of_rosters_and_policies_is_found(field: str) -> Non
 
 
 @pytest.mark.parametrize("field", ["canonical", "manifest", "source_manifest", "policy"])
-def test_r8_a_text_that_is_not_canonical_is_found(field: str) -> None:
+def test_r8_a_text_that_is_not_canonical_fails_verification(field: str) -> None:
     document = copy_of_document("Recovery")
     loose = json.dumps(json.loads(document[field]))
     fault = fault_of(document | {field: loose})
@@ -88,14 +88,14 @@ def test_r16_an_erase_needs_its_whole_proof() -> None:
         assert fault_of(document | {"proof": base64.b64encode(forged).decode()}).what == "proof"
 
 
-def test_a_missing_part_is_named() -> None:
+def test_a_missing_document_field_is_reported_by_name() -> None:
     for name in copy_of_document("Recovery"):
         document = copy_of_document("Recovery")
         del document[name]
         assert fault_of(document).what == name
 
 
-def test_what_does_not_belong_to_a_type_is_found() -> None:
+def test_a_document_that_the_request_type_does_not_use_fails_verification() -> None:
     roster, rules = copy_of_document("KeyGen")["manifest"], copy_of_document("KeyGen")["policy"]
     assert fault_of(copy_of_document("KeyGen") | {"source_manifest": roster}).what == "source_manifest"
     assert fault_of(copy_of_document("Refresh") | {"new_policy": rules}).what == "new_policy"
@@ -103,7 +103,7 @@ def test_what_does_not_belong_to_a_type_is_found() -> None:
     assert fault_of(copy_of_document("PolicyChange") | {"certificate": own}).what == "certificate"
 
 
-def test_p08_every_changed_field_of_an_approval_is_found() -> None:
+def test_every_changed_field_of_an_approval_fails_verification() -> None:
     for type, path in every_leaf("approvals"):
         document = copy_of_document(type)
         fault = fault_of(document | {"approvals": with_leaf(document["approvals"], path)})
@@ -111,7 +111,7 @@ def test_p08_every_changed_field_of_an_approval_is_found() -> None:
 
 
 @pytest.mark.parametrize("type", REQUEST_TYPES)
-def test_every_missing_approval_is_found(type: str) -> None:
+def test_every_missing_approval_fails_verification(type: str) -> None:
     document = copy_of_document(type)
     for position in range(len(document["approvals"])):
         fewer = [each for i, each in enumerate(document["approvals"]) if i != position]
@@ -121,18 +121,18 @@ def test_every_missing_approval_is_found(type: str) -> None:
 
 
 @pytest.mark.parametrize("value", [None, 1, {}, "approve", [1], [None], [[]]], ids=repr)
-def test_what_are_no_approvals_is_found(value: Any) -> None:
+def test_a_malformed_approvals_list_fails_verification(value: Any) -> None:
     assert fault_of(copy_of_document("KeyGen") | {"approvals": value}).what.startswith("approvals")
 
 
-def test_p03_an_approval_does_not_count_twice() -> None:
+def test_an_approval_does_not_count_twice() -> None:
     document = copy_of_document("KeyGenFromKeyGroup")
     document["approvals"][1] = document["approvals"][0]
     assert fault_of(document).message == "has voted twice"
 
 
 @pytest.mark.parametrize("decision", ["reject", "withdraw"])
-def test_p15_a_holder_that_took_its_consent_back_does_not_count(decision: str) -> None:
+def test_a_holder_that_rejected_or_withdrew_does_not_count_as_an_approver(decision: str) -> None:
     document = copy_of_document("KeyGenFromKeyGroup")
     name = NAMES[document["approvals"][0]["node_id"]]
     signed = approval(name, bytes.fromhex(document["digest"]), decision)
@@ -140,7 +140,7 @@ def test_p15_a_holder_that_took_its_consent_back_does_not_count(decision: str) -
     assert fault_of(document).what == ("approvals" if decision == "reject" else "source vote")
 
 
-def test_p08_an_approval_of_a_stranger_or_another_request_or_another_time_is_found() -> None:
+def test_an_approval_with_a_wrong_signer_digest_or_time_fails_verification() -> None:
     document = copy_of_document("KeyGenFromKeyGroup")
     digest = bytes.fromhex(document["digest"])
     for signed, part in (
@@ -152,7 +152,7 @@ def test_p08_an_approval_of_a_stranger_or_another_request_or_another_time_is_fou
         assert fault_of(corrupted).what == f"approvals[0].{part}"
 
 
-def test_p18_a_malleated_signature_is_found() -> None:
+def test_a_malleated_signature_fails_verification() -> None:
     order = 2**252 + 27742317777372353535851937790883648493
     document = copy_of_document("KeyGen")
     signature = bytes.fromhex(document["approvals"][0]["signature"])
@@ -171,13 +171,13 @@ def corrupted_certificates(text: str) -> list[str]:
     return found
 
 
-def test_r25_one_changed_byte_of_the_final_certificate_is_found() -> None:
+def test_r25_one_changed_byte_of_the_final_certificate_fails_verification() -> None:
     document = copy_of_document("KeyGenFromKeyGroup")
     for text in corrupted_certificates(document["certificate"]):
         fault_of(document | {"certificate": text})
 
 
-def test_r6_one_changed_byte_of_a_certificate_on_the_way_is_found() -> None:
+def test_r6_one_changed_byte_of_an_ancestor_certificate_fails_verification() -> None:
     document = copy_of_document("KeyGenFromKeyGroup")
     (key_gen,) = document["certificates"]
     for text in corrupted_certificates(key_gen):
@@ -185,7 +185,7 @@ def test_r6_one_changed_byte_of_a_certificate_on_the_way_is_found() -> None:
 
 
 @pytest.mark.parametrize("cut", [1, 64, 700])
-def test_a_truncated_or_extended_certificate_is_found(cut: int) -> None:
+def test_a_truncated_or_extended_certificate_fails_verification(cut: int) -> None:
     document = copy_of_document("KeyGen")
     data = base64.b64decode(document["certificate"])
     for corrupted in (data[:-cut], data + bytes(cut)):
@@ -194,17 +194,17 @@ def test_a_truncated_or_extended_certificate_is_found(cut: int) -> None:
 
 
 @pytest.mark.parametrize("text", ["", None, 1, "%%%", "AA", ["x"]], ids=repr)
-def test_what_is_no_certificate_is_found(text: Any) -> None:
+def test_a_malformed_certificate_fails_verification(text: Any) -> None:
     fault_of(copy_of_document("KeyGen") | {"certificate": text})
     fault_of(copy_of_document("Refresh") | {"certificates": [text]})
 
 
 @pytest.mark.parametrize("value", [None, 1, {}, "x"], ids=repr)
-def test_what_are_no_certificates_is_found(value: Any) -> None:
+def test_a_certificates_field_that_is_not_a_list_fails_verification(value: Any) -> None:
     assert fault_of(copy_of_document("Refresh") | {"certificates": value}).what == "certificates"
 
 
-def test_r6_every_certificate_on_the_way_is_needed() -> None:
+def test_r6_a_missing_ancestor_certificate_fails_verification() -> None:
     for name, document in vault().documents.items():
         assert bool(document["certificates"]) == (name != "KeyGen")
         for position in range(len(document["certificates"])):
@@ -212,7 +212,7 @@ def test_r6_every_certificate_on_the_way_is_needed() -> None:
             assert check(document | {"certificates": fewer})[1], (name, position)
 
 
-def test_r3_a_changed_field_of_the_anchor_is_found() -> None:
+def test_r3_a_changed_anchor_field_other_than_main_since_gives_a_fault_or_a_note() -> None:
     request, own = copy_of_document("KeyGenFromKeyGroup"), own_anchor()
     for path in leaves(own):
         anchor = with_leaf(own, path)
@@ -228,19 +228,19 @@ def test_r3_a_changed_field_of_the_anchor_is_found() -> None:
             assert check(request, anchor)[1], path
 
 
-def test_r16_an_anchor_that_names_the_new_main_group_fits_its_change() -> None:
+def test_r16_a_role_change_verifies_against_an_anchor_with_the_new_main_group() -> None:
     change = copy_of_document("RoleChange")
     promoted = own_anchor() | {"main_group_id": change["intent"]["target"]["group_id"]}
     assert notes_of(change, promoted) == []
 
 
-def test_an_anchor_of_another_shape_is_found() -> None:
+def test_a_malformed_anchor_fails_verification() -> None:
     own = own_anchor()
     for change in ({"extra": 1}, {"root_keys": own["root_keys"][:1]}, {"v": True}):
         assert fault_of(copy_of_document("KeyGen"), own | change).what.startswith("anchor"), change
 
 
-def test_r6_the_anchor_of_another_request_of_the_vault_is_no_anchor() -> None:
+def test_r6_an_anchor_that_names_a_later_certificate_than_the_keygens_is_refused() -> None:
     """Only the KeyGen is: a later set's hash in its place would leave what came before unproved."""
     signing = vault().groups[json.loads(copy_of_document("KeyGenFromKeyGroup")["manifest"])["group_id"]]
     anchor = own_anchor() | {"certificate_hash": signing.certificate.hash().hex()}
@@ -249,7 +249,7 @@ def test_r6_the_anchor_of_another_request_of_the_vault_is_no_anchor() -> None:
     )
 
 
-def test_without_an_anchor_nothing_is_proved() -> None:
+def test_verification_fails_without_an_anchor() -> None:
     for type, is_open in (("KeyGen", False), ("Refresh", False), ("Refresh", True)):
         _, fault = verify(json.dumps(copy_of_document(type)), None, is_open=is_open)
         assert fault is not None
@@ -285,7 +285,7 @@ def test_an_open_request_may_miss_approvals_and_certificate_and_nothing_else() -
     ],
     ids=range(9),
 )
-def test_r8_any_text_ends_in_a_fault_and_never_in_a_crash(text: str) -> None:
+def test_r8_malformed_request_text_gives_a_fault_instead_of_a_crash(text: str) -> None:
     _, fault = verify(text, canonical_bytes(own_anchor()).decode())
     assert fault is not None
 
@@ -295,11 +295,11 @@ def test_r8_any_text_ends_in_a_fault_and_never_in_a_crash(text: str) -> None:
     [{"intent": "\ud800", "canonical": '"\ud800"'}, {"canonical": "[" * 900 + "]" * 900}],
     ids=["surrogate", "nested"],
 )
-def test_r8_a_strange_text_in_a_request_is_a_fault(changes: Document) -> None:
+def test_r8_a_lone_surrogate_or_deep_nesting_in_a_request_gives_a_fault(changes: Document) -> None:
     assert check(copy_of_document("KeyGen") | changes)[1]
 
 
-def test_the_words_of_a_fault_name_the_holder() -> None:
+def test_the_fault_for_a_bad_approval_names_its_holder() -> None:
     document = copy_of_document("KeyGen")
     document["approvals"][2]["time"] += 1
     assert node_id("carol") in str(fault_of(document))

@@ -50,7 +50,7 @@ def test_a_vote_with_its_passkey_counts(algorithm: str) -> None:
     assert len(made.notes) == 1
 
 
-def test_p10_a_vote_without_its_passkey_does_not() -> None:
+def test_a_vote_without_its_required_passkey_does_not_count() -> None:
     assert any("2 of 3 holders approved (3 required)" in note for note in report(ES256, voted=False).notes)
 
 
@@ -71,6 +71,8 @@ def test_p10_a_vote_without_its_passkey_does_not() -> None:
     ],
 )
 @pytest.mark.parametrize("algorithm", ALGORITHMS)
-def test_p09_p11_a_bad_passkey_vote_is_named(algorithm: str, field: str, changes: dict[str, Any]) -> None:
+def test_an_invalid_passkey_vote_is_refused_with_the_name_of_the_field(
+    algorithm: str, field: str, changes: dict[str, Any]
+) -> None:
     with pytest.raises(Fault, match=field):
         report(algorithm, **changes)

@@ -61,7 +61,7 @@ def child_of(anchor: TrustAnchor, path: str) -> ExtendedPublicKey:
 
 
 @pytest.mark.parametrize("source", [SOURCE, READER], ids=lambda path: path.name)
-def test_it_imports_the_standard_library_only(source: Path) -> None:
+def test_the_verifier_imports_only_the_standard_library(source: Path) -> None:
     tree = ast.parse(source.read_text(), feature_version=(3, 9))
     imported = set()
     for node in ast.walk(tree):
@@ -76,7 +76,7 @@ def test_it_imports_the_standard_library_only(source: Path) -> None:
 
 
 @pytest.mark.slow
-def test_r3_it_needs_nothing_but_its_file(folder: Path) -> None:
+def test_r3_the_verifier_runs_as_a_single_standalone_file(folder: Path) -> None:
     done = start(folder, *OF_THE_KEY)
     assert (done.returncode, done.stderr) == (0, "")
     assert "All checks passed" in done.stdout
@@ -85,7 +85,7 @@ def test_r3_it_needs_nothing_but_its_file(folder: Path) -> None:
         assert ExtendedPublicKey(key.curve, key.root_key, key.chain_code).encode() in done.stdout
 
 
-def test_a_fault_is_named_and_the_exit_status_tells(folder: Path) -> None:
+def test_a_fault_is_printed_and_exits_with_status_1(folder: Path) -> None:
     document = json.loads((folder / "request.json").read_text())
     document["approvals"][1]["time"] += 1
     (folder / "request.json").write_text(json.dumps(document))
@@ -96,7 +96,7 @@ def test_a_fault_is_named_and_the_exit_status_tells(folder: Path) -> None:
 
 
 @pytest.mark.slow
-def test_r34_a_receipt_is_read_by_a_second_file_beside_it(folder: Path) -> None:
+def test_r34_verifying_a_receipt_requires_the_decoder_file_in_the_same_folder(folder: Path) -> None:
     document = receipt()
     (folder / "request.json").write_text(json.dumps(document))
     (folder / "anchor.json").write_text(imported_vault().anchor().encode().decode())
@@ -119,7 +119,7 @@ def test_r34_a_receipt_is_read_by_a_second_file_beside_it(folder: Path) -> None:
 
 
 @pytest.mark.slow
-def test_the_report_can_be_read_by_a_program(folder: Path) -> None:
+def test_the_json_option_prints_a_machine_readable_report(folder: Path) -> None:
     good = run_in_process(folder, "--json")
     report: dict[str, Any] = json.loads(good.stdout)
     assert (good.returncode, report["valid"], report["fault"]) == (0, True, None)
@@ -130,7 +130,7 @@ def test_the_report_can_be_read_by_a_program(folder: Path) -> None:
 
 
 @pytest.mark.slow
-def test_r3_the_path_from_anchor_to_address(folder: Path) -> None:
+def test_r3_an_address_is_verified_against_the_anchor_at_the_given_path(folder: Path) -> None:
     child = child_of(vault().anchor(), "m/44/60/0/0/7")
     own = addresses(child.key)["Bitcoin P2WPKH"]
     options = ("--path", "m/44/60/0/0/7", "--xpub", child.encode())
@@ -144,7 +144,9 @@ def test_r3_the_path_from_anchor_to_address(folder: Path) -> None:
     assert (bad.returncode, "FAILED  address" in bad.stdout) == (1, True)
 
 
-def test_without_an_anchor_it_says_what_it_lacks(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_anchor_is_required_unless_a_keygen_is_checked_as_open(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (folder / "request.json").write_text(json.dumps(vault().documents["KeyGen"]))
     request = str(folder / "request.json")
     assert quorate_verify.main([request]) == 1
@@ -153,7 +155,7 @@ def test_without_an_anchor_it_says_what_it_lacks(folder: Path, capsys: pytest.Ca
     assert "note    OPEN: there is no trust anchor until the KeyGen request" in capsys.readouterr().out
 
 
-def test_a_receipt_is_said_only_where_everything_holds(folder: Path) -> None:
+def test_a_receipt_is_printed_only_if_all_checks_pass(folder: Path) -> None:
     (folder / "request.json").write_text(json.dumps(receipt()))
     (folder / "anchor.json").write_text(imported_vault().anchor().encode().decode())
     stranger = ("--address", "1KFHE7w8BhaENAswwryaoccDb6qcT6DbYY")
@@ -166,16 +168,14 @@ def test_a_receipt_is_said_only_where_everything_holds(folder: Path) -> None:
         assert ("FAILED  address" in done.stdout, bool(report["receipt"])) == (not says, says)
 
 
-def test_a_file_in_another_encoding_is_an_error_of_use(
-    folder: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_utf16_file_exits_with_status_2(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (folder / "anchor.json").write_text(vault().anchor().encode().decode(), encoding="utf-16")
     with pytest.raises(SystemExit) as caught:
         run_in_process(folder)
     assert (caught.value.code, "anchor.json: is saved as UTF-16" in capsys.readouterr().err) == (2, True)
 
 
-def test_what_the_site_sends_cannot_drive_the_terminal(folder: Path) -> None:
+def test_control_characters_in_a_document_are_escaped_in_the_output(folder: Path) -> None:
     document = json.loads((folder / "request.json").read_text())
     document["approvals"][0]["\x1b[2J\u202eall is wéll"] = 1
     (folder / "request.json").write_text(json.dumps(document))
@@ -191,13 +191,13 @@ def test_help_says_what_is_proved_and_what_is_not(folder: Path) -> None:
     assert "It does not prove" in text
 
 
-def test_a_file_that_is_not_there_is_an_error_of_use(folder: Path) -> None:
+def test_a_missing_file_exits_with_status_2(folder: Path) -> None:
     done = start(folder, "other.json")
     assert (done.returncode, "other.json" in done.stderr) == (2, True)
 
 
 @pytest.mark.parametrize("error", [EOFError, KeyboardInterrupt, MemoryError])
-def test_it_ends_in_words_that_quote_nothing(
+def test_an_unexpected_error_prints_failed_without_quoting_its_message(
     error: type[BaseException], capsys: pytest.CaptureFixture[str]
 ) -> None:
     def program() -> int:

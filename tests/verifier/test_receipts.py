@@ -101,7 +101,7 @@ def test_a_text_is_shown_as_it_was_signed() -> None:
     assert fault_of(swapped).what == "signatures[0].signature"
 
 
-def test_r34_typed_data_is_shown_and_is_what_was_signed() -> None:
+def test_r34_typed_data_is_shown_and_must_match_the_signed_items() -> None:
     payloads = (
         SignPayload("evm-typed", encode_document(permit()), (0, 7)),
         SignPayload("evm", PAYMENT, (0, 8)),
@@ -119,7 +119,7 @@ def test_r34_typed_data_is_shown_and_is_what_was_signed() -> None:
         quorate_read.readings(corrupted)
 
 
-def test_r34_a_user_operation_is_shown_and_is_what_was_signed() -> None:
+def test_r34_a_user_operation_is_shown_and_must_match_the_signed_items() -> None:
     document = receipt(batch_of(user_operation()))
     assert f"  Pay 1 ETH to {PAYEE_TEXT} on Ethereum from {ACCOUNT}.\n" in receipt_text(document)
     corrupted = copy.deepcopy(document["intent"])
@@ -128,7 +128,7 @@ def test_r34_a_user_operation_is_shown_and_is_what_was_signed() -> None:
         quorate_read.readings(corrupted)
 
 
-def test_r34_a_payment_of_bitcoins_says_whom_it_pays_and_its_id() -> None:
+def test_r34_a_bitcoin_receipt_shows_the_recipient_and_the_transaction_id() -> None:
     root = EXPECTED[0].extended()
     coins = payment(
         root, [Coin(BTC, kind) for kind in ("p2pkh", "p2sh-p2wpkh", "p2wpkh")], [(BTC, psbt_builders.PAYEE)]
@@ -159,7 +159,7 @@ def test_signatures_of_every_scheme_are_verified(batch: SignBatch) -> None:
         check_signatures(document["signatures"], document["intent"] | {"expected": []})
 
 
-def test_which_of_two_nonces_signed_is_known() -> None:
+def test_the_verifier_determines_the_recovery_bit_of_an_ecdsa_signature() -> None:
     """The id of a transaction depends on it."""
     document = receipt(SignBatch("ecdsa", "sha256", tuple(BatchItem(bytes([each])) for each in range(8))))
     found = check_signatures(document["signatures"], document["intent"])
@@ -169,7 +169,7 @@ def test_which_of_two_nonces_signed_is_known() -> None:
         assert PublicKey.from_signature_and_message(recoverable, each.message).format() == each.key
 
 
-def test_what_is_signed_is_said_before_it_is() -> None:
+def test_the_messages_of_a_request_without_signatures_are_still_described() -> None:
     document = receipt(SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT), BatchItem(PAYMENT))))
     del document["signatures"]
     report, fault = check(document)
@@ -188,7 +188,7 @@ def test_an_old_receipt_warns_if_its_tier_was_counted_too_low(needed: int, warne
     assert [note.startswith("OLD DECODING") for note in report.notes] == [True] * warned
 
 
-def test_without_its_second_file_it_says_what_it_does_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_decoder_file_gives_a_fault_or_a_not_decoded_note(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quorate_verify, "load_reader", lambda: None)
     document = receipt()
     assert fault_of(document).what == "quorate_read.py"
@@ -208,7 +208,7 @@ def test_without_its_second_file_it_says_what_it_does_not_read(monkeypatch: pyte
     assert fault_of(document).what == "quorate_read.py"
 
 
-def test_a_transaction_has_the_id_by_which_explorers_find_it() -> None:
+def test_the_transaction_hash_matches_the_eip_155_example() -> None:
     """The example of EIP-155."""
     numbers = [*map(rlp.encode_integer, (9, 20 * 10**9, 21000)), b"5" * 20, rlp.encode_integer(10**18), b""]
     signed = Signed(
@@ -226,7 +226,7 @@ def test_a_transaction_has_the_id_by_which_explorers_find_it() -> None:
     )
 
 
-def test_the_ids_of_ethers_transactions() -> None:
+def test_transaction_hashes_match_the_ethers_vectors() -> None:
     forms, number = ("Legacy", "Eip155", "Berlin", "London", "Cancun"), 0
     for case in load("vectors/evm/transactions.json.gz")[::100]:
         for form in forms:

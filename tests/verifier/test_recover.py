@@ -1,4 +1,4 @@
-"""Tests of the offline recovery program, on a machine that has only its two files and t backups (D04)."""
+"""Tests of the offline recovery program, on a machine that has only its two files and t backups."""
 
 import ast
 import hashlib
@@ -111,7 +111,7 @@ def lines(done: Run, curve: str, path: str) -> dict[str, str]:
 
 @pytest.mark.many
 @pytest.mark.parametrize("names", [("alice", "bob"), ("carol", "alice"), ("bob", "carol", "alice")])
-def test_d04_enough_backups_give_the_key_that_the_nodes_showed(
+def test_a_threshold_of_backups_recovers_the_vaults_private_keys(
     offline_machine: OfflineMachine, names: tuple[str, ...]
 ) -> None:
     done = offline_machine.run("reveal", *names, more=("--path", "m/0/7"))
@@ -133,14 +133,14 @@ def test_d04_enough_backups_give_the_key_that_the_nodes_showed(
     assert done.stdout.count("by Cobo's rule") == 1
 
 
-def test_d04_old_backups_give_the_same_key_as_long_as_they_are_kept(offline_machine: OfflineMachine) -> None:
+def test_backups_from_before_a_refresh_still_recover_the_key(offline_machine: OfflineMachine) -> None:
     """So they are worth as much to a thief: docs/holders/backups.md has them destroyed after a Refresh."""
     done = offline_machine.run("reveal", "alice.old", "bob.old")
     root = independent.HDKey.from_string(lines(done, "secp256k1", "m")["xprv"])
     assert root.to_public().to_string() == offline_machine.roots["secp256k1"]
 
 
-def test_verify_proves_it_and_reveals_nothing(offline_machine: OfflineMachine) -> None:
+def test_verify_shows_the_root_public_keys_and_no_secret(offline_machine: OfflineMachine) -> None:
     revealed = lines(offline_machine.run("reveal", "alice", "bob"), "secp256k1", "m")["private key, hex"]
     search = SecretSearch({**offline_machine.secrets, "root": bytes.fromhex(revealed)})
     done = offline_machine.run("verify", "alice", "bob")
@@ -150,7 +150,7 @@ def test_verify_proves_it_and_reveals_nothing(offline_machine: OfflineMachine) -
     assert search.find([("output", revealed.encode())])
 
 
-def test_d05_one_backup_too_few(offline_machine: OfflineMachine) -> None:
+def test_recovery_with_one_backup_too_few_fails_and_asks_for_another(offline_machine: OfflineMachine) -> None:
     done = offline_machine.run("reveal", "alice")
     assert done.returncode == 1
     assert "add the backups of 1 more of its holders" in done.stdout
@@ -166,7 +166,7 @@ def test_d05_one_backup_too_few(offline_machine: OfflineMachine) -> None:
         (("alice", "bob", "zoe"), "zoe", "holds shares of vault-2, but no share of the main group"),
     ],
 )
-def test_d05_mixed_epochs_and_vaults_name_the_bad_file(
+def test_mixed_epochs_and_vaults_name_the_bad_file(
     offline_machine: OfflineMachine, files: tuple[str, ...], bad: str, why: str
 ) -> None:
     done = offline_machine.run("verify", *files)
@@ -177,7 +177,9 @@ def test_d05_mixed_epochs_and_vaults_name_the_bad_file(
     ]
 
 
-def test_d05_a_flipped_byte_names_the_file_and_the_others_still_do(offline_machine: OfflineMachine) -> None:
+def test_a_damaged_backup_is_named_and_the_other_backups_still_recover_the_key(
+    offline_machine: OfflineMachine,
+) -> None:
     data = bytearray((offline_machine.folder / "carol").read_bytes())
     data[len(data) // 2] ^= 1
     (offline_machine.folder / "carol.flipped").write_bytes(data)
@@ -199,7 +201,7 @@ def test_d05_a_flipped_byte_names_the_file_and_the_others_still_do(offline_machi
     ],
     ids=["Windows", "old Mac", "no last line end", "mark, spaces and empty lines", "broken by mail"],
 )
-def test_a_backup_is_whole_however_editors_and_mail_have_saved_it(
+def test_a_backup_reformatted_by_an_editor_or_mail_client_still_decrypts(
     offline_machine: OfflineMachine, change: Callable[[bytes], bytes]
 ) -> None:
     data = (offline_machine.folder / "alice").read_bytes()
@@ -215,7 +217,9 @@ def test_a_backup_is_whole_however_editors_and_mail_have_saved_it(
     assert opened == json.loads(contents)
 
 
-def test_whatever_happens_ends_in_words(offline_machine: OfflineMachine, tmp_path: Path) -> None:
+def test_failures_print_a_message_instead_of_a_traceback(
+    offline_machine: OfflineMachine, tmp_path: Path
+) -> None:
     backup_with_other_share(offline_machine, "bob", lambda share: share.pop("keys"))
     (offline_machine.folder / "alice.utf16").write_bytes(
         (offline_machine.folder / "alice").read_text().encode("utf-16")
@@ -238,7 +242,7 @@ def test_whatever_happens_ends_in_words(offline_machine: OfflineMachine, tmp_pat
     assert alone.stderr == "quorate_recover.py needs quorate_verify.py in the same folder. Copy both files.\n"
 
 
-def test_n15_a_wrong_password_is_told_from_a_damaged_file(offline_machine: OfflineMachine) -> None:
+def test_a_wrong_password_is_not_reported_as_a_damaged_file(offline_machine: OfflineMachine) -> None:
     done = offline_machine.run("reveal", "alice", "bob", passwords="password of alice\npassword of carol\n")
     assert done.returncode == 1
     assert done.stdout == "FAILED  bob: the password is wrong (the file itself is not damaged)\n"
@@ -285,7 +289,7 @@ def test_shares_that_do_not_give_the_root_key_reveal_nothing(offline_machine: Of
     assert "xprv" not in done.stdout
 
 
-def test_d04_it_works_when_nobody_reads_these_certificates_any_more(offline_machine: OfflineMachine) -> None:
+def test_recovery_does_not_need_to_parse_the_certificates(offline_machine: OfflineMachine) -> None:
     backup_with_other_share(
         offline_machine, "bob", lambda share: share.update(certificate="of a format long forgotten")
     )
@@ -300,7 +304,7 @@ def test_d04_it_works_when_nobody_reads_these_certificates_any_more(offline_mach
         ({"certificate_hash": "00" * 32}, "bob.forged: does not contain the share that its header lists"),
     ],
 )
-def test_d05_contents_that_are_not_what_a_node_writes(
+def test_a_backup_with_malformed_share_contents_is_refused_with_the_reason(
     offline_machine: OfflineMachine, change: dict[str, Any], why: str
 ) -> None:
     backup_with_other_share(offline_machine, "bob", lambda share: share.update(change))
@@ -315,7 +319,7 @@ def backup(change: dict[str, Any], first: bytes = b"quorate-backup/1") -> bytes:
     return first + b" " + hashlib.sha256(rest).hexdigest().encode() + b"\n" + rest
 
 
-def test_what_is_no_backup_or_a_newer_one_is_refused(tmp_path: Path) -> None:
+def test_an_invalid_or_newer_backup_file_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "file"
     path.write_bytes(backup({"cost": 20}))
     assert len(list(BackupFile(path, "file").parts())) == 1
@@ -365,7 +369,7 @@ def test_files_of_two_vaults_give_the_keys_of_both(tmp_path: Path) -> None:
     assert unused.message.startswith("holds shares of a and b and c and others, but no share of")
 
 
-def test_a_key_has_a_text_only_for_programs_that_make_its_children() -> None:
+def test_a_child_key_is_encoded_only_in_the_format_of_its_derivation_rule() -> None:
     texts = {"extended private key", "for Cobo's tools"}
     root = PrivateKey("ed25519", 7, bytes(32))
     assert texts <= {*root.texts()}
@@ -384,7 +388,7 @@ def test_each_file_needs_its_password_in_the_list(
     assert offline_machine.run("verify", "alice", "bob", passwords=spaced).returncode == 0
 
 
-def test_whoever_mistypes_a_password_is_asked_again(
+def test_a_mistyped_password_is_prompted_for_again(
     offline_machine: OfflineMachine, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     typed = iter(["password of bob", "password of alice", "password of bob"])
@@ -409,7 +413,7 @@ def test_two_backups_of_one_holder_count_once(offline_machine: OfflineMachine) -
     assert "BAD     alice.copy: holds the same share as alice" in done.stdout
 
 
-def test_it_imports_the_standard_library_and_its_neighbour_only() -> None:
+def test_the_recovery_program_imports_only_the_standard_library_and_the_verifier() -> None:
     tree = ast.parse(Path(str(quorate_recover.__file__)).read_text(), feature_version=(3, 9))
     imported = set()
     for node in ast.walk(tree):
@@ -423,7 +427,7 @@ def test_it_imports_the_standard_library_and_its_neighbour_only() -> None:
     }
 
 
-def test_the_cipher_is_that_of_its_specification() -> None:
+def test_decryption_matches_the_xchacha20_poly1305_vector() -> None:
     """draft-irtf-cfrg-xchacha-03, A.3.1."""
     text = (
         b"Ladies and Gentlemen of the class of '99: If I could offer you only one tip for the future, "
@@ -450,7 +454,9 @@ def test_the_cipher_agrees_with_libsodium(size: int) -> None:
     assert quorate_recover.decrypt(key, nonce + sealed, b"label") == text
 
 
-def test_the_second_line_alone_tells_what_belongs_together(offline_machine: OfflineMachine) -> None:
+def test_a_backups_second_line_gives_vault_epoch_index_and_threshold_in_the_clear(
+    offline_machine: OfflineMachine,
+) -> None:
     line = json.loads((offline_machine.folder / "bob").read_bytes().splitlines()[1])
     (only,) = line["sets"]
     assert (only["vault_id"], only["epoch"], only["index"], only["threshold"]) == (VAULT, 2, 2, 2)

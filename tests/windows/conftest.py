@@ -1,4 +1,4 @@
-"""The fixtures of bin/windows."""
+"""The fixtures of bin/campaign windows."""
 
 import pytest
 

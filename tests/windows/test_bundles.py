@@ -49,7 +49,7 @@ def join_and_quit(home, process):
 
 
 @pytest.mark.campaign
-def test_the_linux_bundle(tmp_path):
+def test_the_linux_bundle_passes_its_self_test_joins_and_installs_a_user_unit(tmp_path):
     folder = install("linux", tmp_path)
     with closing(Computer(tmp_path / "home")) as computer:
         for command in ("--help", "self-test"):
@@ -67,7 +67,7 @@ def test_the_linux_bundle(tmp_path):
 
 
 @pytest.mark.campaign
-def test_the_windows_bundle(windows, tmp_path):
+def test_the_windows_bundle_joins_uses_dpapi_and_installs_a_scheduled_task(windows, tmp_path):
     folder = install("windows", windows.drive)
     assert list(folder.rglob(WINE_ONLY_DLL)) == []
     for command, text in (("--help", "change-password"), ("self-test", "DPAPI kept a key")):

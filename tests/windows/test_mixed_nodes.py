@@ -57,7 +57,7 @@ def refresh(stack, vault_id, group_id, epoch):
     wait_for_epoch(stack, group_id, MAIN, epoch)
 
 
-def test_keygen_signatures_refresh_backup_restore_and_recovery(stack, windows, tmp_path):
+def test_a_windows_node_completes_keygen_signing_refresh_restore_and_recovery(stack, windows, tmp_path):
     bob = stack.nodes["bob"]
     assert bob.key_file.read_text().startswith("quorate-key-store/1 DPAPI ")
     vault_id, group_id = stack.main_key("mixed", MAIN, threshold=3)

@@ -54,7 +54,9 @@ def listed(*, chain: str, **wanted: Any) -> dict[str, Any]:
         ("cosmos", "", "m/44h/118h/0h/0", ["cosmos19rl4cm2hmr8afy4kldpxz3fka4jguq0auqdal4"]),
     ],
 )
-def test_published_addresses(chain: str, type: str, account: str, expected: list[str]) -> None:
+def test_listed_addresses_match_the_published_wallet_vectors(
+    chain: str, type: str, account: str, expected: list[str]
+) -> None:
     """These wallets have hardened steps, so the list begins below them."""
     master = hd_keys.derive_master_key(hd_keys.mnemonic_to_seed(MNEMONIC))
     above = hd_keys.derive_key(master, hd_keys.parse_hardened_path(account)).public
@@ -62,7 +64,7 @@ def test_published_addresses(chain: str, type: str, account: str, expected: list
     assert [each["address"] for each in answer["addresses"]] == expected
 
 
-def test_the_published_address_on_solana() -> None:
+def test_the_solana_address_matches_the_published_wallet_vector() -> None:
     """Of the same mnemonic; no list has it, since all steps to it are hardened."""
     path = hd_keys.parse_hardened_path("m/44h/501h/0h/0h")
     key = SigningKey(
@@ -71,7 +73,7 @@ def test_the_published_address_on_solana() -> None:
     assert ADDRESS_TYPES["sol"]["ed25519"].address(key) == "HAgk14JpMQLgt6rVgv7cBQFJWFto5Dqxi472uT3DKpqk"
 
 
-def test_an_ed25519_child_as_an_independent_implementation_derives_it() -> None:
+def test_a_listed_ed25519_child_matches_an_independent_implementation() -> None:
     # tests/mpc/test_xpub.py: the key at m/44/501/0/0/19.
     key = bytes.fromhex("15d21ccd7ee42959562fc8aa63224c8851fb3ec85a3faf66040d380fb9738673")
     root = ExtendedPublicKey("ed25519", key, bytes(range(32)))
@@ -80,7 +82,7 @@ def test_an_ed25519_child_as_an_independent_implementation_derives_it() -> None:
     assert answer["addresses"] == [{"path": "m/44/501/0/0/19", "address": b58encode(child)}]
 
 
-def test_solana_has_cobos_children_too() -> None:
+def test_solana_addresses_can_be_listed_by_the_cobo_derivation_rule() -> None:
     (row,) = listed(chain="sol", type="ed25519-cobo", first=3, count=1)["addresses"]
     theirs = ExtendedPublicKey("ed25519", ED_ROOT.key, ED_ROOT.chain_code, rule=COBO)
     assert row == {"path": "m/44/501/3", "address": b58encode(theirs.derive((44, 501, 3)).key)}
@@ -91,7 +93,9 @@ def test_solana_has_cobos_children_too() -> None:
 @pytest.mark.parametrize(
     ("chain", "network"), [("btc", "main"), ("btc-test", "test"), ("btc-regtest", "regtest")]
 )
-def test_another_library_watches_the_same_addresses(chain: str, network: str, type: str) -> None:
+def test_an_independent_library_derives_the_same_addresses_from_the_descriptors(
+    chain: str, network: str, type: str
+) -> None:
     answer = listed(chain=chain, type=type, first=5, count=2)
     both, *single = map(Descriptor.from_string, answer["descriptors"])
     origin = both.keys[0].origin
@@ -106,7 +110,7 @@ def test_another_library_watches_the_same_addresses(chain: str, network: str, ty
 
 
 @pytest.mark.parametrize(("chain", "network"), [("btc", "main"), ("btc-test", "test")])
-def test_electrum_is_told_what_a_key_is_for(chain: str, network: str) -> None:
+def test_the_electrum_xpub_has_the_prefix_of_its_address_type(chain: str, network: str) -> None:
     for type, mark in (("p2wpkh", "zpub"), ("p2sh-p2wpkh", "ypub"), ("p2pkh", "xpub"), ("p2tr", "")):
         both = listed(chain=chain, type=type)["descriptors"][0]
         key = electrum_xpub(both, type)
@@ -117,12 +121,12 @@ def test_electrum_is_told_what_a_key_is_for(chain: str, network: str) -> None:
         assert bool(key) == bool(mark)
 
 
-def test_the_checksum_of_a_descriptor() -> None:
+def test_the_descriptor_checksum_matches_its_known_answer() -> None:
     # BIP 380, test vectors.
     assert with_checksum("raw(deadbeef)") == "raw(deadbeef)#89f8spxm"
 
 
-def test_usual_paths() -> None:
+def test_each_chain_defaults_to_its_standard_derivation_path() -> None:
     first = {chain: listed(chain=chain, count=1)["addresses"][0]["path"] for chain in ADDRESS_TYPES}
     assert first == {
         "btc": "m/84/0/0/0/0",
@@ -155,13 +159,15 @@ def test_usual_paths() -> None:
         ("path", {"chain": "btc", "path": "m" + "/0" * 254}),
     ],
 )
-def test_what_cannot_be_listed_is_refused_by_name(field: str, wanted: dict[str, Any]) -> None:
+def test_an_invalid_address_query_is_refused_with_the_name_of_the_field(
+    field: str, wanted: dict[str, Any]
+) -> None:
     with pytest.raises(WireError) as refused:
         listed(**wanted)
     assert refused.value.field == field
 
 
-def test_the_last_address_there_is() -> None:
+def test_the_highest_index_at_the_maximum_depth_can_be_listed() -> None:
     (row,) = listed(chain="btc", path="m" + "/0" * 253, first=2**31 - 1, count=1)["addresses"]
     assert row["path"].endswith(f"/0/{2**31 - 1}")
 

@@ -1,4 +1,4 @@
-"""Tests of audit log checkpoints and the nodes' signed statements about them: every field is signed (D07)."""
+"""Tests of audit log checkpoints and the nodes' signed statements about them: every field is signed."""
 
 from dataclasses import replace
 from typing import Any
@@ -20,13 +20,13 @@ from wire.codec.fields import WireError
 
 
 @pytest.mark.parametrize("made", [checkpoint(), checkpoint(8, bytes([1]) * 32)])
-def test_a_checkpoint_survives_its_file(made: Checkpoint) -> None:
+def test_a_checkpoint_round_trips_through_json(made: Checkpoint) -> None:
     assert Checkpoint.from_json(made.to_json()) == made
     assert parse_checkpoint(canonical_bytes(made.to_json())) == made
 
 
 @pytest.mark.parametrize("word", [witness(), witness(FORK, checkpoint(5))])
-def test_a_word_survives_and_its_checkpoint_can_be_taken_from_it(word: WitnessStatement) -> None:
+def test_a_witness_statement_round_trips_and_yields_its_checkpoint(word: WitnessStatement) -> None:
     assert WitnessStatement.from_json(word.to_json()) == word
     assert word.verify(bytes(WITNESS.verify_key))
     assert not word.verify(bytes(COORDINATOR_KEY.verify_key))
@@ -44,7 +44,7 @@ def test_a_word_survives_and_its_checkpoint_can_be_taken_from_it(word: WitnessSt
         {"time": 1},
     ],
 )
-def test_every_field_of_a_word_is_signed(change: dict[str, Any]) -> None:
+def test_every_field_of_a_witness_statement_is_signed(change: dict[str, Any]) -> None:
     assert not replace(witness(FORK, checkpoint(5)), **change).verify(bytes(WITNESS.verify_key))
 
 
@@ -59,7 +59,7 @@ def test_a_file_that_is_too_large_is_refused_unread() -> None:
         parse_checkpoint(b" " * 5000)
 
 
-def test_digests_lead_from_one_hash_to_the_next() -> None:
+def test_a_checkpoint_is_a_fork_unless_the_digests_extend_the_earlier_hash_to_it() -> None:
     digests = [bytes([n]) * 32 for n in range(3)]
     end = extend_hash_chain(bytes(32), digests)
     assert compare_checkpoints(checkpoint(), checkpoint(10, end), digests) == SEEN

@@ -47,7 +47,7 @@ def notes() -> HandshakeNotes:
     )
 
 
-def test_round_trips() -> None:
+def test_every_signed_object_round_trips() -> None:
     assert HolderCard.from_json(card("alice").to_json()) == card("alice")
     assert Manifest.parse(ROSTER.encode()) == ROSTER
     assert TrustAnchor.parse(anchor().encode()) == anchor()
@@ -90,13 +90,13 @@ def test_r7_a_card_changed_after_signing_is_refused(field: str) -> None:
         HolderCard.from_json(value)
 
 
-def test_p04_r7_one_identity_under_two_holders_makes_the_manifest_invalid() -> None:
+def test_r7_one_identity_under_two_holders_makes_the_manifest_invalid() -> None:
     twice = replace(ROSTER, holders=(card("alice"), card("bob"), card("alice")))
     with pytest.raises(WireError, match="same node_id"):
         Manifest.parse(twice.encode())
 
 
-def test_manifest_indices_and_counts_are_checked() -> None:
+def test_a_manifest_with_invalid_indices_or_counts_is_refused() -> None:
     value = ROSTER.to_json()
     value["holders"][0]["index"], value["holders"][1]["index"] = 2, 1
     with pytest.raises(WireError, match="index"):
@@ -137,7 +137,7 @@ def test_r9_an_approval_covers_each_of_its_fields(changes: dict[str, Any]) -> No
     assert not replace(approval("alice", DIGEST), **changes).verify(card("alice").signing_key)
 
 
-def test_p18_a_malleated_signature_is_refused() -> None:
+def test_a_malleated_signature_is_refused() -> None:
     order = 2**252 + 27742317777372353535851937790883648493
     signed = approval("alice", DIGEST)
     s = int.from_bytes(signed.signature[32:], "little") + order
@@ -172,7 +172,7 @@ def test_r28_a_set_statement_covers_each_of_its_fields(changes: dict[str, Any]) 
 @pytest.mark.parametrize(
     "changes", [{"state": "prepared"}, {"epoch": 0}, {"epoch": 2**32}, {"extra": 1}, {"v": 2}], ids=str
 )
-def test_a_set_statement_has_one_form(changes: dict[str, Any]) -> None:
+def test_a_malformed_set_statement_is_refused(changes: dict[str, Any]) -> None:
     with pytest.raises(WireError):
         SignedSetStatement.from_json(set_statement("alice").to_json() | changes)
 
@@ -209,7 +209,7 @@ def test_r5_an_introduction_covers_each_of_its_fields(changes: dict[str, Any]) -
     ],
     ids=lambda changes: next(iter(changes)),
 )
-def test_r5_an_introduction_has_one_form(changes: dict[str, Any]) -> None:
+def test_r5_a_malformed_introduction_is_refused(changes: dict[str, Any]) -> None:
     document = introduction("alice", NEW, DIGEST).to_json()
     assert SignedIntroduction.from_json(document).to_json() == document
     with pytest.raises(WireError):
@@ -232,7 +232,7 @@ def test_r5_an_introduction_has_one_form(changes: dict[str, Any]) -> None:
         ("v", True),
     ],
 )
-def test_notes_of_a_stranger_are_read_strictly(field: str, value: Any) -> None:
+def test_malformed_handshake_notes_are_refused(field: str, value: Any) -> None:
     document = json.loads(notes().encode()) | {field: value}
     with pytest.raises(WireError, match=rf"notes\.{field}"):
         HandshakeNotes.parse(canonical_bytes(document))
@@ -243,7 +243,7 @@ def test_notes_must_be_canonical_bytes() -> None:
         HandshakeNotes.parse(json.dumps(json.loads(notes().encode()), indent=1).encode())
 
 
-def test_r6_every_field_of_an_anchor_is_in_its_words() -> None:
+def test_r6_the_anchor_fingerprint_changes_with_every_field() -> None:
     other_key = replace(anchor().root_keys[0], chain_code=bytes(32))
     changed = [
         {"organisation_id": "another"},
@@ -272,7 +272,7 @@ def test_r6_every_field_of_an_anchor_is_in_its_words() -> None:
     ],
     ids=str,
 )
-def test_an_anchor_has_one_form(changes: dict[str, Any]) -> None:
+def test_a_malformed_anchor_is_refused(changes: dict[str, Any]) -> None:
     with pytest.raises(WireError, match=next(iter(changes))):
         TrustAnchor.parse(canonical_bytes(anchor().to_json() | changes))
 
@@ -288,7 +288,7 @@ def test_an_anchor_has_one_form(changes: dict[str, Any]) -> None:
     ],
     ids=["intent", "manifest", "policy", "notes", "anchor"],
 )
-def test_r8_true_is_not_version_1(parse: Any, text: bytes) -> None:
+def test_r8_a_boolean_true_is_refused_as_a_version_number(parse: Any, text: bytes) -> None:
     """It equals 1 in Python; taken for it, one intent had two texts and two digests."""
     with pytest.raises(WireError, match="version"):
         parse(canonical_bytes({**json.loads(text), "v": True}))

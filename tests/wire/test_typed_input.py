@@ -72,7 +72,7 @@ def test_a_pasted_evm_address_is_accepted(pattern):
         (f"ethereum:{EVM}", "chain 137", EVM),
     ],
 )
-def test_an_address_is_spelled_as_in_effects(text, chain, address):
+def test_a_typed_address_is_normalized_to_the_form_that_decoders_use(text, chain, address):
     assert parse_address(text, chain) == address
 
 
@@ -171,7 +171,7 @@ def test_an_amount_is_refused_with_the_cause(text, cause):
         parse_amount(text, 2)
 
 
-def test_a_known_decimal_separator_settles_an_amount():
+def test_a_known_decimal_separator_resolves_an_ambiguous_amount():
     assert (parse_amount("1,250", 2, "."), parse_amount("1,250", 2, ",")) == (125_000, 125)
     with pytest.raises(UserInputError, match="does not use the decimal comma"):
         parse_amount("1.5", 2, ",")
@@ -186,7 +186,7 @@ def test_a_symbol_is_found_in_any_case_unless_that_is_ambiguous():
         parse_symbol("DOGE", known)
 
 
-def test_a_name_has_one_form():
+def test_a_name_is_normalized_and_control_characters_are_refused():
     assert normalize_name(unicodedata.normalize("NFD", " Zoë\u00a0\tO\u2019Neil\u200b ")) == "Zoë O'Neil"
     assert normalize_name("株式会社\u3000サンプル") == "株式会社 サンプル"
     with pytest.raises(UserInputError, match="control character"):
@@ -199,7 +199,7 @@ def test_an_amount_that_looks_like_another_or_comes_from_two_cells_is_refused(te
         parse_amount(text, 2)
 
 
-def test_an_amount_may_have_the_digits_of_any_one_script_and_the_end_of_its_cell():
+def test_an_amount_may_use_non_latin_digits_and_surrounding_whitespace():
     assert {parse_amount(text, 0) for text in ("\u0661\u0660\u0665", "\t105\r\n")} == {105}
 
 

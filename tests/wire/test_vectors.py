@@ -24,12 +24,12 @@ def generated_vectors():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", PUBLISHED)
-def test_published_vectors(generated_vectors, name: str) -> None:
+def test_generated_vectors_equal_the_published_ones(generated_vectors, name: str) -> None:
     """Another value is another protocol: nodes and backups of before would not know it."""
     assert generated_vectors[name] == PUBLISHED[name]
 
 
-def test_none_is_left_out(generated_vectors) -> None:
+def test_generated_and_published_vectors_have_the_same_names(generated_vectors) -> None:
     assert set(generated_vectors) == set(PUBLISHED)
 
 
@@ -42,7 +42,7 @@ def test_a_published_value_is_never_written_over(tmp_path: Path) -> None:
     assert json.loads(file.read_text()) == {"a": 1, "b": 2}
 
 
-def test_the_verifier_computes_the_same() -> None:
+def test_the_verifier_computes_the_published_hashes() -> None:
     documents = PUBLISHED["documents"]
     for name in ("manifest", "policy"):
         text, expected = documents[name]["text"], documents[name]["hash"]

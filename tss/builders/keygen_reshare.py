@@ -120,7 +120,7 @@ def build_recovery(params: RequestParams) -> Draft:
 
 
 def build_refresh(params: RequestParams) -> Draft:
-    """Draft a key share refresh with the same holders and threshold. Every holder must approve (test 37)."""
+    """Draft a key share refresh with the same holders and threshold. Every holder must approve."""
     if params.holders or params.threshold is not None:
         raise invalid(
             "threshold",

@@ -20,7 +20,7 @@ class ForeignEnvelopeError(ItemRefused):
 
 def check_envelope(context: SessionContext | SigningContext, index: int, envelope: Envelope) -> None:
     """Raise ItemRefused unless the session accepts this envelope from participant `index`."""
-    # N04: a node may submit only its own messages.
+    # A node may submit only its own messages.
     if envelope.sender != index:
         raise ForeignEnvelopeError(
             "foreign_sender",

@@ -90,8 +90,7 @@ def read_start_contexts(requests: Sequence[TssRequest]) -> Batched[list[StartCon
 def start_request(request_id: str) -> datetime | None:
     """Start an approved request and notify its nodes. Return the time of the next try if it must wait."""
     [(vault_id, type)] = TssRequest.objects.filter(pk=request_id).values_list("vault", "type")
-    # The lock orders a governance change either before these reads or after the start, never between them
-    # (P12).
+    # The lock orders a governance change either before these reads or after the start, never between them.
     lock = vaults.lock_vault_shared_sql if type == RequestType.SIGN else vaults.lock_vault_sql
     return retry_on_conflict(request_id, _start_if_approved, locks=lock(vault_id))
 

@@ -196,7 +196,7 @@ def _load_threshold(certificate_hash: str) -> int:
 
 
 def is_restore_test_overdue(drilled_at: datetime | None) -> bool:
-    """Return whether a node's last restore test is missing or too old to trust its backup (D06)."""
+    """Return whether a node's last restore test is missing or too old to trust its backup."""
     return drilled_at is None or drilled_at < get_restore_test_cutoff()
 
 

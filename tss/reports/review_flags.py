@@ -1,4 +1,4 @@
-"""Warnings for open requests whose requester or approvers have since lost their rights (A15).
+"""Warnings for open requests whose requester or approvers have since lost their rights.
 
 A flag revokes nothing. An approval is the signature of a node in the signed roster, and no account change at
 the coordinator can undo it. A user who doubts it must cancel the request or have the holder withdraw.

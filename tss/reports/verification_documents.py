@@ -138,7 +138,7 @@ def build_export_package(request: TssRequest) -> responses.ExportPackage:
 def serialize_decisions(request: TssRequest) -> responses.Approvals:
     """Return the holders' signed decisions on the request, and the nodes' refusals.
 
-    A decision's `flag` says why the approval should be reviewed (A15), and is usually "".
+    A decision's `flag` says why the approval should be reviewed, and is usually "".
     """
     names = get_voter_names(request)
     flagged = {node_id: flag["code"] for flag in list_review_flags(request) for node_id in flag["node_ids"]}

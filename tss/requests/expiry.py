@@ -56,7 +56,7 @@ def expire_overdue(limit: int = 200) -> None:
 
 
 def recheck_requests(vault: Vault) -> None:
-    """Mark the vault's waiting requests Unsatisfiable if their preconditions no longer hold (P12, P13).
+    """Mark the vault's waiting requests Unsatisfiable if their preconditions no longer hold.
 
     Call it last in the transaction that changed the vault, before the audit event.
     """

@@ -95,7 +95,7 @@ def _list_named_sets(request: TssRequest, intent: Intent) -> dict[str, tuple[str
 
 
 def _find_share_set_problem(request: TssRequest, intent: Intent, vault: VaultState) -> str:
-    """Return a reason if a share set that the intent names has been superseded, else "" (test 47)."""
+    """Return a reason if a share set that the intent names has been superseded, else ""."""
     named = _list_named_sets(request, intent)
     active = dict(vault.active_sets)
     if intent.type == RequestType.ERASE:
@@ -159,7 +159,7 @@ def _find_freeze_problem(request: TssRequest, vault: VaultState) -> str:
 
 
 def _find_policy_problem(request: TssRequest, vault: VaultState) -> str:
-    # P12: an approval is valid only under the policy that the intent names.
+    # An approval is valid only under the policy that the intent names.
     unchanged = vault.policy == request.policy
     return "" if unchanged else "the vault policy has changed since the request was created"
 
@@ -167,7 +167,7 @@ def _find_policy_problem(request: TssRequest, vault: VaultState) -> str:
 def _find_roster_problem(request: TssRequest, intent: Intent) -> str:
     """Return a reason if the target roster is outdated, else "".
 
-    The holders that are being replaced must be exactly those that the intent replaces (P13), and the roster
+    The holders that are being replaced must be exactly those that the intent replaces, and the roster
     must list every holder's latest card (R7).
     """
     if not intent.makes_shares:

@@ -35,7 +35,7 @@ def request_due_refreshes(limit: int = 100) -> None:
 
 
 def _request_refresh(group: Group) -> None:
-    """Create the group's Refresh request, once per period however many sweepers run (T06).
+    """Create the group's Refresh request, once per period however many sweepers run.
 
     Only the sweeper that advances `next_refresh_at` creates the request.
     """

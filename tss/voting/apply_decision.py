@@ -35,7 +35,7 @@ from wire.node_api.node_request_signature import MAX_SKEW_MS
 T = TypeVar("T")
 logger = logging.getLogger(__name__)
 
-# These fields hold a passkey's proof. A different proof of the same vote is not a second vote (P18).
+# These fields hold a passkey's proof. A different proof of the same vote is not a second vote.
 _PASSKEY_PROOF_FIELDS = {"authenticator_data", "client_data", "signature"}
 # A withdrawal overwrites these fields of the approval.
 _WITHDRAWAL_FIELDS = ("decision", "reason", "signed", "early", "received_at")
@@ -193,7 +193,7 @@ def _approve(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> Non
 
 
 def _withdraw(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> None:
-    """Apply a withdrawal, which takes effect immediately as long as the request has not started (P15)."""
+    """Apply a withdrawal, which takes effect immediately as long as the request has not started."""
     actor, reason = ballot.actor, _format_reason(voter, "approval withdrawn", ballot.reason)
     notify_nodes.wake_holders(request)
     if problem := find_unsatisfiable_reason(request):
@@ -216,7 +216,7 @@ def _record_decision_event(request: TssRequest, kind: str, voter: Voter, ballot:
 def _check_open(request: TssRequest, decision: str) -> None:
     """Raise ItemRefused if the request no longer accepts this decision.
 
-    After a ceremony has started, nobody can reject or withdraw (P15). Further approvals are still accepted,
+    After a ceremony has started, nobody can reject or withdraw. Further approvals are still accepted,
     because their holders may replace a dealer in the next attempt (R21).
     """
     may_be_retried = request.state == State.RUNNING or (request.state == State.FAILED and request.retryable)

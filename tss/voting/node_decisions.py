@@ -175,7 +175,7 @@ def accept_refusal(*, node: Node, value: Json) -> None:
 def require_voter(node: Node, digest: bytes) -> Voter:
     """Return the node's `Voter` row for the request with this digest. Raises ItemRefused if it has no vote.
 
-    A node that is not part of the request cannot tell whether the request exists (P08).
+    A node that is not part of the request cannot tell whether the request exists.
     """
     return _check_can_vote(next(iter(_VOTER(node=node.pk, digest=digest.hex())), None), node)
 
@@ -201,7 +201,7 @@ def require_voter_card(voter: Voter) -> HolderCard:
 def _report_bad_signature(voter: Voter, approval: wire_approval.NodeApproval) -> ItemRefused:
     """Audit a decision whose signature is invalid, and return the error for it.
 
-    A valid signature over another request's digest raises an alarm, because somebody has replayed it (P02).
+    A valid signature over another request's digest raises an alarm, because somebody has replayed it.
     """
     other = _find_signed_request(voter, approval)
     if other is None:

@@ -67,7 +67,7 @@ def accept_passkey_vote(*, actor: Actor, node: Node, value: Json, on_counted: Ca
 def _report_invalid_vote(voter: Voter, approval: PasskeyApproval, error: PasskeyError) -> ItemRefused:
     """Audit an invalid passkey vote, and return the error for it.
 
-    A valid vote for another request raises an alarm, because somebody has replayed it (P02).
+    A valid vote for another request raises an alarm, because somebody has replayed it.
     """
     other = _find_signed_request(voter, approval) if error.code == "wrong_challenge" else None
     if throttle.should_record((voter.node_id, "passkey", other or error.code)):

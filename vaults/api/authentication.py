@@ -170,7 +170,7 @@ def _check_usable(api_key: ApiKey, request: ASGIRequest) -> None:
     """Raise ServiceError 2024 if the API key may not be used for this request.
 
     That is the case if it is revoked or expired, if the client's IP address is not allowed, or if its member
-    is disabled (A15). Reads `member` and the member's user.
+    is disabled. Reads `member` and the member's user.
     """
     if api_key.revoked_at is not None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "The API key has been revoked.")

@@ -1,6 +1,6 @@
 """Typed access to the fields of a JSON request body. Each error names the path of the invalid field.
 
-Unknown fields are ignored and never applied, because SDKs may send fields that Quorate does not know (A11).
+Unknown fields are ignored and never applied, because SDKs may send fields that Quorate does not know.
 The nested objects of native requests reject unknown fields, because a misspelled field there would change the
 meaning of the request.
 """

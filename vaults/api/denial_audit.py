@@ -12,7 +12,7 @@ from vaults.models import ApiKey
 def is_denial(error: ServiceError) -> bool:
     """Return whether the error is audited as a denial: a 403, or a 404 for an object.
 
-    The audit event is the same whether the object belongs to another organisation or does not exist (A01).
+    The audit event is the same whether the object belongs to another organisation or does not exist.
     """
     return error.code in (ErrorCode.FORBIDDEN, ErrorCode.NOT_FOUND)
 

@@ -103,7 +103,7 @@ def run_once(
     """Run `handler` and store its response in the same transaction, or return the response stored earlier.
 
     `check` raises an exception if the client lacks permission, so that only a client that still has it gets a
-    stored response (A15). `handler` receives the result of `read`, which runs in the first round trip.
+    stored response. `handler` receives the result of `read`, which runs in the first round trip.
 
     A repeat that arrives while the first request is running waits for it at the unique constraint. Error
     responses are stored too, so that a rejected request cannot succeed when it is replayed after something

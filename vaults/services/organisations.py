@@ -133,7 +133,7 @@ def set_email(*, actor: Actor, user: User, email: str) -> User:
 
 
 def set_enabled(*, actor: Actor, user: User, enabled: bool) -> User:
-    """Enable or disable a user. A disabled user's sessions and API keys fail from their next request (A15).
+    """Enable or disable a user. A disabled user's sessions and API keys fail from their next request.
 
     The user's nodes keep working, because the holders control them. What they have signed stays valid, and
     `tss.reports.review_flags` warns about it. The user's unused enrolment codes expire.

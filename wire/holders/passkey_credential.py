@@ -75,7 +75,7 @@ class PasskeyCredential(Record):
 
         Ed25519 is verified strictly, RS256 uses PKCS #1 v1.5, and ES256 must be strict DER over SHA-256. Both
         high and low s are accepted, because authenticators produce either. That is safe, because a vote
-        counts once whatever its bytes are (P18).
+        counts once whatever its bytes are.
         """
         if self.algorithm == EDDSA:
             return verify_signature(self.public_key, message, signature)

@@ -15,7 +15,7 @@ _TAG = "quorate/export-key/v1"
 
 @dataclass(frozen=True)
 class ExportRecipient(Record):
-    """The node that alone can decrypt an exported key (N20).
+    """The node that alone can decrypt an exported key.
 
     `signing_key` and `encryption_key` are the identity keys of a node that every voter has pinned. `key` is
     that node's X25519 key for this single export. `signature` is made with `signing_key`, so that nobody can

@@ -392,7 +392,7 @@ class AddressBook(Record):
     def find_lookalike(self, address: str) -> NamedRecipient | NamedContract | None:
         """Return an entry whose address differs from `address` but begins and ends alike, or None.
 
-        Such an address was probably made for an address poisoning attack (A13).
+        Such an address was probably made for an address poisoning attack.
         """
         entry = self._index.entries_by_ends.get(_address_ends(address))
         return entry if entry and entry.address != address else None

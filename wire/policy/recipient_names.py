@@ -1,4 +1,4 @@
-"""The rules for the names of recipients in an address book (A13).
+"""The rules for the names of recipients in an address book.
 
 A name can be written in any script. It must not pass for another name, for an address, or for another part of
 the sentence in which approvers read it.

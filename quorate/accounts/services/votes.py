@@ -266,7 +266,7 @@ def _voting_holders(user: User, request_id: str, node_id: str) -> list[VotingHol
     """Return the user's holders that vote on the request, or only `node_id` if it is given.
 
     Raises AccountError 403 if there are none. Raises 404 if the user has no voting role in the request's
-    organisation, so that outsiders cannot tell whether the request exists (P08).
+    organisation, so that outsiders cannot tell whether the request exists.
     """
     request = TssRequest.objects.filter(pk=request_id).first()
     members = Member.objects.filter(user=user, role__in=VOTING_ROLES).select_related("organisation")

@@ -19,7 +19,7 @@ from wire.holders.passkey_credential import EDDSA, ES256, MAX_ID_SIZE, RS256, RS
 # The COSE identifiers of ES256, EdDSA and RS256, in order of preference.
 ALGORITHMS = (-7, -8, -257)
 _MAX_TEXT = 16_384
-# A signature must arrive soon after it was requested. After this time the user must sign again (P17).
+# A signature must arrive soon after it was requested. After this time the user must sign again.
 MAX_AGE_MS = 5 * 60 * 1000
 
 

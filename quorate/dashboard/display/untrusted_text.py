@@ -1,4 +1,4 @@
-"""Sanitising of untrusted text for display (A13).
+"""Sanitising of untrusted text for display.
 
 Templates do the HTML escaping. This module reveals characters that imitate other characters, or that reorder
 or hide the text around them.

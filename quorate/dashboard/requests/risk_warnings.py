@@ -61,7 +61,7 @@ def _node_warnings(voters: list[Voter]) -> Iterator[Risk]:
 
 
 def _backup_warnings(request: TssRequest, voters: list[Voter]) -> Iterator[Risk]:
-    """Yield warnings about the voters' shares of this key that lack a backup or a restore test (D06)."""
+    """Yield warnings about the voters' shares of this key that lack a backup or a restore test."""
     names = {voter.node_id: voter.name for voter in voters}
     held = backup_status.select_holders_with_backups().filter(
         group__vault=request.vault_id, node__in=list(names)

@@ -85,7 +85,7 @@ class NodeDatabase(Protocol):
 
 
 class StorageErrors:
-    """A context manager that turns the error of a full or failing disk into NodeError storage_failed (N14).
+    """A context manager that turns the error of a full or failing disk into NodeError storage_failed.
 
     The node reports such an error and keeps running. This is a class because a generator-based context
     manager took as long as a short statement.

@@ -2,7 +2,7 @@
 
 Every secret in the node's database is encrypted with XChaCha20-Poly1305 under the data key. The header of a
 sealed record says what the record is and where it belongs. The header is authenticated, and is compared
-before decryption, so that a record that was copied from elsewhere can be told from a damaged one (N15).
+before decryption, so that a record that was copied from elsewhere can be told from a damaged one.
 """
 
 import os

@@ -1,1 +1,1 @@
-"""The failover campaign (`bin/failover`), on the topology of docs/operators/high-availability.md."""
+"""The failover campaign (`bin/campaign failover`), on the topology of docs/operators/high-availability.md."""

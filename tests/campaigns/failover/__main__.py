@@ -37,7 +37,7 @@ alerts     critical alerts that were pending or firing"""
 
 def main() -> int:
     parser = argparse.ArgumentParser(
-        prog="bin/failover", description=__doc__, epilog=f"Cases: {', '.join(CASES)}."
+        prog="bin/campaign failover", description=__doc__, epilog=f"Cases: {', '.join(CASES)}."
     )
     parser.add_argument(
         "--only",

@@ -30,7 +30,7 @@ def test_a_foreign_script_does_not_become_the_vaults_by_claiming_a_path() -> Non
     assert KeyFinder(ROOT).find_key(PAYEE.data, [(84, 0, 0, 1, 0)]) is None
 
 
-def test_a_path_has_at_most_eight_steps_and_no_hardened_step() -> None:
+def test_no_key_is_found_at_a_hardened_path_or_one_longer_than_eight_steps() -> None:
     assert found_path((0,) * 8) == (0,) * 8
     assert found_path((0,) * 9) is None
     assert KeyFinder(ROOT).find_key(PAYEE.data, [(84, 0, HARDENED)]) is None
@@ -49,7 +49,7 @@ def test_a_path_has_at_most_eight_steps_and_no_hardened_step() -> None:
         pytest.param((84, 0, 8, 1, 0), 0, False, id="other account without an input"),
     ],
 )
-def test_change_goes_only_where_a_wallet_finds_it(
+def test_an_output_is_change_only_at_a_path_that_wallets_scan(
     path: tuple[int, ...], amount: int, is_change: bool
 ) -> None:
     inputs = [(key_at(84, 0, 0, 0, 3), BTC), (key_at(84, 0, 7, 0, 0), 600)]

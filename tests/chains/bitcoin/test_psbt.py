@@ -63,7 +63,7 @@ def psbt_sentences(psbt: PSBT, scheme: str = ECDSA) -> list[str]:
 # the BIPs
 
 
-def test_psbts_are_what_their_bips_call_them() -> None:
+def test_valid_bip_psbt_vectors_round_trip_and_invalid_ones_are_refused() -> None:
     """BIP 174, 370 and 371."""
     cases = load("vectors/psbt/psbt.json")
     assert len(cases) == 73
@@ -82,7 +82,7 @@ def test_psbts_are_what_their_bips_call_them() -> None:
 LOCK_TIMES = [0, 10000, 10000, 10000, 1657048460, 1657048460]
 
 
-def test_the_lock_time_suits_all_inputs() -> None:
+def test_the_lock_time_of_a_psbt_matches_the_bip370_vectors() -> None:
     """The six cases of BIP 370, "Determining Lock Time"."""
     cases = load("vectors/psbt/psbt.json")
     first = next(at for at, case in enumerate(cases) if case["says"] == "Case: Fallback locktime of 0")
@@ -90,7 +90,7 @@ def test_the_lock_time_suits_all_inputs() -> None:
     assert [each.transaction.lock_time for each in parsed] == LOCK_TIMES
 
 
-def test_taproots_outputs_and_digests() -> None:
+def test_taproot_output_scripts_and_sighashes_match_the_bip341_vectors() -> None:
     vectors = load("vectors/bip341/wallet-test-vectors.json")
     keys = [each for each in vectors["scriptPubKey"] if each["given"]["scriptTree"] is None]
     for case in keys:
@@ -116,7 +116,9 @@ def test_taproots_outputs_and_digests() -> None:
 
 @pytest.mark.parametrize("version", [None, 2])
 @pytest.mark.parametrize("kind", PATHS)
-def test_a_payment_is_read_and_signed_as_another_library_does(kind: str, version: int | None) -> None:
+def test_a_payments_sighash_and_final_transaction_match_an_independent_library(
+    kind: str, version: int | None
+) -> None:
     psbt, scheme = payment_psbt(kind), BIP340 if kind == "p2tr" else ECDSA
     psbt.version = version
     spend = decode_spend(psbt, scheme)
@@ -134,7 +136,7 @@ def test_a_payment_is_read_and_signed_as_another_library_does(kind: str, version
 
 
 @pytest.mark.parametrize("sighash_type", [None, 1])
-def test_every_input_of_a_mixed_payment_has_the_digest_of_another_library(sighash_type: int | None) -> None:
+def test_every_sighash_of_a_mixed_payment_matches_an_independent_library(sighash_type: int | None) -> None:
     """Legacy, BIP 143 and BIP 341 digests, with other amounts and sequences at each position."""
     coins = [Coin(BTC + at, kind, f"0/{at}") for at, kind in enumerate([*PATHS, *PATHS])]
     psbt = payment(ROOT, coins, [(7 * BTC, PAYEE), Coin(BTC - 5000, place="1/9")])
@@ -145,7 +147,7 @@ def test_every_input_of_a_mixed_payment_has_the_digest_of_another_library(sighas
         assert digests == [psbt.sighash(at, sighash_type or default) for at in positions]
 
 
-def test_inputs_of_all_kinds_are_finished_in_two_requests() -> None:
+def test_a_psbt_with_ecdsa_and_taproot_inputs_is_fully_signed_after_two_requests() -> None:
     """No scheme signs both; what the first one made is in the PSBT that the second one gets."""
     psbt = payment(ROOT, [Coin(BTC, kind) for kind in PATHS], [(4 * BTC - 5000, PAYEE)])
     first = decode_spend(psbt)
@@ -166,7 +168,7 @@ def test_inputs_of_all_kinds_are_finished_in_two_requests() -> None:
         first_scheme(base64.b64decode(whole["psbt"]), ROOT)
 
 
-def test_electrum_gets_back_what_it_built() -> None:
+def test_a_psbt_built_by_electrum_is_decoded_with_its_key_paths_and_finalized() -> None:
     """By Electrum 4.3.4, which watches the vault by an extended key alone."""
     spend = BitcoinSpend.decode(parse_psbt_input(ELECTRUM.encode(), MAX_MESSAGE_BYTES), ROOT, ECDSA)
     assert [each.path for each in (*spend.keys, *spend.change) if each] == [
@@ -204,7 +206,7 @@ def test_a_hardened_path_does_not_turn_a_payment_into_change():
     assert BitcoinSpend.decode(add_key_paths(psbt.serialize(), ROOT), ROOT, ECDSA).change == (None,)
 
 
-def test_others_signatures_are_not_waited_for() -> None:
+def test_foreign_inputs_are_skipped_and_leave_the_psbt_without_a_final_transaction() -> None:
     psbt = payment(ROOT, [Coin(BTC), Coin(BTC, "p2tr")], [(BTC, PAYEE)])
     _lose_the_path(psbt)
     assert first_scheme(psbt.serialize(), ROOT) == BIP340
@@ -230,7 +232,7 @@ def test_others_signatures_are_not_waited_for() -> None:
     ],
     ids=["binary", "base64", "cut", "quoted", "wrapped", "powershell", "hex", "shouted"],
 )
-def test_a_psbt_is_read_as_it_was_saved(saved: Callable[[bytes], bytes]) -> None:
+def test_a_psbt_parses_the_same_in_every_supported_file_encoding(saved: Callable[[bytes], bytes]) -> None:
     for psbt in (payment_psbt(), payment_psbt("p2tr")):
         assert (
             parse_psbt_input(saved(psbt.serialize()), MAX_MESSAGE_BYTES)
@@ -239,12 +241,12 @@ def test_a_psbt_is_read_as_it_was_saved(saved: Callable[[bytes], bytes]) -> None
 
 
 @pytest.mark.parametrize("text", [b"", b"cHNid", b"0x1234", "bitc\u00f6in".encode(), b"\xff"])
-def test_what_is_no_psbt_is_called_so(text: bytes) -> None:
+def test_input_that_is_not_a_psbt_is_refused(text: bytes) -> None:
     with pytest.raises(DecodeError, match="is not a PSBT"):
         parse_psbt_input(text, MAX_MESSAGE_BYTES)
 
 
-def test_nobody_may_add_to_what_is_signed() -> None:
+def test_signing_clears_the_flags_that_allow_adding_inputs_and_outputs() -> None:
     """PSBT_GLOBAL_TX_MODIFIABLE of BIP 370."""
     psbt = payment_psbt()
     psbt.version = 2
@@ -254,7 +256,7 @@ def test_nobody_may_add_to_what_is_signed() -> None:
     assert Psbt.parse(base64.b64decode(finished["psbt"])).common[b"\x06"] == b"\x04"
 
 
-def test_taproots_signature_says_all_where_that_is_asked_for() -> None:
+def test_a_taproot_signature_ends_in_sighash_all_if_the_input_requests_it() -> None:
     psbt = payment_psbt("p2tr")
     psbt.inputs[0].sighash_type = 1
     spend = decode_spend(psbt, BIP340)
@@ -263,7 +265,7 @@ def test_taproots_signature_says_all_where_that_is_asked_for() -> None:
     assert sent.inputs[0].witness == (SIGNATURE.signature + b"\x01",)
 
 
-def test_every_input_and_output_is_there_to_read() -> None:
+def test_the_decoded_text_lists_every_input_and_output() -> None:
     assert decode_spend(payment_psbt()).text.splitlines() == [
         "Input 0: 1.00000000 BTC, bc1qpy0mkvcc0259t03azp8lt8nwrrm9hujcwq7hqp"
         " (belongs to this vault, m/84/0/0/0/3)",
@@ -279,7 +281,9 @@ def test_every_input_and_output_is_there_to_read() -> None:
     ids=["none", "another", "the account's"],
 )
 @pytest.mark.parametrize("kind", PATHS)
-def test_keys_are_found_whatever_program_names_them(kind: str, fingerprint: bytes, steps: int | None) -> None:
+def test_vault_keys_are_recognized_with_other_fingerprints_and_shortened_paths(
+    kind: str, fingerprint: bytes, steps: int | None
+) -> None:
     psbt = payment_psbt(kind)
     for scope in (*psbt.inputs, psbt.outputs[1]):
         for each in scope.bip32_derivations.values():
@@ -290,7 +294,7 @@ def test_keys_are_found_whatever_program_names_them(kind: str, fingerprint: byte
 
 
 @pytest.mark.parametrize("kind", PATHS)
-def test_who_knows_addresses_alone_need_not_say_where_the_keys_are(kind: str) -> None:
+def test_missing_key_paths_are_added_for_addresses_within_the_search_limit(kind: str) -> None:
     last = ADDRESS_SEARCH_LIMIT - 1
     for place, found in ((f"0/{last}", True), (f"1/{last}", True), (f"0/{last + 1}", False)):
         coins = [Coin(BTC, kind, place), Coin(BTC, "p2wpkh" if kind == "p2tr" else "p2tr", place)]
@@ -309,11 +313,11 @@ def test_who_knows_addresses_alone_need_not_say_where_the_keys_are(kind: str) ->
         assert add_key_paths(asked, ROOT) == asked
 
 
-def test_a_path_has_eight_steps_at_most() -> None:
+def test_an_input_with_a_path_of_eight_steps_is_accepted() -> None:
     assert decode_spend(payment(ROOT, [Coin(BTC, path="m" + "/0" * 8)], [(BTC, PAYEE)])).signing_items
 
 
-def test_coins_of_test_networks_are_called_so() -> None:
+def test_a_testnet_payment_is_described_as_test_btc() -> None:
     psbt = payment(ROOT, [Coin(BTC, path="m/84/1/0/0/0")], [(BTC, PAYEE)])
     paid, _ = psbt_sentences(psbt)
     assert paid.startswith(
@@ -335,7 +339,7 @@ def decode_replacement(
 
 @pytest.mark.parametrize("version", [None, 2])
 @pytest.mark.parametrize("kind", PATHS)
-def test_a_stuck_payment_takes_a_higher_fee_from_its_change(kind: str, version: int | None) -> None:
+def test_a_speed_up_takes_the_higher_fee_from_the_change_output(kind: str, version: int | None) -> None:
     psbt, scheme = payment_psbt(kind), BIP340 if kind == "p2tr" else ECDSA
     psbt.version = version
     psbt.inputs[0].unknown = {b"\x13": b"s" * 64}  # a signature that is there already
@@ -353,7 +357,7 @@ def test_a_stuck_payment_takes_a_higher_fee_from_its_change(kind: str, version: 
 
 
 @pytest.mark.parametrize("kind", PATHS)
-def test_a_payment_that_is_called_off_goes_back_to_the_vault(kind: str) -> None:
+def test_a_cancellation_returns_the_coins_to_the_vault(kind: str) -> None:
     scheme = BIP340 if kind == "p2tr" else ECDSA
     made = decode_replacement(payment_psbt(kind), scheme, call_off=True)
     assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in made.effects] == [
@@ -366,7 +370,7 @@ def test_a_payment_that_is_called_off_goes_back_to_the_vault(kind: str) -> None:
     ] == [(0, 3)]
 
 
-def test_what_cannot_be_paid_once_more() -> None:
+def test_a_payment_with_foreign_inputs_or_too_little_change_cannot_be_sped_up() -> None:
     others = payment(ROOT, [Coin(BTC), Coin(BTC, place="0/4")], [(BTC, PAYEE), CHANGE])
     _lose_the_path(others)
     for psbt, why in (
@@ -395,19 +399,19 @@ def test_what_cannot_be_paid_once_more() -> None:
     ],
     ids=["another kind", "another account", "another branch", "out of sight", "below"],
 )
-def test_what_lies_where_nobody_looks_is_a_payment(output: Coin) -> None:
+def test_an_output_at_a_path_that_wallets_do_not_scan_counts_as_a_payment(output: Coin) -> None:
     first, second, fee = psbt_sentences(payment_psbt(change=output))
     assert (first, fee) == (PAID, FEE)
     assert second.startswith("Pay 0.69995 BTC to bc1")
 
 
 @pytest.mark.parametrize("kind", PATHS)
-def test_change_may_go_to_any_usual_account(kind: str) -> None:
+def test_an_output_to_any_standard_account_of_the_vault_counts_as_change(kind: str) -> None:
     """Bitcoin Core gives change the address type of the recipient."""
     assert psbt_sentences(payment_psbt(change=CHANGE._replace(kind=kind, place="1/999"))) == [PAID, FEE]
 
 
-def test_another_account_gets_back_only_what_its_inputs_brought() -> None:
+def test_outputs_to_a_nonstandard_account_are_change_only_up_to_its_inputs() -> None:
     def payments(*amounts: int) -> list[int]:
         coins = [Coin(BTC), Coin(600, path="m/84/0/7/0/0"), Coin(400, path="m/84/0/7/1/5")]
         psbt = payment(ROOT, coins, [Coin(each, path="m/84/0/7/1/6") for each in amounts])
@@ -425,7 +429,7 @@ def test_a_cancelled_payment_returns_to_a_usual_account() -> None:
     assert [key.path for key in decode_replacement(psbt, call_off=True).change] == [(84, 0, 0, 0, 3)]
 
 
-def test_an_output_is_not_change_because_it_says_so() -> None:
+def test_an_output_whose_script_does_not_match_its_path_counts_as_a_payment() -> None:
     """Its script has to be what the path gives."""
     psbt = payment_psbt()
     psbt.outputs[1].script_pubkey = PAYEE
@@ -440,14 +444,14 @@ def test_an_output_is_not_change_because_it_says_so() -> None:
 
 
 @pytest.mark.parametrize(("corrupt", "why"), LIES)
-def test_what_lies_is_refused(corrupt: Any, why: str) -> None:
+def test_a_psbt_with_false_or_inconsistent_data_is_refused(corrupt: Any, why: str) -> None:
     psbt = payment_psbt()
     corrupt(psbt)
     with pytest.raises(DecodeError, match=why):
         decode_spend(psbt)
 
 
-def test_taproot_commits_to_amounts_that_nobody_proves() -> None:
+def test_a_taproot_sighash_covers_the_amount_and_needs_no_previous_transaction() -> None:
     """So a lie makes a signature that is good for nothing."""
     psbt = payment_psbt("p2tr")
     honest = decode_spend(psbt, BIP340).signing_items
@@ -461,7 +465,7 @@ def test_taproot_commits_to_amounts_that_nobody_proves() -> None:
         decode_spend(psbt, BIP340)
 
 
-def test_others_inputs_and_unusual_outputs_are_unknown() -> None:
+def test_foreign_inputs_and_outputs_without_an_address_are_unknown_effects() -> None:
     scripts = map(script.Script, (b"\x6a\x04data", b"\x51", b"\x51", b"\x6a\x01a"))
     outputs = [*zip((0, 7, 0, 1), scripts, strict=True), (BTC, PAYEE)]
     psbt = payment(ROOT, [Coin(BTC), Coin(BTC, place="0/4")], outputs)
@@ -482,7 +486,7 @@ def test_others_inputs_and_unusual_outputs_are_unknown() -> None:
 
 
 @pytest.mark.parametrize("form", ["script", "witness"])
-def test_who_signs_last_gets_the_transaction(form: str) -> None:
+def test_signing_returns_the_final_transaction_if_foreign_inputs_are_already_signed(form: str) -> None:
     psbt = payment(ROOT, [Coin(BTC), Coin(BTC, place="0/4")], [(BTC, PAYEE)])
     _lose_the_path(psbt)
     if form == "script":
@@ -502,7 +506,7 @@ def test_65_inputs_are_too_many_for_one_request() -> None:
         decode_spend(payment(ROOT, [Coin(1000)] * 65, [(1000, PAYEE)]))
 
 
-def test_what_proves_nothing_is_left_out() -> None:
+def test_minimizing_a_psbt_drops_unneeded_data_without_changing_what_is_signed() -> None:
     psbt = Psbt.parse(payment_psbt().serialize())
     lean = psbt.minimized()
     assert len(lean.encode()) == len(psbt.encode()) - len("\0\1\2\x09signature\3key")
@@ -531,7 +535,7 @@ TRANSACTIONS = st.builds(
 
 @settings(max_examples=50)
 @given(TRANSACTIONS, st.lists(st.binary(max_size=80), min_size=1, max_size=3))
-def test_transactions_are_read_as_they_are_written(
+def test_a_transaction_round_trips_and_its_txid_matches_an_independent_library(
     transaction: BitcoinTransaction, witness: list[bytes]
 ) -> None:
     signed = replace(
@@ -545,7 +549,7 @@ def test_transactions_are_read_as_they_are_written(
 
 @settings(max_examples=100)
 @given(st.sampled_from(SEEDS), st.data())
-def test_no_bytes_break_the_reader_of_psbts(psbt: bytes, data: st.DataObject) -> None:
+def test_a_mutated_psbt_is_decoded_or_refused_without_a_crash(psbt: bytes, data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(psbt)))
     changed = psbt[:at] + data.draw(st.binary(max_size=9)) + psbt[at + data.draw(st.integers(0, 9)) :]
     try:
@@ -558,7 +562,7 @@ def test_no_bytes_break_the_reader_of_psbts(psbt: bytes, data: st.DataObject) ->
 
 
 @pytest.mark.parametrize("size", [b"\xfe\xff\xff\xff\xff", b"\xff" * 9, b"\xfd\x01\x00"])
-def test_lengths_that_lie_cost_nothing(size: bytes) -> None:
+def test_an_oversized_or_noncanonical_length_prefix_is_refused(size: bytes) -> None:
     bare = bytes(4) + size
     for each in (bare, bare + bytes(100), b"psbt\xff\x01\x00" + size):
         with pytest.raises(DecodeError):

@@ -30,7 +30,7 @@ LONG_AUTHORIZATION = bytes.fromhex("05f83ea0") + b"c" * 32 + b"\x94" + b"a" * 20
 LETTER = b"Dear bank, please pay a hundred to whoever shows this, and keep the rest. " * 4
 
 
-def test_the_example_is_bitcoins() -> None:
+def test_the_segwit_example_has_the_expected_length_and_digest() -> None:
     assert hash_message("sha256d", SEGWIT).hex() == SEGWIT_DIGEST
     assert len(SEGWIT) == 182
 
@@ -54,7 +54,9 @@ def test_the_example_is_bitcoins() -> None:
         ("sha256", TAPROOT, "BIP 341"),
     ],
 )
-def test_what_hides_a_digest_is_named(hash: str, message: bytes, named: str) -> None:
+def test_a_message_that_may_hide_a_digest_gets_a_blind_signing_reason(
+    hash: str, message: bytes, named: str
+) -> None:
     assert named in blind_signing_reason(message, hash)
 
 
@@ -78,10 +80,10 @@ def test_what_hides_a_digest_is_named(hash: str, message: bytes, named: str) -> 
         ("none", b"pay 1"),
     ],
 )
-def test_what_says_what_it_is_passes(hash: str, message: bytes) -> None:
+def test_a_message_that_cannot_hide_a_digest_is_not_blind_signing(hash: str, message: bytes) -> None:
     assert blind_signing_reason(message, hash) == ""
 
 
-def test_no_letter_looks_like_a_payment() -> None:
+def test_plain_text_of_any_length_is_not_mistaken_for_a_bitcoin_sighash_preimage() -> None:
     """Of any length: what stands where the script's length would does not make it one."""
     assert not any(blind_signing_reason(LETTER[:size], "sha256d") for size in range(33, len(LETTER)))

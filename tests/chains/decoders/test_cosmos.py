@@ -36,7 +36,7 @@ SIGNATURE = (
 cosmos_sentences = partial(effect_sentences, hash="sha256")
 
 
-def test_r35_a_vault_has_names_for_its_payees_and_coins_there() -> None:
+def test_r35_a_cosmos_payment_is_described_with_names_from_the_address_book() -> None:
     chain = "simd-testing (Cosmos)"
     (paid, *_) = decode_effects("ecdsa", "sha256", PAYMENT)
     assert isinstance(paid, PaymentEffect)
@@ -53,7 +53,7 @@ def test_r35_a_vault_has_names_for_its_payees_and_coins_there() -> None:
         NamedRecipient.from_json(entry | {"address": paid.to[:-1] + "q"})
 
 
-def test_a_payment_with_its_fee_and_note() -> None:
+def test_a_payment_is_decoded_with_its_fee_and_memo() -> None:
     where = "on simd-testing (Cosmos)"
     paid = f"Pay 1,234,567 base units of token ucosm to {PAYEE} {where} from {PAYER}."
     fee = f"Pay a fee of at most 2,000 base units of token ucosm from {PAYER}."
@@ -61,7 +61,7 @@ def test_a_payment_with_its_fee_and_note() -> None:
     assert cosmos_sentences(WITH_A_NOTE) == [paid, "Attach a memo.", fee]
 
 
-def test_it_is_sent_as_others_send_it() -> None:
+def test_the_signed_transaction_has_the_standard_broadcast_encoding() -> None:
     made = Signature(bytes.fromhex(SIGNATURE), b"")
     body = BODY + b"\x12\0\x18\0"
     sent = f"0a9701{body.hex()}126b{AUTHORIZATION.hex()}1a40{SIGNATURE}"
@@ -78,7 +78,7 @@ def test_it_is_sent_as_others_send_it() -> None:
         PAYMENT + b"\x20\1",
     ],
 )
-def test_what_does_more_or_hides_something_is_not_read(corrupted: bytes) -> None:
+def test_a_transaction_with_malformed_or_extra_fields_is_refused(corrupted: bytes) -> None:
     with pytest.raises(DecodeError):
         CosmosTransaction.parse(corrupted)
 
@@ -91,7 +91,7 @@ def test_an_unknown_part_is_named_together_with_the_chain_and_the_fee(message: b
 
 
 @given(st.data())
-def test_no_bytes_break_the_reader(data: st.DataObject) -> None:
+def test_a_mutated_transaction_never_crashes_the_decoder(data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(PAYMENT)))
     assert cosmos_sentences(
         PAYMENT[:at] + data.draw(st.binary(max_size=4)) + PAYMENT[at + data.draw(st.integers(0, 4)) :]

@@ -110,7 +110,7 @@ def cost(read: Callable[[bytes], str], message: bytes) -> tuple[int, int]:
 
 
 @pytest.mark.parametrize(("read", "make"), CASES.values(), ids=CASES)
-def test_work_and_memory_grow_with_the_input(
+def test_decoding_work_and_memory_grow_at_most_linearly_with_the_input(
     read: Callable[[bytes], str], make: Callable[[int], bytes]
 ) -> None:
     small, large = make(SMALL), make(SMALL * TIMES)

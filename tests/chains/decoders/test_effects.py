@@ -38,7 +38,7 @@ AUTHORIZED = (
 
 
 @pytest.mark.slow
-def test_every_transaction_of_ethers_is_read_as_it_was_made_and_signed() -> None:
+def test_every_ethers_transaction_vector_round_trips_and_gives_its_signed_form() -> None:
     forms = {"Legacy": 0, "Eip155": 0, "Berlin": 1, "London": 2, "Cancun": 3}
     number = 0
     for case in load("vectors/evm/transactions.json.gz"):
@@ -135,7 +135,7 @@ def _fields_of_vector(case: dict[str, Any], form: str) -> dict[str, Any]:
         ),
     ],
 )
-def test_calls_of_tokens_and_collections(
+def test_token_and_nft_calls_are_decoded_unless_their_data_is_truncated(
     signature: str, arguments: tuple[int | bytes, ...], words: str
 ) -> None:
     data = abi_call(signature, *arguments)
@@ -148,7 +148,7 @@ def test_calls_of_tokens_and_collections(
     )
 
 
-def test_items_of_a_collection_are_paid_one_by_one_with_what_comes_along() -> None:
+def test_an_nft_batch_transfer_lists_each_item_and_flags_attached_data() -> None:
     batch = "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)"
     first, second, data, _ = effect_sentences(
         transaction(USDC, abi_call(batch, OTHER, TO, [7, 8], [1, 2], b"sell"))
@@ -165,7 +165,7 @@ def test_items_of_a_collection_are_paid_one_by_one_with_what_comes_along() -> No
     )
 
 
-def test_coins_are_exact_and_have_the_names_that_people_know() -> None:
+def test_native_amounts_are_shown_exactly_with_the_symbol_of_their_chain() -> None:
     assert effect_sentences(transaction(PAYEE, value=1_500_000_000_000_000_001)) == [
         f"Pay 1.500000000000000001 ETH to {PAYEE_TEXT} on Ethereum.",
         FEE,
@@ -180,7 +180,7 @@ def test_coins_are_exact_and_have_the_names_that_people_know() -> None:
     ]
 
 
-def test_value_and_data_are_both_said() -> None:
+def test_a_call_with_a_value_is_described_as_a_payment_and_a_call() -> None:
     paid, called, _ = effect_sentences(transaction(PAYEE, b"\x12\x34\x56\x78more", value=10**18))
     assert paid == f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum."
     assert (
@@ -189,7 +189,7 @@ def test_value_and_data_are_both_said() -> None:
     )
 
 
-def test_a_legacy_transaction_without_a_chain_is_not_taken_for_harmless() -> None:
+def test_a_legacy_transaction_without_a_chain_id_is_flagged() -> None:
     fields = [*map(rlp.encode_integer, (7, 40 * 10**9, 21000)), PAYEE, rlp.encode_integer(10**18), b""]
     assert "the transaction has no chain id" in effect_sentences(rlp.encode(fields))[0]
     assert (
@@ -202,7 +202,7 @@ def test_a_legacy_transaction_without_a_chain_is_not_taken_for_harmless() -> Non
     )
 
 
-def test_an_authorization_and_a_new_contract_are_said_to_be_unknown() -> None:
+def test_an_account_delegation_and_a_contract_creation_are_flagged() -> None:
     numbers = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
     signature = map(bytes.fromhex, AUTHORIZED)
     handed = [b"\1", SAFE, b"\3", b"", *signature]
@@ -218,7 +218,7 @@ def test_an_authorization_and_a_new_contract_are_said_to_be_unknown() -> None:
     )
 
 
-def test_blobs_are_unknown_and_their_gas_is_in_the_fee() -> None:
+def test_blobs_are_reported_and_their_gas_is_included_in_the_fee() -> None:
     numbers = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
     blobs = [rlp.encode_integer(10**9), [b"\1" * 32, b"\2" * 32]]
     unknown, paid, fee = effect_sentences(b"\x03" + rlp.encode([*numbers, PAYEE, b"", b"", [], *blobs]))
@@ -234,7 +234,7 @@ def test_blobs_are_unknown_and_their_gas_is_in_the_fee() -> None:
         (32).to_bytes(32) + (2**200).to_bytes(32) + b"a" + bytes(31),
     ],
 )
-def test_arguments_hide_nothing(corrupted: bytes) -> None:
+def test_abi_arguments_with_hidden_bytes_are_refused(corrupted: bytes) -> None:
     assert solidity_abi.decode_arguments(["bytes"], abi_call("", b"a")[4:]) == [b"a"]
     with pytest.raises(DecodeError):
         solidity_abi.decode_arguments(["bytes"], corrupted)
@@ -243,7 +243,7 @@ def test_arguments_hide_nothing(corrupted: bytes) -> None:
 # Safe
 
 
-def test_a_safes_payment_is_its_own() -> None:
+def test_a_safe_payment_names_the_safe_as_payer_and_reports_a_gas_refund() -> None:
     inner = abi_call("transfer(address,uint256)", TO, 5)
     assert effect_sentences(transaction(SAFE, safe_exec_call(int.from_bytes(USDC), inner))) == [
         f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Ethereum from {SAFE_TEXT}.",
@@ -255,7 +255,7 @@ def test_a_safes_payment_is_its_own() -> None:
     )
 
 
-def test_a_delegatecall_is_named_and_its_harmless_looks_are_not() -> None:
+def test_a_delegatecall_that_looks_like_a_transfer_is_described_as_a_possible_takeover() -> None:
     """The theft of February 2025: data that reads like a transfer, for code that takes the account."""
     inner = abi_call("transfer(address,uint256)", TO, 0)
     alarm = f"DELEGATECALL: the code of {OTHER_TEXT} may take over Safe {SAFE_TEXT} and all its assets"
@@ -264,7 +264,7 @@ def test_a_delegatecall_is_named_and_its_harmless_looks_are_not() -> None:
     assert effect_sentences(message) == [f"Sign data that cannot be fully decoded: {alarm}", FEE]
 
 
-def test_safes_own_code_for_many_is_taken_apart() -> None:
+def test_only_a_well_formed_call_to_the_known_multisend_contract_is_split_into_its_calls() -> None:
     many = multi_send_entry(0, TO, 10**18, b"") + multi_send_entry(1, OTHER, 0, b"x")
     data = abi_call("multiSend(bytes)", many)
     paid, alarm, fee = effect_sentences(transaction(SAFE, safe_exec_call(MULTI_SEND, data, operation=1)))
@@ -279,7 +279,7 @@ def test_safes_own_code_for_many_is_taken_apart() -> None:
     assert "DELEGATECALL" in effect_sentences(transaction(SAFE, safe_exec_call(OTHER, data, operation=1)))[0]
 
 
-def test_safes_within_safes_end_somewhere() -> None:
+def test_deeply_nested_safe_calls_are_reported_as_nested_too_deeply() -> None:
     data = b""
     for _ in range(200):
         data = safe_exec_call(int.from_bytes(SAFE), data)
@@ -289,7 +289,7 @@ def test_safes_within_safes_end_somewhere() -> None:
 # texts, and what is none of this
 
 
-def test_texts_stay_texts() -> None:
+def test_a_signed_text_message_is_decoded_as_text() -> None:
     text = "Pay 5 ETH\nto me, \u00fcber"
     signed = b"\x19Ethereum Signed Message:\n" + str(len(text.encode())).encode() + text.encode()
     assert decode_effects("ecdsa", "keccak256", signed) == (TextEffect(text),)
@@ -314,12 +314,12 @@ def test_texts_stay_texts() -> None:
         ("ed25519", "none", "hidden\u202e".encode()),
     ],
 )
-def test_what_cannot_be_read_is_called_so(scheme: str, hash: str, message: bytes) -> None:
+def test_an_undecodable_message_has_a_single_unknown_effect(scheme: str, hash: str, message: bytes) -> None:
     (effect,) = decode_effects(scheme, hash, message)
     assert isinstance(effect, UnknownEffect)
 
 
-def test_a_second_form_of_a_transaction_is_none() -> None:
+def test_a_noncanonical_transaction_encoding_is_refused() -> None:
     """Two encodings of one transaction would show A and sign B."""
     parsed = EvmTransaction.parse(usdc_transfer())
     numbers = [*map(rlp.encode_integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
@@ -335,7 +335,7 @@ def test_a_second_form_of_a_transaction_is_none() -> None:
             EvmTransaction.parse(b"\x02" + each)
 
 
-def test_many_things_are_counted_and_the_unknown_comes_first() -> None:
+def test_a_long_summary_puts_unknown_effects_first_and_counts_repeats_and_the_remainder() -> None:
     payments = [decode_effects("ecdsa", "keccak256", usdc_transfer(amount)) for amount in range(20)]
     words = summarize_effects(
         [*payments, payments[0], decode_effects("ed25519", "none", b"\xff")], EMPTY_ADDRESS_BOOK
@@ -355,13 +355,13 @@ ITEMS = st.lists(st.binary(max_size=70) | st.lists(st.lists(st.binary(max_size=7
 
 @settings(max_examples=50)
 @given(ITEMS)
-def test_rlp_reads_what_it_writes(item: Any) -> None:
+def test_rlp_encoding_round_trips(item: Any) -> None:
     assert rlp.decode(rlp.encode(item)) == item
 
 
 @settings(max_examples=50)
 @given(st.sampled_from([b"", b"\1", b"\2", b"\3", b"\4"]), st.binary(max_size=200) | ITEMS.map(rlp.encode))
-def test_no_bytes_break_the_reader_of_transactions(type: bytes, content: bytes) -> None:
+def test_arbitrary_bytes_are_refused_or_round_trip_as_a_transaction(type: bytes, content: bytes) -> None:
     try:
         parsed = EvmTransaction.parse(type + content)
     except DecodeError:
@@ -372,7 +372,7 @@ def test_no_bytes_break_the_reader_of_transactions(type: bytes, content: bytes) 
 @given(
     st.sampled_from([usdc_transfer(), transaction(SAFE, safe_exec_call(TO, usdc_transfer(), 1))]), st.data()
 )
-def test_a_changed_byte_says_something_else_or_nothing(message: bytes, data: st.DataObject) -> None:
+def test_a_transaction_with_a_changed_byte_still_gets_a_summary(message: bytes, data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(message) - 1))
     changed = message[:at] + bytes([data.draw(st.integers(0, 255))]) + message[at + 1 :]
     assert summarize_effects([decode_effects("ecdsa", "keccak256", changed)], EMPTY_ADDRESS_BOOK)
@@ -383,7 +383,9 @@ WORDS = st.lists(st.integers(0, 200) | st.integers(0, 2**256 - 1), max_size=12)
 
 
 @given(TYPES, WORDS, st.binary(max_size=40))
-def test_arguments_have_one_form(types: list[str], words: list[int], rest: bytes) -> None:
+def test_abi_arguments_are_accepted_only_in_their_canonical_encoding(
+    types: list[str], words: list[int], rest: bytes
+) -> None:
     data = b"".join(word.to_bytes(32) for word in words) + rest
     try:
         found = solidity_abi.decode_arguments(types, data)
@@ -392,7 +394,7 @@ def test_arguments_have_one_form(types: list[str], words: list[int], rest: bytes
     assert abi_call("", *found)[4:] == data
 
 
-def test_what_is_nested_deeper_than_any_transaction_ends_at_once() -> None:
+def test_deeply_nested_rlp_and_huge_integers_are_not_decoded() -> None:
     deep = b""
     for _ in range(3000):
         deep = b"\xf9" + len(deep).to_bytes(2) + deep

@@ -49,7 +49,7 @@ def digest(document: dict[str, Any]) -> str:
 # what is signed
 
 
-def test_the_example_of_eip_712() -> None:
+def test_the_eip_712_example_is_displayed_and_gives_the_published_digest() -> None:
     person = [{"name": "name", "type": "string"}, {"name": "wallet", "type": "address"}]
     mail = [{"name": name, "type": "Person"} for name in ("from", "to")]
     document = {
@@ -74,7 +74,7 @@ def test_the_example_of_eip_712() -> None:
     assert digest(document) == "be609aee343fb3c4b28e1df9e632fca64fcfaede20f02e86244efddf30957bd2"
 
 
-def test_every_kind_of_value_is_shown_and_signed() -> None:
+def test_every_value_type_is_displayed_and_the_digest_matches_eth_account() -> None:
     """The digest is eth-account's."""
     assert TypedData.parse(encode_document(EVERYTHING)).lines[5:] == (
         "All:",
@@ -109,21 +109,21 @@ def test_every_message_of_ethers_gives_its_encoding_and_digest() -> None:
 
 
 @pytest.mark.parametrize("value", [12_500_000_000, "12500000000", "0x2e90edd00", "0x02E90EDD00"])
-def test_numbers_may_come_as_any_program_sends_them(value: Any) -> None:
+def test_integer_decimal_and_hex_forms_of_a_number_give_the_same_digest(value: Any) -> None:
     assert digest(permit(value=value)) == digest(permit())
 
 
-def test_types_that_nobody_uses_may_be_there() -> None:
+def test_unused_type_definitions_do_not_change_the_digest() -> None:
     more = {f"T{number}": [] for number in range(31)}
     assert digest(permit() | {"types": {"Permit": PERMIT, **more}}) == digest(permit())
 
 
-def test_a_number_of_256_bits_need_be_no_text() -> None:
+def test_a_256_bit_number_gives_the_same_digest_as_a_json_number_or_a_string() -> None:
     """As Python writes it."""
     assert digest(permit(value=UNLIMITED)) == digest(permit(value=str(UNLIMITED)))
 
 
-def test_the_domain_is_what_its_type_says() -> None:
+def test_the_domain_is_hashed_and_validated_by_its_declared_type() -> None:
     """Wallets make up the type where there is none; Safe before 1.3.0 has no chain in it."""
     fields = [
         {"name": "name", "type": "string"},
@@ -157,7 +157,7 @@ def test_the_domain_is_what_its_type_says() -> None:
     ],
     ids=str,
 )
-def test_a_value_that_could_be_two_is_refused(changes: dict[str, Any], why: str) -> None:
+def test_an_ambiguous_or_out_of_range_value_is_refused(changes: dict[str, Any], why: str) -> None:
     assert why in parse_error(permit(**changes))
 
 
@@ -195,7 +195,7 @@ def test_a_value_that_could_be_two_is_refused(changes: dict[str, Any], why: str)
     ],
     ids=lambda value: str(value)[:40],
 )
-def test_what_is_no_typed_data_is_refused(document: Any, why: str) -> None:
+def test_malformed_typed_data_is_refused_with_the_reason(document: Any, why: str) -> None:
     assert why in parse_error(document)
 
 
@@ -213,12 +213,12 @@ def test_what_is_no_typed_data_is_refused(document: Any, why: str) -> None:
         ("int8", -129),
     ],
 )
-def test_a_value_has_the_size_and_form_of_its_type(type: str, value: Any) -> None:
+def test_a_value_with_the_wrong_size_or_form_for_its_type_is_refused(type: str, value: Any) -> None:
     document = typed_document("T", [{"name": "value", "type": type}], {"value": value})
     assert parse_error(document) == f"the field value of the typed data is not a valid {type}"
 
 
-def test_lists_have_the_size_that_their_type_says() -> None:
+def test_an_array_without_its_declared_length_is_refused() -> None:
     fields = [{"name": "pairs", "type": "uint8[2][]"}]
     assert TypedData.parse(
         encode_document(typed_document("Pairs", fields, {"pairs": [[1, 2], [3, 4]]}))
@@ -233,7 +233,7 @@ def test_lists_have_the_size_that_their_type_says() -> None:
     )
 
 
-def test_what_is_nested_too_deep_is_refused() -> None:
+def test_typed_data_nested_deeper_than_16_levels_is_refused() -> None:
     """A type may have lists of itself."""
     fields = [{"name": "of", "type": "Node[]"}, {"name": "sizes", "type": "uint8[]"}]
 
@@ -250,7 +250,7 @@ def test_what_is_nested_too_deep_is_refused() -> None:
 # what it does
 
 
-def test_r34_a_permit_is_said_like_a_payment() -> None:
+def test_r34_a_permit_is_described_with_its_spender_amount_and_deadline() -> None:
     (allowed,) = effects(permit())
     assert describe_effect(allowed) == (
         f"Allow {PAYEE_TEXT} to spend 12,500,000,000 base units of token {USDC_TEXT} on Ethereum, with no"
@@ -263,7 +263,7 @@ def test_r34_a_permit_is_said_like_a_payment() -> None:
     )
 
 
-def test_dais_older_permit_is_for_all_or_nothing() -> None:
+def test_a_dai_permit_is_described_as_an_unlimited_or_zero_allowance() -> None:
     fields = {
         "holder": "address",
         "spender": "address",
@@ -292,7 +292,7 @@ def test_dais_older_permit_is_for_all_or_nothing() -> None:
     assert said(True, 1).endswith("(if submitted by 1970-01-01 00:00:01 UTC).")
 
 
-def test_unlimited_has_160_bits_in_permit2() -> None:
+def test_the_largest_160_bit_amount_in_permit2_is_described_as_unlimited() -> None:
     (allowed,) = effects(permit2(2**160 - 1, 1_800_000_000))
     assert describe_effect(allowed) == (
         f"Allow {PAYEE_TEXT} to spend an unlimited amount of token {USDC_TEXT} on Ethereum,"
@@ -304,7 +304,7 @@ def test_unlimited_has_160_bits_in_permit2() -> None:
     )
 
 
-def test_a_permit_for_nothing_is_not_silent() -> None:
+def test_an_empty_permit_batch_still_has_an_effect_that_names_its_type() -> None:
     """Whoever approves always reads something."""
     types = permit2(1, 1)["types"]
     details, *others = types["PermitSingle"]
@@ -315,7 +315,7 @@ def test_a_permit_for_nothing_is_not_silent() -> None:
 
 
 @pytest.mark.parametrize("witness", [False, True])
-def test_a_transfer_by_permit2_is_allowed_once(witness: bool) -> None:
+def test_a_permit2_transfer_is_a_one_time_allowance_and_its_witness_is_flagged(witness: bool) -> None:
     fields = {
         "permitted": "TokenPermissions",
         "spender": "address",
@@ -345,7 +345,7 @@ def test_a_transfer_by_permit2_is_allowed_once(witness: bool) -> None:
     ] * witness
 
 
-def test_only_the_contract_says_what_a_message_is_for() -> None:
+def test_a_permit_is_recognized_by_its_contract_and_not_by_its_domain_name() -> None:
     """Its name is free text."""
     for domain in ({"name": "Permit2", "chainId": 1, "verifyingContract": PAYEE_TEXT}, {"name": "Permit2"}):
         (unknown,) = effects(permit2(1, 1, domain=domain))
@@ -361,14 +361,14 @@ def test_only_the_contract_says_what_a_message_is_for() -> None:
     assert "on any chain" in describe_effect(allowed)
 
 
-def test_a_message_that_nobody_knows_is_named_with_its_contract() -> None:
+def test_unknown_typed_data_is_described_with_its_type_and_contract() -> None:
     order = typed_document("Order", [{"name": "salt", "type": "uint256"}], {"salt": 7})
     assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in effects(order)] == [
         f"Sign data that cannot be fully decoded: typed data (Order) for {USDC_TEXT} on Ethereum."
     ]
 
 
-def test_r34_a_safe_is_taken_apart() -> None:
+def test_r34_a_safe_transaction_is_decoded_and_a_delegatecall_is_forbidden() -> None:
     transfer = abi_call("transfer(address,uint256)", int(PAYEE_TEXT, 16), 5)
     assert [
         describe_effect(each, EMPTY_ADDRESS_BOOK) for each in effects(safe_transaction(USDC_TEXT, transfer))
@@ -379,7 +379,7 @@ def test_r34_a_safe_is_taken_apart() -> None:
     assert f"DELEGATECALL: the code of {PAYEE_TEXT} may take over Safe {OWNER_TEXT}" in taken.why
 
 
-def test_the_older_name_that_safes_programs_say_as_well() -> None:
+def test_a_safes_legacy_data_gas_field_is_accepted_only_if_it_equals_base_gas() -> None:
     """safe-eth-py does; what it says of it has to be the same."""
     assert digest(safe_transaction(PAYEE_TEXT, dataGas=0)) == digest(safe_transaction(PAYEE_TEXT))
     assert "field 'dataGas', which its types do not declare" in parse_error(
@@ -391,7 +391,7 @@ def test_the_older_name_that_safes_programs_say_as_well() -> None:
         assert parse_error(safe_transaction(PAYEE_TEXT) | {"message": message})
 
 
-def test_a_digest_in_the_name_of_a_contract_is_called_so() -> None:
+def test_a_safe_message_that_may_be_a_digest_is_forbidden() -> None:
     (digest,), (text,) = (effects(safe_message(content)) for content in (b"d" * 32, b"hello"))
     assert isinstance(digest, UnknownEffect)
     assert isinstance(text, UnknownEffect)
@@ -417,7 +417,7 @@ ONLY_A_CALL = {
 NOT_COMPLETE = "permit/testsv2/eip712-permit-avalanche_c_chain-yetiswap"
 
 
-def test_people_read_the_facts_that_the_registry_wants() -> None:
+def test_descriptions_show_the_facts_that_the_erc7730_registry_expects_with_known_exceptions() -> None:
     """Who, how much, to whom, until when."""
     files = load("vectors/erc7730/tests.json")
     less = set()
@@ -504,7 +504,7 @@ ANYTHING = [
 
 @settings(max_examples=80)
 @given(st.data())
-def test_nothing_breaks_the_reader(choice: st.DataObject) -> None:
+def test_a_replaced_json_value_never_crashes_the_typed_data_decoder(choice: st.DataObject) -> None:
     """Any part of a good document may be anything."""
     document = json.loads(
         encode_document(choice.draw(st.sampled_from([permit(), safe_transaction(PAYEE_TEXT), permit2(1, 2)])))
@@ -522,7 +522,7 @@ def test_nothing_breaks_the_reader(choice: st.DataObject) -> None:
 
 @settings(max_examples=50)
 @given(st.binary(max_size=60), st.integers(0, 700), st.integers(0, 60))
-def test_no_bytes_break_the_reader_of_typed_data(content: bytes, start: int, size: int) -> None:
+def test_mutated_bytes_never_crash_the_typed_data_parser(content: bytes, start: int, size: int) -> None:
     good = encode_document(permit())
     try:
         TypedData.parse(good[:start] + content + good[start + size :])

@@ -118,7 +118,7 @@ def test_a_nonce_account_may_be_in_a_lookup_table():
     )
 
 
-def test_a_trailing_byte_does_not_make_a_durable_nonce_lapse():
+def test_a_durable_nonce_is_recognized_despite_a_trailing_byte():
     plain = SolanaMessage.parse(LASTING)
     advance, transfer = plain.instructions
     message = replace(plain, instructions=(replace(advance, data=advance.data + b"\0"), transfer)).encode()
@@ -154,7 +154,7 @@ def test_a_psbt_with_test_and_main_paths_is_refused_but_a_stored_one_opens(coins
 
 
 @pytest.mark.parametrize("hash", ["sha256", "keccak256"])
-def test_an_amino_payment_is_a_payment(hash):
+def test_an_amino_payment_is_decoded_with_its_memo_and_fee(hash):
     message = amino(memo="a<b", timeout_height="7").replace(b"<", b"\\u003c")
     assert decode_with_both(message, "ecdsa", hash) == [
         f"Pay 900,000,000,000 base units of token uatom to {RECIPIENT} on cosmoshub-4 (Cosmos)"
@@ -193,7 +193,7 @@ def test_other_amino_transactions_are_unknown(message):
         assert said[-1] == "Sign a text message."
 
 
-def test_a_cosmos_login_and_other_json_stay_texts():
+def test_a_cosmos_login_and_other_json_are_decoded_as_text():
     login = amino(account_number="0", chain_id="", msgs=[{"type": "sign/MsgSignData", "value": {}}])
     for message in (login, b'{"chain_id":"cosmoshub-4"}'):
         assert decode_with_both(message, "ecdsa", "sha256") == ["Sign a text message."]
@@ -202,7 +202,7 @@ def test_a_cosmos_login_and_other_json_stay_texts():
 # Permits
 
 
-def test_a_time_of_zero_does_not_read_as_expired():
+def test_a_permit_time_of_zero_is_not_decoded_as_expired():
     document = permit2(5, 0)
     assert typed_data_effects(document)[0].until is None
     document["message"]["sigDeadline"] = 1_800_000_000
@@ -243,13 +243,13 @@ TAKEOVERS = {
 
 
 @pytest.mark.parametrize("content", TAKEOVERS.values(), ids=TAKEOVERS)
-def test_no_encoding_passes_the_guard_of_a_safe(content):
+def test_a_safe_takeover_is_forbidden_in_every_encoding_and_wrapper(content):
     for form in other_forms(content):
         for each in wrapped_calls(form):
             assert is_forbidden(safe_effects(each)), each.hex()
 
 
-def test_the_guard_follows_offsets_and_ignores_unused_bits():
+def test_the_safe_takeover_check_follows_offsets_and_ignores_unused_bits():
     content = safe_exec_call(ITSELF, TAKEOVERS["module"])
     # The data moves behind the signatures, and a harmless call takes its place.
     moved = safe_exec_call(ITSELF, abi_call("harmless(address)", OTHER))
@@ -259,19 +259,19 @@ def test_the_guard_follows_offsets_and_ignores_unused_bits():
     assert not is_forbidden(safe_effects(safe_exec_call(OTHER, operation=256)))
 
 
-def test_what_is_nested_too_deeply_counts_as_a_takeover():
+def test_safe_calls_that_are_nested_too_deeply_are_forbidden():
     content = b""
     for _ in range(5):
         content = safe_exec_call(ITSELF, content)
     assert is_forbidden(safe_effects(content))
 
 
-def test_ordinary_calls_with_a_suffix_are_no_takeover():
+def test_a_safe_payment_with_a_suffix_and_a_set_guard_call_are_not_forbidden():
     for content in (safe_exec_call(TO, value=1) + b"\x5a\xfe", abi_call("setGuard(address)", 0)):
         assert not is_forbidden(safe_effects(content))
 
 
-def test_only_a_text_is_harmless_in_a_safes_name():
+def test_safe_typed_data_is_forbidden_if_it_hides_a_digest_or_a_delegatecall():
     assert is_forbidden(typed_data_effects(safe_message(b"\x19\x01" + b"\xab" * 64)))
     assert not is_forbidden(typed_data_effects(safe_message(b"Log in to example.com")))
     fields = [{"name": "safe", "type": "address"}, {"name": "callData", "type": "bytes"}]
@@ -338,7 +338,7 @@ def test_every_contract_that_is_called_is_named():
         assert SAFE_TEXT in summarize_effects([safe_effects(content)]), content.hex()
 
 
-def test_a_safe_on_tron_pays_trx():
+def test_a_safe_payment_on_tron_is_described_in_trx():
     parsed = tron.TronTransaction.parse(TETHERS).call
     fields = {1: parsed.owner, 2: parsed.to, 4: safe_exec_call(OTHER, safe_exec_call(TO, value=5_000_000))}
     content = b"".join(protobuf.encode_bytes_field(number, value) for number, value in fields.items())
@@ -373,6 +373,6 @@ def test_a_low_min_software_lowers_no_tier_but_old_receipts_verify(batch):
 
 
 @pytest.mark.parametrize("batch", OVERSTATED.values(), ids=OVERSTATED)
-def test_old_nodes_get_the_approvals_that_they_count(batch):
+def test_a_request_that_allows_old_nodes_needs_their_higher_approval_count(batch):
     assert required_approval_counts(batch, "0.3.0") == (2, 2)
     assert required_approval_counts(batch, "0.2.0") == (3, 3)

@@ -99,7 +99,7 @@ def test_r35_a_transaction_fits_only_if_all_parties_are_the_vault_or_listed(name
 
 
 @pytest.mark.parametrize("name", [name for name in MESSAGES if name.startswith("solana kit")])
-def test_the_forms_of_solanas_current_clients_read_like_the_older_forms(name):
+def test_solana_kit_transactions_are_described_like_their_older_equivalents(name):
     assert sentences(name) == sentences(name.replace(" kit", ""))
 
 
@@ -109,7 +109,7 @@ def test_another_program_with_the_data_of_a_stake_instruction_is_not_decoded():
     assert isinstance(decode_effects("ed25519", "none", message)[0], ContractCallEffect)
 
 
-def test_r35_release_0_2_0_knew_only_the_plain_payments():
+def test_r35_release_0_2_0_decoding_puts_only_plain_payments_and_amino_below_the_tier():
     """Its count decides whether a request is gated. It took amino JSON for a text, which spends nothing."""
     below_tier = {
         name
@@ -143,7 +143,7 @@ def test_r35_release_0_2_0_knew_only_the_plain_payments():
         ("amino: IBC", "Pay 5 ATOM to Osmosis"),
     ],
 )
-def test_titles(name, title):
+def test_each_library_transaction_gets_the_expected_title(name, title):
     assert summarize(library_batch(name), BOOK).title == title
 
 
@@ -171,7 +171,7 @@ def test_titles(name, title):
         ),
     ],
 )
-def test_sentences(name, expected):
+def test_each_library_transaction_is_described_with_the_expected_sentence(name, expected):
     assert expected in sentences(name)
 
 
@@ -184,7 +184,7 @@ def test_sentences(name, expected):
         ("amino: withdraw address", f"cosmos-sdk/MsgModifyWithdrawAddress on {HUB}", "0.005 ATOM"),
     ],
 )
-def test_what_stays_unknown_names_its_chain_its_type_and_its_fee(name, what, fee):
+def test_an_undecoded_transaction_is_described_with_its_chain_type_and_fee(name, what, fee):
     said = sentences(name)
     assert any(what in each for each in said)
     assert any(each.startswith("Pay a fee of at most") and fee in each for each in said)
@@ -215,7 +215,7 @@ def test_trons_fee_includes_the_memo_and_further_signatures():
         ("cosmos: IBC", "ATOM", True),
     ],
 )
-def test_r35_what_leaves_the_vault_counts_towards_both_limits(name, symbol, counts):
+def test_r35_only_outgoing_amounts_count_towards_the_request_and_daily_limits(name, symbol, counts):
     batch = library_batch(name)
     assert (verdict(batch, RULE | {"most": MOST | {symbol: "4"}}, book=BOOK) != "auto") == counts
     earlier = RuleInput(intent("Sign", sign=batch), BOOK, MIDNIGHT).payments

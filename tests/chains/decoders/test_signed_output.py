@@ -16,7 +16,7 @@ def make_signature(signature: str, recovery_id: int = 0, key: bytes = b"") -> Si
     return Signature(bytes.fromhex(signature), key, recovery_id)
 
 
-def test_a_transaction_of_ethereum() -> None:
+def test_the_output_for_an_evm_transaction_is_the_signed_transaction() -> None:
     signature = make_signature(SIGNED_TRANSACTION[-130:-66] + SIGNED_TRANSACTION[-64:])
     assert build_signed_output("ecdsa", "keccak256", UNSIGNED, signature) == {
         "transaction": SIGNED_TRANSACTION
@@ -30,7 +30,7 @@ def test_a_transaction_of_ethereum() -> None:
     )
 
 
-def test_a_text_that_people_sign() -> None:
+def test_the_output_for_a_personal_message_is_a_signature_that_matches_eth_account() -> None:
     """By eth-account, from its manual."""
     text = "I\u2665SF".encode()
     signature = (
@@ -44,7 +44,7 @@ def test_a_text_that_people_sign() -> None:
     assert build_signed_output("ecdsa", "keccak256", text, make_signature(signature, 1)) == {}
 
 
-def test_a_transaction_of_solana_that_nobody_else_signs() -> None:
+def test_a_solana_transaction_is_output_only_if_the_vault_is_its_only_signer() -> None:
     """LASTING needs another signature, which nobody here has."""
     ours = make_signature("aa" * 64, key=b"\1" * 32)
     assert build_signed_output("ed25519", "none", TRANSFER, ours) == {

@@ -38,7 +38,7 @@ TOKEN_PROGRAM = b58decode("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA")
 solana_sentences = partial(effect_sentences, scheme="ed25519", hash="none")
 
 
-def test_transfers_are_payments() -> None:
+def test_sol_and_token_transfers_are_decoded_as_payments() -> None:
     assert solana_sentences(TRANSFER) == [
         f"Pay 1.5 SOL to {TWO} on Solana.",
         "Pay a fee of at most 0.000005 SOL.",
@@ -49,7 +49,7 @@ def test_transfers_are_payments() -> None:
     ]
 
 
-def test_whoever_gets_tokens_is_a_person_where_the_message_tells_or_the_book() -> None:
+def test_a_token_accounts_owner_is_named_if_the_message_or_the_address_book_shows_it() -> None:
     assert solana_sentences(TO_A_PERSON) == [
         f"Pay at most 0.00203928 SOL to {TWO} on Solana, as rent for its token account.",
         f"Pay 12,500 of token {FOUR} to {TWO} on Solana.",
@@ -65,7 +65,7 @@ def test_whoever_gets_tokens_is_a_person_where_the_message_tells_or_the_book() -
     assert f"to payroll (token account {account}) on Solana" in describe_effect(paid, book)
 
 
-def test_version_1_has_its_settings_in_front() -> None:
+def test_a_version_1_message_is_decoded_with_its_fee_and_refused_if_malformed() -> None:
     assert solana_sentences(NEWEST) == [
         f"Pay 1.5 SOL to {TWO} on Solana.",
         "Pay a fee of at most 0.000006234 SOL.",
@@ -80,13 +80,13 @@ def test_version_1_has_its_settings_in_front() -> None:
             SolanaMessage.parse(corrupted)
 
 
-def test_who_pays_is_said_where_several_sign() -> None:
+def test_payers_are_named_if_a_message_has_several_signers() -> None:
     paid, fee = solana_sentences(LASTING)
     assert paid == f"Pay 1.5 SOL to {TWO} on Solana from {ONE}."
     assert fee == f"Pay a fee of at most 0.00001 SOL from {SIX}."
 
 
-def test_how_long_a_message_lasts() -> None:
+def test_the_expiry_note_distinguishes_a_durable_nonce_from_a_recent_blockhash() -> None:
     batch = SignBatch("ed25519", "none", (BatchItem(LASTING), BatchItem(TRANSFER), BatchItem(NEWEST)))
     stays, lapses = transaction_expiry.expiry_notes(batch)
     assert stays.endswith(f"it stays valid until it is broadcast or the nonce in {SEVEN} changes.")
@@ -101,13 +101,13 @@ def test_how_long_a_message_lasts() -> None:
     assert not [*transaction_expiry.expiry_notes(replace(batch, items=(BatchItem(b"hello"),)))]
 
 
-def test_what_is_not_in_the_message_is_not_guessed() -> None:
+def test_accounts_from_lookup_tables_are_reported_as_unknown() -> None:
     unknown, fee = solana_sentences(WITH_A_TABLE)
     assert "accounts from Solana address lookup tables" in unknown
     assert fee == "Pay a fee of at most 0.000005 SOL."
 
 
-def test_other_instructions_are_calls() -> None:
+def test_an_unknown_instruction_is_described_as_a_program_call() -> None:
     # The system program's 8, which gives an account its size.
     called, _ = solana_sentences(TRANSFER.replace(b"\x0c\x02", b"\x0c\x08"))
     assert called.startswith(
@@ -124,7 +124,7 @@ def test_other_instructions_are_calls() -> None:
         TRANSFER.replace(b"\x0c\x02", b"\x0d\x02") + b"\0",  # one byte more
     ],
 )
-def test_what_only_looks_like_a_transfer_is_a_call(message: bytes) -> None:
+def test_an_instruction_that_only_resembles_a_transfer_is_described_as_a_call(message: bytes) -> None:
     called, _ = solana_sentences(message)
     assert called.startswith("Call ")
 
@@ -143,13 +143,13 @@ def test_what_only_looks_like_a_transfer_is_a_call(message: bytes) -> None:
         TRANSFER.replace(b"\x01\x02\x02\0\x01", b"\x01\0\x02\0\x01"),  # who pays is no program
     ],
 )
-def test_a_message_has_one_form(corrupted: bytes) -> None:
+def test_a_malformed_or_noncanonical_message_is_refused(corrupted: bytes) -> None:
     assert corrupted != TRANSFER
     with pytest.raises(DecodeError):
         SolanaMessage.parse(corrupted)
 
 
-def test_no_text_passes_as_a_message() -> None:
+def test_printable_text_is_not_parsed_as_a_solana_message() -> None:
     """33 signatures, the fewest that visible letters ask for, are more than a transaction holds."""
     text = "! !C" + "a" * 32 * 67 + "b" * 32
     data = text.encode() + b"\0"
@@ -160,7 +160,7 @@ def test_no_text_passes_as_a_message() -> None:
 
 @settings(max_examples=50)
 @given(st.sampled_from([TRANSFER, TOKENS, LASTING, WITH_A_TABLE, TO_A_PERSON, NEWEST]), st.data())
-def test_no_bytes_break_the_reader(message: bytes, data: st.DataObject) -> None:
+def test_a_mutated_message_is_decoded_or_refused_without_a_crash(message: bytes, data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(message)))
     changed = message[:at] + data.draw(st.binary(max_size=4)) + message[at + data.draw(st.integers(0, 4)) :]
     try:

@@ -40,7 +40,7 @@ ACCOUNT, WITH_PREFIX = int("bf" * 20, 16), int("41" + "bf" * 20, 16)
 tron_sentences = partial(effect_sentences, hash="sha256")
 
 
-def test_coins_and_tokens_are_payments() -> None:
+def test_trx_and_token_transfers_are_decoded_as_payments() -> None:
     paid, fee = tron_sentences(COINS)
     assert paid == f"Pay 125 TRX to {PAYEE} on Tron from {OWNER}."
     assert fee == f"Pay a fee of at most 2.636 TRX from {OWNER}."
@@ -96,7 +96,7 @@ def test_other_bytes_before_an_address_and_other_functions_stay_undecoded(data) 
     assert isinstance(decoded_by_node_and_verifier(data)[0], ContractCallEffect)
 
 
-def test_r35_older_releases_keep_their_own_fee_and_do_not_know_the_prefix() -> None:
+def test_r35_legacy_decoding_keeps_its_old_fee_and_does_not_decode_prefixed_addresses() -> None:
     for message, missed in ((PREFIXED, 1_268_000), (MESSAGES["tron: permission"], 0)):
         *_, fee = TronTransaction.parse(message).effects()
         assert fee.amount - as_of_version(fee, 3).amount == missed
@@ -122,7 +122,7 @@ def test_the_prefix_is_not_an_address_on_ethereum() -> None:
     assert isinstance(decode_effects("ecdsa", "keccak256", message)[0], ContractCallEffect)
 
 
-def test_it_is_signed_as_it_was() -> None:
+def test_the_signed_output_contains_the_unchanged_transaction_and_its_signature() -> None:
     made = bytes.fromhex(SIGNED)
     key = PublicKey.from_signature_and_message(made + b"\0", COINS)
     assert tron_address(key.format()) == OWNER
@@ -143,14 +143,14 @@ def test_it_is_signed_as_it_was() -> None:
         COINS[:-1],
     ],
 )
-def test_a_second_form_of_a_transaction_is_none(corrupted: bytes) -> None:
+def test_a_noncanonical_transaction_encoding_is_refused(corrupted: bytes) -> None:
     assert corrupted != COINS
     with pytest.raises(DecodeError):
         TronTransaction.parse(corrupted)
 
 
 @given(st.sampled_from([COINS, TOKENS]), st.data())
-def test_no_bytes_break_the_reader(message: bytes, data: st.DataObject) -> None:
+def test_a_mutated_transaction_never_crashes_the_decoder(message: bytes, data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(message)))
     changed = message[:at] + data.draw(st.binary(max_size=4)) + message[at + data.draw(st.integers(0, 4)) :]
     assert tron_sentences(changed)

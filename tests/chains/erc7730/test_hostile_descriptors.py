@@ -70,7 +70,7 @@ def nested_calls(depth):
     return data
 
 
-def test_nested_calls_end_at_a_depth():
+def test_nested_calls_are_described_only_up_to_the_maximum_depth():
     described, depth = describe(document("f(bytes x)", [RECURSIVE]), nested_calls(20)), 0
     while described := described.fields[0].call:
         depth += 1
@@ -245,7 +245,7 @@ LONG = "z" * 40_000
         "group labels",
     ],
 )
-def test_work_that_leaves_little_output_counts_too(entry):
+def test_a_costly_descriptor_is_abandoned_even_if_it_produces_little_output(entry):
     # Each of the 100 elements of x repeats the entry, and y consists of empty arrays.
     count, signature = 1100 if entry.get("path") == "#.y.[].[]" else 0, "f(uint8[100] x,uint8[][] y)"
     words = (*range(100), 101 * 32, count, *range(32 * count, 64 * count, 32), *[0] * count)
@@ -254,7 +254,7 @@ def test_work_that_leaves_little_output_counts_too(entry):
 
 
 @pytest.mark.parametrize("entry", [{"value": "$.metadata.object"}, {"path": "$.metadata.object"}])
-def test_the_keys_of_a_descriptors_object_cannot_start_a_new_line(entry):
+def test_a_field_whose_value_is_an_object_is_not_rendered(entry):
     described = render("f()", [entry], metadata={"object": {"\x1b[2J\nWarning": "none"}})
     assert (described.fields, "is an object or a list" in described.problem) == ((), True)
 
@@ -264,7 +264,7 @@ def test_the_keys_of_a_descriptors_object_cannot_start_a_new_line(entry):
     [f"g({','.join(['int'] * 2000)})", "g(" + "(" * 10 + "uint8[10]" + f" {'n' * 128})" * 11],
     ids=["signature", "names"],
 )
-def test_the_signature_and_the_argument_names_of_a_nested_call_count_too(signature):
+def test_a_nested_calls_signature_and_argument_names_count_towards_the_length_limit(signature):
     value, inner = document("f(bytes x)", [RECURSIVE] * 400), call_data(signature, *range(10))
     value["display"]["formats"][signature] = {}
     described = describe(value, call_data("f(bytes)", 32, len(inner), inner))

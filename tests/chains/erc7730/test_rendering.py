@@ -89,7 +89,7 @@ METADATA = {
         ("uint256", 5, "aFutureFormat", {}, "5"),
     ],
 )
-def test_a_value_is_formatted(type, word, format, params, shown):
+def test_each_display_format_renders_its_value_as_expected(type, word, format, params, shown):
     fields = [{"path": "x", "label": "X", "format": format, "params": params}]
     assert pairs(render(f"f({type} x)", fields, word, metadata=METADATA).fields) == [("X", shown)]
 
@@ -109,7 +109,7 @@ def test_a_value_is_formatted(type, word, format, params, shown):
         ("@.value", [str(10**18)]),
     ],
 )
-def test_a_path_selects_values(path, shown):
+def test_a_field_path_selects_the_matching_argument_values(path, shown):
     signature = "f((address who,bool flag) pair,uint8[] list)"
     described = render(signature, [{"path": path}], ALICE, 1, 96, 3, 1, 2, 3)
     assert [each.value for each in described.fields] == shown

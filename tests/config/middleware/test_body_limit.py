@@ -1,4 +1,4 @@
-"""A06 on a real socket: a request body above the size limit is rejected without being read."""
+"""On a real socket, a request body above the size limit is rejected without being read."""
 
 import json
 import resource
@@ -32,8 +32,8 @@ FIFTY_MEGABYTES = 50 * 1024 * 1024
 
 
 @pytest.mark.parametrize("more", ["", "Expect: 100-continue\n"])
-def test_a06_fifty_megabytes_are_refused_by_their_announcement(port: int, more: str) -> None:
-    """A06: not one byte of the body is sent, the answer comes all the same."""
+def test_an_oversized_content_length_is_refused_before_the_body_is_sent(port: int, more: str) -> None:
+    """Not one byte of the body is sent, the answer comes all the same."""
     started = time.monotonic()
     reply = exchange(port, f"{HEAD}Content-Length: {FIFTY_MEGABYTES}\n{more}")
     assert reply.error == (400, 2006, "")
@@ -41,8 +41,8 @@ def test_a06_fifty_megabytes_are_refused_by_their_announcement(port: int, more: 
     verify(reply)
 
 
-def test_a06_fifty_megabytes_are_thrown_away(port: int) -> None:
-    """A06: a client that sends them all gets its answer, and the process does not grow by them."""
+def test_a_50_mb_body_is_refused_without_being_held_in_memory(port: int) -> None:
+    """A client that sends them all gets its answer, and the process does not grow by them."""
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     piece = b"a" * 65536
     reply = exchange(
@@ -54,8 +54,8 @@ def test_a06_fifty_megabytes_are_thrown_away(port: int) -> None:
     assert grown < 16 * 1024  # KiB
 
 
-def test_a06_chunks_are_counted(port: int) -> None:
-    """A06: without a length, what was sent is counted."""
+def test_a_chunked_body_above_the_limit_is_refused(port: int) -> None:
+    """Without a length, what was sent is counted."""
     chunk = b"10000\r\n" + b"a" * 0x10000 + b"\r\n"
     reply = exchange(port, f"{HEAD}Transfer-Encoding: chunked\n", *[chunk] * 6, b"0\r\n\r\n")
     assert reply.error == (400, 2006, "")
@@ -63,12 +63,12 @@ def test_a06_chunks_are_counted(port: int) -> None:
 
 
 @pytest.mark.parametrize("length", ["-1", "+5", "0x10", "9" * 30])
-def test_a06_senseless_lengths(port: int, length: str) -> None:
+def test_a_malformed_content_length_returns_400(port: int, length: str) -> None:
     reply = exchange(port, f"{HEAD}Content-Length: {length}\nConnection: close\n")
     assert reply.status == 400
 
 
-def test_other_paths_have_a_cap_too(port: int) -> None:
+def test_the_node_api_refuses_an_oversized_body(port: int) -> None:
     reply = exchange(port, "POST /node/v1/sync HTTP/1.1\nHost: 127.0.0.1\nContent-Length: 52428800\n")
     assert reply.error == (400, 2006, "")
     assert "biz-resp-signature" not in reply.headers
@@ -82,19 +82,19 @@ def test_a_browser_gets_a_page_that_names_the_limit(port: int) -> None:
     assert "content-security-policy" in reply.headers
 
 
-def test_head_over_the_wire(port: int) -> None:
+def test_a_head_request_gets_a_signed_response_without_a_body(port: int) -> None:
     reply = exchange(port, "HEAD /v2/nothing HTTP/1.1\nHost: 127.0.0.1\nConnection: close\n")
     assert (reply.status, reply.body) == (404, b"")
     verify(reply)
 
 
-def test_static_files_and_admin(port: int) -> None:
+def test_the_server_serves_the_static_files_of_the_admin(port: int) -> None:
     css = exchange(port, "GET /static/admin/css/base.css HTTP/1.1\nHost: 127.0.0.1\nConnection: close\n")
     assert (css.status, css.headers["content-type"]) == (200, 'text/css; charset="utf-8"')
     assert int(css.headers["content-length"]) == len(css.body) > 1000
 
 
-def test_the_key_is_where_clients_look(port: int) -> None:
+def test_the_response_key_is_served_at_its_well_known_url(port: int) -> None:
     head = "GET /.well-known/quorate-response-key HTTP/1.1\nHost: 127.0.0.1\nConnection: close\n"
     assert len(json.loads(exchange(port, head).body)["public_key"]) == 64
 

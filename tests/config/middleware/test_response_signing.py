@@ -27,7 +27,7 @@ SIGNATURE = (
 )
 
 
-def test_worked_example() -> None:
+def test_the_response_signature_matches_the_worked_example() -> None:
     key = SigningKey(b"\x11" * 32)
     assert bytes(key.verify_key).hex() == "d04ab232742bb4ab3a1368bd4615e4e6d0224ab71a016baf8520a332c9778737"
     assert sign_response(key, BODY, "1720690000456") == SIGNATURE
@@ -38,41 +38,41 @@ def unsigned(method: str, path: str, **changes: Any) -> ApiReply:
 
 
 @pytest.mark.parametrize("path", ["/v2", "/v2/", "/v2/nothing/here", "/v2/wallets/mpc/vaults/", "/v2/%00"])
-def test_unknown_paths(path: str) -> None:
+def test_an_unknown_path_returns_404_with_an_error_id(path: str) -> None:
     reply = unsigned("GET", path)
     assert reply.error == (404, 2021, "")
     assert len(reply.json["error_id"]) == 32
 
 
 @pytest.mark.parametrize("vault_id", ["a%2Fb%20c%7C", "x" * 65, "%00"])
-def test_an_odd_id_is_the_id_of_nothing(vault_id: str) -> None:
+def test_a_malformed_vault_id_returns_404(vault_id: str) -> None:
     for path in (f"/v2/wallets/mpc/vaults/{vault_id}", f"/v2/wallets/mpc/vaults/{vault_id}/tss_requests"):
         assert unsigned("GET", path).error == (404, 2028, "")
 
 
 @pytest.mark.parametrize("method", ["DELETE", "PATCH", "OPTIONS", "TRACE", "PUT"])
-def test_unsupported_method(method: str) -> None:
+def test_an_unsupported_method_returns_405_with_an_allow_header(method: str) -> None:
     reply = unsigned(method, "/v2/wallets/mpc/vaults")
     assert reply.error == (405, 2002, "")
     assert reply.headers["allow"] == "GET, POST"
 
 
-def test_unauthenticated() -> None:
+def test_an_unauthenticated_request_returns_401() -> None:
     assert unsigned("GET", "/v2/wallets/mpc/vaults").error == (401, 2022, "")
 
 
-def test_foreign_host_header(tenant: Tenant) -> None:
+def test_an_unknown_host_header_returns_400(tenant: Tenant) -> None:
     assert send(tenant.client.sign("GET", "/developers/api_key_info"), host="evil.example").status == 400
 
 
-def test_head_is_signed_over_what_arrives(tenant: Tenant) -> None:
+def test_a_head_response_is_signed_over_its_empty_body(tenant: Tenant) -> None:
     reply = tenant.client.send(tenant.client.sign("HEAD", "/developers/api_key_info"))
     assert (reply.status, reply.body) == (200, b"")
     assert int(reply.headers["content-length"]) > 0
     assert unsigned("HEAD", "/v2/nothing").status == 404
 
 
-def test_internal_error_tells_nothing_but_its_id(
+def test_an_internal_error_returns_only_an_error_id_and_logs_the_details(
     tenant: Tenant, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     def crash(*_: Any, **__: Any) -> None:
@@ -112,7 +112,7 @@ def as_reply(sent: list[dict[str, Any]]) -> ApiReply:
     return ApiReply(sent[0]["status"], headers, sent[1]["body"])
 
 
-def test_not_modified_is_signed_without_a_body() -> None:
+def test_a_304_response_is_signed_without_a_body() -> None:
     async def app(scope: Any, receive: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 304, "headers": [(b"etag", b'"1"')]})
         await send({"type": "http.response.body", "body": b""})
@@ -122,7 +122,7 @@ def test_not_modified_is_signed_without_a_body() -> None:
     assert (reply.body, "content-length" in reply.headers) == (b"", False)
 
 
-def test_an_answer_in_pieces_is_signed_as_one() -> None:
+def test_a_chunked_response_gets_one_signature_over_the_whole_body() -> None:
     async def app(scope: Any, receive: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": []})
         await send({"type": "http.response.body", "body": b'{"a":', "more_body": True})
@@ -144,7 +144,7 @@ def test_a_crash_outside_the_framework_is_a_signed_500() -> None:
     assert b"detail" not in reply.body
 
 
-def test_an_event_stream_passes_at_once() -> None:
+def test_an_event_stream_is_passed_through_unbuffered_and_unsigned() -> None:
     seen: list[int] = []
 
     async def app(scope: Any, receive: Any, send: Any) -> None:
@@ -169,7 +169,7 @@ def test_an_event_stream_passes_at_once() -> None:
     assert (b"biz-timestamp" in dict(sent[0]["headers"])) is False
 
 
-def test_the_key_is_published(settings: LazySettings) -> None:
+def test_the_public_response_key_is_published_without_authentication(settings: LazySettings) -> None:
     reply = unsigned("GET", "/.well-known/quorate-response-key")
     expected = bytes(SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"]).verify_key).hex()
     assert reply.json["public_key"] == expected
@@ -177,7 +177,7 @@ def test_the_key_is_published(settings: LazySettings) -> None:
     assert unsigned("GET", "/livez").status == 200
 
 
-def test_each_client_learns_the_next_key_in_its_own_time(
+def test_each_api_key_can_switch_to_the_next_response_key_separately(
     tenant: Tenant, other_tenant: Tenant, settings: LazySettings
 ) -> None:
     seed, old = b"\x22" * 32, public_key()

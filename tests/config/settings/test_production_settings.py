@@ -52,7 +52,7 @@ def load_settings(monkeypatch):
 
 
 @pytest.mark.slow
-def test_deployment_check_has_nothing_to_say():
+def test_the_production_settings_pass_the_deployment_check():
     result = run_deploy_check()
     assert result.returncode == 0, result.stderr
 
@@ -67,7 +67,7 @@ def test_deployment_check_has_nothing_to_say():
         ("-m", "uvicorn", "config.asgi:application", "--port", "0"),
     ],
 )
-def test_every_program_refuses_with_one_line(program):
+def test_every_process_exits_with_a_one_line_error_on_an_invalid_database_url(program):
     environment = {
         **os.environ,
         **VALID_ENVIRONMENT,
@@ -81,7 +81,7 @@ def test_every_program_refuses_with_one_line(program):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("wanted", [True, False])
-def test_calls_are_logged_unless_the_server_is_told_not_to(wanted):
+def test_the_access_log_follows_the_uvicorn_setting(wanted):
     script = f"""
 import logging, uvicorn
 uvicorn.Config("config.asgi:application", access_log={wanted}).load()
@@ -104,7 +104,7 @@ def test_a_command_without_its_database_says_so_in_one_line():
     assert "secret" not in done.stderr
 
 
-def test_letters_need_a_server_and_a_sender(load_settings):
+def test_emails_need_an_smtp_host_and_a_sender_address(load_settings):
     assert load_settings(EMAIL_HOST="mail.example", EMAIL_FROM="quorate@example.com")["QUORATE"]["LETTERS"]
     with pytest.raises(ImproperlyConfigured, match="EMAIL_FROM"):
         load_settings(EMAIL_HOST="mail.example", EMAIL_FROM="")
@@ -204,12 +204,14 @@ def test_unsafe_value_is_refused_by_name(name, value, load_settings):
         ({}, "CELERY_BROKER_URL", "rediss://redis.example/?ssl_cert_reqs=required"),
     ],
 )
-def test_what_is_clear_is_taken_as_it_is_meant(variables, name, expected, load_settings):
+def test_unambiguous_variants_of_a_setting_are_normalised(variables, name, expected, load_settings):
     settings = load_settings(**variables)
     assert settings.get(name, settings["QUORATE"].get(name)) == expected
 
 
-def test_a_file_may_end_with_a_line(load_settings, tmp_path, monkeypatch):
+def test_a_setting_file_may_have_a_bom_and_a_final_newline_but_may_not_be_empty(
+    load_settings, tmp_path, monkeypatch
+):
     file = tmp_path / "url"
     file.write_bytes(b"\xef\xbb\xbfpostgresql://quorate:pw@db.example/quorate\r\n")
     monkeypatch.setenv("DATABASE_URL_FILE", str(file))
@@ -220,11 +222,11 @@ def test_a_file_may_end_with_a_line(load_settings, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("way", ["celery", "poll"])
-def test_how_the_service_signer_was_run_is_accepted_and_changes_nothing(load_settings, way):
+def test_the_obsolete_service_signer_setting_is_accepted_and_ignored(load_settings, way):
     assert load_settings(SERVICE_SIGNER=way)["QUORATE"] == load_settings()["QUORATE"]
 
 
-def test_a_relay_and_the_service_signer_read_their_variables_alike(load_settings, tmp_path):
+def test_relay_and_service_signer_settings_are_normalised_and_validated_too(load_settings, tmp_path):
     relay = load_settings("relay", RELAY_STATE=str(tmp_path), ALLOWED_HOSTS="*, Relay.Example")
     assert relay["ALLOWED_HOSTS"] == ["*", "relay.example"]
     signer = {"SERVICE_SIGNER_STATE": "/x", "SERVICE_SIGNER_KEY_FILE": "/y"}
@@ -235,7 +237,7 @@ def test_a_relay_and_the_service_signer_read_their_variables_alike(load_settings
     assert "secret" not in str(refused.value)
 
 
-def test_postgres_lets_in_whoever_has_a_hard_password():
+def test_a_postgres_password_with_special_characters_works_raw_or_percent_encoded():
     """The password is tried as it is written in the URL, and percent-encoded."""
     with temporary_database() as url, psycopg.connect(url, autocommit=True) as admin:
         role = f"hard_{secrets.token_hex(4)}"
@@ -258,7 +260,7 @@ def test_postgres_lets_in_whoever_has_a_hard_password():
 
 
 @pytest.mark.slow
-def test_redis_lets_in_whoever_has_a_hard_password():
+def test_a_redis_password_with_special_characters_works_raw_or_percent_encoded():
     """Both the coordinator's own Redis client and Celery's client read the URL."""
     with provide_redis() as server:
         admin = redis.Redis.from_url(server.url)
@@ -281,19 +283,19 @@ def test_redis_lets_in_whoever_has_a_hard_password():
                     assert password not in broker.as_uri()
 
 
-def test_percent_encoding_is_understood():
+def test_percent_encoded_parts_of_the_database_url_are_decoded():
     found = postgres_settings("postgresql://me%40corp:p%2Fw%25@%2Frun%2Fpostgresql/quorate")
     assert (found["USER"], found["PASSWORD"], found["HOST"]) == ("me@corp", "p/w%", "/run/postgresql")
 
 
-def test_several_servers_keep_their_ports():
+def test_a_database_url_with_several_hosts_keeps_the_port_of_each():
     found = postgres_settings(
         "postgresql://q:pw@a.example:5433,[::1]:5434/quorate?target_session_attrs=read-write"
     )
     assert (found["HOST"], found["PORT"]) == ("a.example,::1", "5433,5434")
 
 
-def test_t09_reads_and_writes_have_one_database(load_settings):
+def test_production_has_one_database_and_no_replica_router(load_settings):
     """A replica that lags could show a vote that was taken back, or a share set that was superseded."""
     settings = load_settings()
     assert list(settings["DATABASES"]) == ["default"]

@@ -29,6 +29,6 @@ def test_an_invalid_rate_is_rejected(monkeypatch, value):
 
 
 @pytest.mark.parametrize("name", ["API_BURST", "JOB_LEASE_S"])
-def test_other_settings_must_still_be_positive(monkeypatch, name):
+def test_zero_is_refused_for_limits_that_are_not_rates(monkeypatch, name):
     with pytest.raises(ImproperlyConfigured, match=f"{name} .* greater than zero"):
         load_limits(monkeypatch, **{name: "0"})

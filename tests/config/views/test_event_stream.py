@@ -33,7 +33,9 @@ def open_event_stream(
     return open_stream(client.sign("GET", PATH, query=query), headers or {})
 
 
-def test_a01_own_events_arrive_signed(tenant: Tenant, other_tenant: Tenant) -> None:
+def test_a_stream_delivers_only_the_signed_events_of_its_own_organisation(
+    tenant: Tenant, other_tenant: Tenant
+) -> None:
     async def run() -> list[dict[str, Any]]:
         async with open_event_stream(tenant.client) as stream:
             assert stream.status == 200
@@ -56,7 +58,9 @@ def test_a01_own_events_arrive_signed(tenant: Tenant, other_tenant: Tenant) -> N
 
 
 @pytest.mark.parametrize("how", ["header", "query"])
-def test_resume_from_the_last_event(tenant: Tenant, other_tenant: Tenant, how: str) -> None:
+def test_a_stream_resumes_after_the_last_event_id_without_gaps_or_repeats(
+    tenant: Tenant, other_tenant: Tenant, how: str
+) -> None:
     """Everything after it in order, also what came while nobody listened; nothing twice."""
     organisation = str(tenant.organisation.id)
     rows = [emit(organisation_id=organisation, type=TYPE, data={"n": n}) for n in range(250)]
@@ -78,7 +82,7 @@ def test_resume_from_the_last_event(tenant: Tenant, other_tenant: Tenant, how: s
 
 
 @pytest.mark.parametrize("held", [False, True], ids=["at once", "behind another's transaction"])
-def test_a_ring_brings_an_event_and_not_the_next_look(
+def test_a_wakeup_delivers_an_event_without_waiting_for_the_next_poll(
     tenant: Tenant, settings: LazySettings, monkeypatch: pytest.MonkeyPatch, held: bool
 ) -> None:
     if held and connection.vendor != "postgresql":
@@ -113,7 +117,7 @@ def test_a_ring_brings_an_event_and_not_the_next_look(
     assert asyncio.run(run())["type"] == "mpc_vaults.created"
 
 
-def test_types(tenant: Tenant) -> None:
+def test_the_types_parameter_filters_events_by_name_or_wildcard(tenant: Tenant) -> None:
     organisation = str(tenant.organisation.id)
 
     async def run() -> list[str]:
@@ -139,14 +143,14 @@ BAD: list[tuple[str, dict[str, str], str]] = [
 ]
 
 
-def test_a14_bad_input(tenant: Tenant) -> None:
+def test_an_invalid_stream_parameter_is_refused_by_name(tenant: Tenant) -> None:
     for query, headers, field in BAD:
         call = tenant.client.sign("GET", PATH, query=query)
         call.headers.update(headers)
         assert tenant.client.send(call).error == (400, 2006, field), (query, headers)
 
 
-def test_only_who_may_read_events(tenant: Tenant) -> None:
+def test_a_stream_needs_a_signed_get_request_with_the_right_scope(tenant: Tenant) -> None:
     key = services.generate_api_key(
         actor=ACTOR, organisation=tenant.organisation, name="x", scopes=["mpc_vault.read"]
     )
@@ -157,7 +161,9 @@ def test_only_who_may_read_events(tenant: Tenant) -> None:
     assert tenant.client.post(PATH).error == (405, 2002, "")
 
 
-def test_a_key_has_so_many_streams_and_gets_them_back(tenant: Tenant, settings: LazySettings) -> None:
+def test_streams_above_the_limit_per_key_get_429_until_one_closes(
+    tenant: Tenant, settings: LazySettings
+) -> None:
     settings.QUORATE = settings.QUORATE | {"STREAMS_PER_KEY": 2}
 
     async def run() -> None:
@@ -176,7 +182,9 @@ def test_a_key_has_so_many_streams_and_gets_them_back(tenant: Tenant, settings: 
     assert StreamSlot._open_streams.total() == 0
 
 
-def test_a_process_has_so_many_streams(tenant: Tenant, other_tenant: Tenant, settings: LazySettings) -> None:
+def test_streams_above_the_limit_per_process_get_429(
+    tenant: Tenant, other_tenant: Tenant, settings: LazySettings
+) -> None:
     settings.QUORATE = settings.QUORATE | {"STREAMS": 1}
 
     async def run() -> tuple[int, int]:
@@ -189,7 +197,7 @@ def test_a_process_has_so_many_streams(tenant: Tenant, other_tenant: Tenant, set
     assert asyncio.run(run()) == (200, 429)
 
 
-def test_a_revoked_key_reads_no_further(tenant: Tenant, settings: LazySettings) -> None:
+def test_a_stream_ends_when_its_api_key_is_revoked(tenant: Tenant, settings: LazySettings) -> None:
     settings.QUORATE = settings.QUORATE | {"STREAM_HEARTBEAT_S": 0}
 
     async def run() -> list[str]:
@@ -203,7 +211,7 @@ def test_a_revoked_key_reads_no_further(tenant: Tenant, settings: LazySettings) 
     assert asyncio.run(run()) == ["retry: 5000", ": heartbeat"]
 
 
-def test_what_happens_after_a_key_was_revoked_is_not_told(tenant: Tenant) -> None:
+def test_events_after_the_revocation_of_the_api_key_are_not_streamed(tenant: Tenant) -> None:
     """However long the next heartbeat takes."""
 
     async def run() -> list[str]:
@@ -219,7 +227,7 @@ def test_what_happens_after_a_key_was_revoked_is_not_told(tenant: Tenant) -> Non
     assert "mpc_vaults.created" in event
 
 
-def test_a_stream_ends_in_time(tenant: Tenant, settings: LazySettings) -> None:
+def test_a_stream_ends_after_its_maximum_duration(tenant: Tenant, settings: LazySettings) -> None:
     settings.QUORATE = settings.QUORATE | {"STREAM_S": 0}
 
     async def run() -> list[str]:

@@ -45,7 +45,7 @@ def workers(monkeypatch: pytest.MonkeyPatch, settings: Settings) -> None:
 
 
 @pytest.mark.usefixtures("workers")
-def test_a_site_in_order_is_ready() -> None:
+def test_a_healthy_coordinator_reports_ready_with_all_checks_ok() -> None:
     status, body = get_readiness()
     assert status == 200
     assert body["ready"] is True
@@ -56,13 +56,15 @@ def test_a_site_in_order_is_ready() -> None:
     assert not current_rows().exists()
 
 
-def test_a_missing_migration_is_seen() -> None:
+def test_a_missing_migration_makes_readiness_return_503() -> None:
     MigrationRecorder.Migration.objects.filter(app="audit").delete()
     status, body = get_readiness()
     assert (status, body["checks"]["migrations"]) == (503, "failed")
 
 
-def test_what_redis_says(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_readiness_reports_stale_heartbeats_and_a_full_or_unreachable_redis(
+    settings: Settings, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Signs are as old as its clock says, also once that was set back; and one that takes no writes, or is
     gone, is no Redis."""
     with provide_redis() as server:
@@ -88,7 +90,7 @@ def test_what_redis_says(settings: Settings, monkeypatch: pytest.MonkeyPatch) ->
     assert metric_value("quorate_check_failed", check="audit") == 0
 
 
-def test_a_clock_that_is_wrong_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clock_skew_is_reported_but_the_coordinator_stays_ready(monkeypatch: pytest.MonkeyPatch) -> None:
     if connection.vendor != "postgresql":
         pytest.skip("one machine")
     assert get_readiness()[1]["checks"]["clock"] == "ok"
@@ -110,13 +112,13 @@ def test_a_late_job_is_reported_but_the_coordinator_stays_ready() -> None:
 
 
 @pytest.mark.usefixtures("workers")
-def test_who_asks_for_jobs_hears_of_late_ones() -> None:
+def test_readiness_with_the_jobs_parameter_returns_503_if_a_job_is_late() -> None:
     assert Client().get("/readyz?jobs=1").status_code == 200
     approved_90_s_ago()
     assert Client().get("/readyz?jobs=1").status_code == 503
 
 
-def test_asking_often_costs_once(
+def test_a_repeated_readiness_check_is_cached_and_makes_no_query(
     settings: Settings, django_assert_num_queries: DjangoAssertNumQueries
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"READINESS_S": 3600}
@@ -126,7 +128,7 @@ def test_asking_often_costs_once(
 
 
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/metrics"])
-def test_only_reading_is_allowed(path: str) -> None:
+def test_health_endpoints_refuse_post_with_405(path: str) -> None:
     assert Client().post(path).status_code == 405
 
 
@@ -147,7 +149,9 @@ def test_only_reading_is_allowed(path: str) -> None:
         ("/v2/openapi.json", "127.0.0.1", 400),
     ],
 )
-def test_health_is_asked_for_by_address(settings: Settings, path: str, host: str, status: int) -> None:
+def test_health_checks_accept_an_ip_address_as_the_host_header(
+    settings: Settings, path: str, host: str, status: int
+) -> None:
     settings.ALLOWED_HOSTS = ["quorate.example"]
     assert Client(raise_request_exception=False).get(path, HTTP_HOST=host).status_code == status
 
@@ -165,7 +169,7 @@ def metric_value(name: str, **labels: str) -> float:
 
 
 @pytest.mark.slow
-def test_metrics_tell_what_the_rows_tell(coordinator: SimulatedCoordinator) -> None:
+def test_metrics_match_the_stored_requests_nodes_and_audit_events(coordinator: SimulatedCoordinator) -> None:
     coordinator.succeeded()
     audit.checkpoint()
     audit.record(actor="user:1", act="thing.done", subject="thing:1", detail={})
@@ -204,7 +208,7 @@ def test_metrics_show_slow_and_stuck_signing(coordinator: SimulatedCoordinator) 
 
 
 @pytest.mark.usefixtures("workers")
-def test_metrics_tell_who_lives(settings: Settings) -> None:
+def test_the_alive_metric_is_1_with_a_heartbeat_and_0_when_redis_is_unreachable(settings: Settings) -> None:
     assert (metric_value("quorate_alive", part="worker"), metric_value("quorate_alive", part="beat")) == (
         1,
         1,
@@ -214,7 +218,7 @@ def test_metrics_tell_who_lives(settings: Settings) -> None:
     assert metric_value("quorate_alive", part="worker") == 0
 
 
-def test_metrics_tell_which_deliveries_are_late() -> None:
+def test_metrics_show_open_webhook_deliveries_and_the_age_of_the_oldest() -> None:
     organisation = uuid.uuid4()
     event = OutboxEvent.objects.create(organisation_id=organisation, type="t", data={})
     endpoint = WebhookEndpoint.objects.create(organisation_id=organisation, url="https://example.com")
@@ -250,7 +254,9 @@ def test_metrics_are_read_in_a_bounded_number_of_queries(
         ({"HTTP_FORWARDED": "for=10.0.0.7"}, 403),
     ],
 )
-def test_metrics_without_a_token_are_for_this_machine(headers: dict[str, str], status: int) -> None:
+def test_metrics_are_served_only_to_localhost_if_no_token_is_configured(
+    headers: dict[str, str], status: int
+) -> None:
     request = RequestFactory().get("/metrics", **headers)  # type: ignore[arg-type]
     assert metrics(request).status_code == status
 
@@ -259,7 +265,9 @@ def test_metrics_without_a_token_are_for_this_machine(headers: dict[str, str], s
     ("authorization", "status"),
     [(f"Bearer {TOKEN}", 200), ("", 403), (TOKEN, 403), (f"Bearer {TOKEN}x", 403), ("Bearer é", 403)],
 )
-def test_metrics_with_a_token_are_for_its_bearer(settings: Settings, authorization: str, status: int) -> None:
+def test_metrics_need_the_exact_bearer_token_if_one_is_configured(
+    settings: Settings, authorization: str, status: int
+) -> None:
     settings.QUORATE = settings.QUORATE | {"METRICS_TOKEN": TOKEN}
     answer = Client().get("/metrics", REMOTE_ADDR="10.0.0.7", HTTP_AUTHORIZATION=authorization)
     assert answer.status_code == status

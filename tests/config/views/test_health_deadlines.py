@@ -106,7 +106,7 @@ def test_the_coordinator_is_ready_while_a_frozen_process_holds_the_audit_lock():
         assert failed_checks() == (200, set())
 
 
-def test_a_process_that_freezes_in_its_probe_blocks_nobody():
+def test_a_process_frozen_in_its_audit_probe_does_not_block_readiness_checks():
     found = []
 
     def freeze_after_the_insert(execute, sql, *arguments):

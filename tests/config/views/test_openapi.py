@@ -33,7 +33,7 @@ def path_template(path: str) -> str:
     return re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", f"/{path}")
 
 
-def test_no_path_is_missing() -> None:
+def test_the_openapi_document_lists_exactly_the_routed_paths() -> None:
     """The test reads the URL patterns independently of the code that builds the document."""
     paths = openapi.document()["paths"]
     routed = {path_template(path) for path, _ in patterns(get_resolver()) if path.startswith("v2/")}
@@ -42,7 +42,7 @@ def test_no_path_is_missing() -> None:
         assert method.lower() in paths[path_template(f"v2{path}")], (method, path)
 
 
-def test_every_operation_says_what_it_takes_and_answers() -> None:
+def test_every_operation_documents_its_summary_security_and_responses() -> None:
     names = set()
     for path, item in openapi.document()["paths"].items():
         for method in set(item) - {"parameters"}:
@@ -61,7 +61,7 @@ def test_every_operation_says_what_it_takes_and_answers() -> None:
     assert len(names) == sum(len(set(item) - {"parameters"}) for item in openapi.document()["paths"].values())
 
 
-def test_a_method_that_says_nothing_is_not_answered() -> None:
+def test_a_handler_without_an_api_operation_decorator_is_not_an_allowed_method() -> None:
     class Undescribed(ApiView):
         def handle_post(self, call: ApiRequest, **ids: str) -> Any:
             raise NotImplementedError
@@ -81,7 +81,7 @@ def references(node: Any) -> set[str]:
     return set().union(*map(references, node)) if isinstance(node, list) else set()
 
 
-def test_the_document_is_whole() -> None:
+def test_all_references_resolve_and_all_schemas_are_valid_and_used() -> None:
     document = openapi.document()
     assert document["openapi"] == "3.1.0"
     for reference in references(document):
@@ -121,7 +121,7 @@ def test_a_response_that_differs_from_its_type_fails_the_conformance_check() -> 
             check({"data": [], "pagination": pagination})
 
 
-def test_anybody_may_read_it_and_its_answer_is_signed() -> None:
+def test_the_openapi_document_is_served_without_authentication_and_with_an_etag() -> None:
     reply = get("/v2/openapi.json")
     assert reply.status == 200
     assert reply.json == json.loads(json.dumps(openapi.document()))
@@ -129,7 +129,7 @@ def test_anybody_may_read_it_and_its_answer_is_signed() -> None:
     assert send(SignedApiRequest("POST", "/v2/openapi.json", "", b"{}", {})).error == (405, 2002, "")
 
 
-def test_the_page_needs_nothing_from_elsewhere() -> None:
+def test_the_api_docs_page_uses_no_inline_or_external_resources() -> None:
     reply = get("/docs/api")
     assert reply.status == 200
     policy = reply.headers["content-security-policy"]

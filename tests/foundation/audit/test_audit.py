@@ -16,7 +16,7 @@ from vaults.models import SignedRequest, Vault
 pytestmark = pytest.mark.embedded
 
 
-def test_acts_leave_rows(tenant: Tenant) -> None:
+def test_creating_a_vault_and_a_group_records_audit_events_with_the_actor(tenant: Tenant) -> None:
     before = current_rows().count()
     vault_id = tenant.vault()
     tenant.group(vault_id)
@@ -40,7 +40,7 @@ def test_acts_leave_rows(tenant: Tenant) -> None:
         {"previous_hash": "00" * 32},
     ],
 )
-def test_a_changed_row_is_found(tenant: Tenant, change: dict[str, Any]) -> None:
+def test_verify_detects_an_altered_row(tenant: Tenant, change: dict[str, Any]) -> None:
     tenant.vault()
     current_rows().filter(sequence=3).update(**change)
     assert audit.verify() == 3
@@ -48,7 +48,7 @@ def test_a_changed_row_is_found(tenant: Tenant, change: dict[str, Any]) -> None:
         call_command("audit", "verify")
 
 
-def test_a_removed_or_repaired_row_is_found(tenant: Tenant) -> None:
+def test_verify_detects_a_deleted_or_rehashed_row(tenant: Tenant) -> None:
     tenant.vault()
     row = current_rows().get(sequence=2)
     row.detail = "{}"
@@ -59,7 +59,9 @@ def test_a_removed_or_repaired_row_is_found(tenant: Tenant) -> None:
     assert audit.verify() == 2
 
 
-def test_no_audit_row_no_act(tenant: Tenant, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_action_is_rolled_back_if_its_audit_event_cannot_be_written(
+    tenant: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def broken(**_: Any) -> None:
         raise OSError("disk full")
 
@@ -72,7 +74,7 @@ def test_no_audit_row_no_act(tenant: Tenant, monkeypatch: pytest.MonkeyPatch) ->
     assert not SignedRequest.objects.exists()
 
 
-def test_rolled_back_acts_leave_no_row(tenant: Tenant) -> None:
+def test_a_rolled_back_action_leaves_no_audit_event(tenant: Tenant) -> None:
     rows = current_rows().count()
     with transaction.atomic():
         audit.record(actor="a", act="b", subject="c", detail={"n": 1})

@@ -1,4 +1,4 @@
-"""C23: every service that changes something writes an audit event, and so does every denial."""
+"""Every service that changes something writes an audit event, and so does every denial."""
 
 import asyncio
 import inspect
@@ -91,7 +91,7 @@ class ServiceRecorder:
         return result
 
 
-def test_the_list_names_every_service() -> None:
+def test_every_service_is_listed_as_either_audited_or_not_audited() -> None:
     exported = (getattr(module, name) for module in (services, requests) for name in module.__all__)
     # An alias has the `__name__` of the function that it stands for.
     known = {each.__name__ for each in exported if not inspect.isclass(each)}
@@ -106,7 +106,7 @@ def test_the_list_names_every_service() -> None:
 
 @pytest.mark.slow
 @pytest.mark.django_db
-def test_c23_every_service_writes_what_the_list_says(coordinator: SimulatedCoordinator) -> None:
+def test_every_service_records_the_audit_events_listed_for_it(coordinator: SimulatedCoordinator) -> None:
     book = ServiceRecorder()
     call_member_services(book)
     call_vault_services(book, coordinator)
@@ -212,7 +212,7 @@ def call_webhook_services(book: ServiceRecorder, coordinator: SimulatedCoordinat
 
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.slow
-def test_c23_what_is_handed_in_in_a_nodes_name_is_audited_once_a_minute(
+def test_repeated_forged_node_requests_are_audited_once_a_minute(
     coordinator: SimulatedCoordinator,
 ) -> None:
     throttle.reset()

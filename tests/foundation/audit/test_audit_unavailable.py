@@ -1,4 +1,4 @@
-"""T10: while the audit log cannot be written, no audited change happens and the readiness check fails."""
+"""While the audit log cannot be written, no audited change happens and the readiness check fails."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -41,7 +41,7 @@ def unwritable() -> Iterator[None]:
             cursor.execute(statement)
 
 
-def test_t10_no_request_and_no_approval_without_its_audit_row(coordinator: SimulatedCoordinator) -> None:
+def test_no_request_and_no_approval_without_its_audit_row(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     rows = current_rows().count()
     alice = coordinator.signers[0]
@@ -59,7 +59,7 @@ def test_t10_no_request_and_no_approval_without_its_audit_row(coordinator: Simul
     assert audit.verify() is None
 
 
-def test_t10_readiness_is_red_while_the_log_cannot_be_written(coordinator: SimulatedCoordinator) -> None:
+def test_readiness_is_red_while_the_log_cannot_be_written(coordinator: SimulatedCoordinator) -> None:
     client = Client()
     assert client.get("/readyz").status_code == 200
     with unwritable():

@@ -1,4 +1,4 @@
-"""T10 on Postgres: a locked audit table counts as unavailable, and /readyz reports it without hanging."""
+"""On Postgres, a locked audit table counts as unavailable, and /readyz reports it without hanging."""
 
 import psycopg
 import pytest
@@ -9,7 +9,7 @@ pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
 
 
 @pytest.mark.parametrize(("table", "check"), [("audit_pendingevent", "audit"), ("tss_ceremony", "jobs")])
-def test_t10_readiness_does_not_wait_for_a_locked_table(table: str, check: str) -> None:
+def test_readiness_does_not_wait_for_a_locked_table(table: str, check: str) -> None:
     settings = connection.get_connection_params()
     address = {name: settings[name] for name in ("dbname", "host", "port", "user", "password")}
     with psycopg.connect(**address) as other:

@@ -1,4 +1,4 @@
-"""D07: after any tampering with the audit log, `manage.py audit verify` names the first bad row."""
+"""After any tampering with the audit log, `manage.py audit verify` names the first bad row."""
 
 import json
 from collections.abc import Callable
@@ -96,14 +96,14 @@ def reorder() -> None:
     [(edit, 4), (rewrite, 5), (delete, 4), (insert, 5), (reorder, 4)],
     ids=["edit", "rewrite", "delete", "insert", "reorder"],
 )
-def test_d07_p10_the_first_bad_row_is_named(attack: Callable[[], None], row: int) -> None:
+def test_the_first_bad_row_is_named(attack: Callable[[], None], row: int) -> None:
     assert json.loads(run_audit_command("verify"))["rows"] == ROWS
     attack()
     with pytest.raises(CommandError, match=f"failed verification at row {row}:"):
         run_audit_command("verify")
 
 
-def test_d07_a_row_before_the_first_is_found() -> None:
+def test_verify_detects_a_row_inserted_before_the_first() -> None:
     first = current_rows().get(sequence=1)
     AuditRow.objects.create(**{**row_fields(first), "sequence": 0, "hash": "00" * 32})
     with pytest.raises(CommandError, match="failed verification at row 0:"):
@@ -118,14 +118,14 @@ def truncate_from(sequence: int) -> None:
     current_rows().filter(sequence__gte=sequence).delete()
 
 
-def test_d07_a_cut_tail_is_found_by_the_stored_checkpoint() -> None:
+def test_a_truncated_log_is_detected_by_the_stored_checkpoint() -> None:
     audit.checkpoint()
     truncate_from(6)
     with pytest.raises(CommandError, match="failed verification at row 6: the row is missing"):
         run_audit_command("verify")
 
 
-def test_d07_a_cut_tail_is_found_by_a_nodes_countersignature() -> None:
+def test_a_truncated_log_is_detected_by_a_node_countersignature() -> None:
     checkpoint = audit.checkpoint()
     assert checkpoint is not None
     assert audit.store_witness(countersigned(checkpoint))
@@ -136,7 +136,7 @@ def test_d07_a_cut_tail_is_found_by_a_nodes_countersignature() -> None:
         run_audit_command("verify")
 
 
-def test_d07_a_cut_tail_is_found_by_an_exported_checkpoint(tmp_path: Path) -> None:
+def test_a_truncated_log_is_detected_by_an_exported_checkpoint(tmp_path: Path) -> None:
     kept = tmp_path / "kept.json"
     kept.write_text(run_audit_command("checkpoint"))
     # The attacker owns the whole database: nothing in it tells any more.
@@ -147,14 +147,14 @@ def test_d07_a_cut_tail_is_found_by_an_exported_checkpoint(tmp_path: Path) -> No
         run_audit_command("verify", "--checkpoint", str(kept))
 
 
-def test_d07_a_rewritten_chain_is_found_by_checkpoints() -> None:
+def test_a_rewritten_chain_is_found_by_checkpoints() -> None:
     audit.checkpoint()
     rewrite_from(3, actor="user:2")
     with pytest.raises(CommandError, match=f"at row {ROWS}: a signed checkpoint has a different hash"):
         run_audit_command("verify")
 
 
-def test_d07_every_page_of_countersignatures_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_page_of_countersignatures_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
     """A page may end between the words of two nodes about one row."""
     monkeypatch.setattr(selectors, "_PAGE", 2)
     checkpoint = audit.checkpoint()
@@ -166,7 +166,7 @@ def test_d07_every_page_of_countersignatures_is_read(monkeypatch: pytest.MonkeyP
     assert audit.verify() == ROWS
 
 
-def test_d07_what_follows_a_broken_row_is_not_signed() -> None:
+def test_no_checkpoint_is_signed_over_a_broken_hash_chain() -> None:
     audit.checkpoint()
     audit.record(actor="user:1", act="thing.done", subject="thing:9", detail={})
     current_rows().filter(sequence=ROWS + 1).update(act="other")
@@ -177,7 +177,7 @@ def test_d07_what_follows_a_broken_row_is_not_signed() -> None:
         run_audit_command("checkpoint")
 
 
-def test_d07_a_checkpoint_of_another_key_does_not_count(tmp_path: Path) -> None:
+def test_a_checkpoint_of_another_key_does_not_count(tmp_path: Path) -> None:
     sequence, digest = audit.head()
     other = SigningKey.generate()
     forged = Checkpoint(
@@ -232,7 +232,7 @@ def test_an_export_is_verified_without_the_database(
         ('{"sequence":1e3}', "line 1"),
     ],
 )
-def test_a_file_that_is_no_export_is_refused(tmp_path: Path, text: str, says: str) -> None:
+def test_verify_refuses_a_malformed_or_missing_file(tmp_path: Path, text: str, says: str) -> None:
     file = tmp_path / "bad"
     file.write_text(text)
     with pytest.raises(CommandError, match=says):
@@ -243,7 +243,7 @@ def test_a_file_that_is_no_export_is_refused(tmp_path: Path, text: str, says: st
         run_audit_command("verify", "--file", str(tmp_path / "absent"))
 
 
-def test_an_export_says_nothing_that_no_hash_covers(tmp_path: Path) -> None:
+def test_an_exported_event_with_an_unknown_field_fails_verification(tmp_path: Path) -> None:
     file = tmp_path / "log.jsonl"
     first = json.loads(run_audit_command("export").splitlines()[0])
     file.write_text(json.dumps(first | {"note": "looked over by the auditor"}))
@@ -251,13 +251,13 @@ def test_an_export_says_nothing_that_no_hash_covers(tmp_path: Path) -> None:
         run_audit_command("verify", "--file", str(file))
 
 
-def test_an_empty_log_has_nothing_to_sign() -> None:
+def test_a_checkpoint_of_an_empty_log_is_refused() -> None:
     current_rows().delete()
     with pytest.raises(CommandError, match="empty"):
         run_audit_command("checkpoint")
 
 
-def test_old_countersignatures_go_but_each_nodes_newest_and_every_alarm() -> None:
+def test_pruning_keeps_every_alarm_and_the_newest_countersignature_of_each_node() -> None:
     checkpoints = []
     for number in range(3):
         checkpoints.append(audit.checkpoint())
@@ -280,7 +280,7 @@ def test_old_countersignatures_go_but_each_nodes_newest_and_every_alarm() -> Non
     assert audit.verify() is None
 
 
-def test_a_node_that_cries_wolf_does_not_fill_the_log(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_alarms_of_a_node_above_the_limit_are_not_stored(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(audit, "MAX_ALARMS", 1)
     first = audit.checkpoint()
     audit.record(actor="user:1", act="thing.done", subject="thing:9", detail={})

@@ -35,7 +35,7 @@ def of_vault(vault: Any, digests: Any) -> "QuerySet[TssRequest, tuple[Any, ...]]
     )
 
 
-def test_the_same_rows_by_the_same_sql(db: None) -> None:
+def test_a_compiled_query_returns_the_same_rows_as_its_queryset(db: None) -> None:
     coordinator = cached_setup(SimulatedCoordinator.make)
     requests = [coordinator.request(), *(coordinator.request(coordinator.new_group()) for _ in range(2))]
     asked = {
@@ -75,7 +75,7 @@ def test_a_batch_of_queries_takes_one_round_trip(db: None) -> None:
     assert len(execute_batch(*bound)[1]) == 2, "nothing is cached"
 
 
-def test_what_cannot_be_put_into_sql_before_is_refused(db: None) -> None:
+def test_a_query_that_transforms_a_parameter_cannot_be_compiled(db: None) -> None:
     if connection.vendor != "postgresql":
         return
     related = CompiledQuery(lambda requests: Voter.objects.filter(request__in=requests))

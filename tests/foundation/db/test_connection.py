@@ -40,7 +40,7 @@ def twice(name: str) -> None:
         add(name, key)
 
 
-def test_statements_belong_to_their_transaction() -> None:
+def test_statements_are_committed_or_rolled_back_with_their_transaction() -> None:
     add("alone")
     assert names() == ["alone"]
     with atomic():
@@ -105,7 +105,9 @@ def test_nothing_is_prepared_behind_pgbouncer() -> None:
 
 
 @postgres
-def test_a_connection_without_a_pool_takes_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_transactions_and_batches_work_on_a_connection_without_a_pool(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """As commands have."""
     connection.close()
     with monkeypatch.context() as patch:

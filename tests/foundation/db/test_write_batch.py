@@ -9,7 +9,7 @@ from foundation.db import Batched, RawSql, WriteQueue, batched_writes
 pytestmark = pytest.mark.embedded
 
 
-def test_all_kinds_are_written_at_the_end_in_their_order(db: None) -> None:
+def test_queued_rows_are_written_in_queue_order_when_the_outermost_block_ends(db: None) -> None:
     written: list[int] = []
 
     def write(rows: list[int]) -> Batched[None]:

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("answer", ["ack", "reject"])
-def test_a_message_is_answered_while_its_connection_is_whole_and_let_go_afterwards(answer):
+def test_ack_and_reject_work_while_connected_and_do_not_raise_after_a_disconnect(answer):
     with provide_redis() as server:
         consumer = SimpleNamespace(connection=Connection(server.url))
         SurviveBrokerLossStep(consumer).start(consumer)

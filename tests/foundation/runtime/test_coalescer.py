@@ -47,7 +47,7 @@ async def submit_while_busy(
         return await asyncio.gather(first, *others, return_exceptions=True)
 
 
-def test_what_comes_meanwhile_is_done_in_one_go() -> None:
+def test_calls_that_arrive_during_a_batch_are_combined_up_to_the_limit() -> None:
     work = BlockingBatch()
     combined = Coalescer(work, limit=3)
     answers = asyncio.run(submit_while_busy(work, combined, (1, 4, 3, 5)))
@@ -59,7 +59,7 @@ def test_what_comes_meanwhile_is_done_in_one_go() -> None:
     assert asyncio.run(combined(6)) == 60
 
 
-def test_where_all_fail_each_is_tried_alone() -> None:
+def test_items_of_a_failed_batch_are_retried_one_by_one() -> None:
     work = BlockingBatch()
     first, good, bad = asyncio.run(submit_while_busy(work, Coalescer(work), (1, 2)))
     assert (first, good) == (0, 10)
@@ -67,7 +67,7 @@ def test_where_all_fail_each_is_tried_alone() -> None:
     assert work.seen == [[0], [1, 2], [1], [2]]
 
 
-def test_who_goes_away_keeps_nobody_waiting() -> None:
+def test_a_cancelled_caller_does_not_block_the_other_callers() -> None:
     work = BlockingBatch()
     combined = Coalescer(work)
 

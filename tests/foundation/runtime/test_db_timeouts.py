@@ -50,7 +50,7 @@ def session_timeouts(url):
 
 
 @pytest.mark.django_db
-def test_a_migrated_site_has_the_limits():
+def test_a_new_session_of_a_migrated_database_has_the_timeouts():
     """Asked in a new session: the one that ran the migrations is older than they are."""
     settings = connection.settings_dict
     place = f"{settings['HOST']}:{settings['PORT']}/{settings['NAME']}"
@@ -58,7 +58,7 @@ def test_a_migrated_site_has_the_limits():
 
 
 @pytest.mark.slow
-def test_migrate_gives_them_to_an_owner_without_other_rights(owner_url, tmp_path):
+def test_migrate_sets_missing_timeouts_for_an_unprivileged_owner_and_keeps_custom_ones(owner_url, tmp_path):
     """Again, where the role was made anew; one that the operator has set stays."""
     settings = {"DJANGO_SETTINGS_MODULE": "config.settings.relay", "RELAY_STATE": str(tmp_path)}
 
@@ -111,7 +111,7 @@ def test_migrations_run_without_deadlines_and_a_relay_gets_them_back_afterwards(
     assert shown.splitlines() == ["0 direct", "15s direct", "15s pooled"]
 
 
-def test_one_session_tells_libpq_what_the_address_means():
+def test_the_direct_connection_url_keeps_all_parts_of_the_database_url():
     found = conninfo_to_dict(
         direct_connection_url(postgres_settings("postgresql://me:a+b#c%20d@%2Frun%2Fpg:7/node?sslmode=allow"))
     )
@@ -122,7 +122,7 @@ def test_one_session_tells_libpq_what_the_address_means():
     assert found == {**login, "host": "/run/pg", "port": "7", "dbname": "node", "sslmode": "allow"}
 
 
-def test_one_session_brings_the_limits_and_what_the_address_asks_for():
+def test_a_direct_connection_has_the_default_timeouts_unless_the_url_overrides_them():
     """The service signer's database knows no migrations."""
     found = session_timeouts(
         direct_connection_url(

@@ -69,7 +69,7 @@ def wait_until_missing(*parts):
 
 
 @pytest.mark.story
-def test_the_last_worker_and_the_only_beat_are_missed(processes):
+def test_beat_and_the_worker_are_reported_missing_once_their_last_process_stops(processes):
     def send(number, *names):
         for name in names:
             os.killpg(processes.children[name].pid, number)
@@ -94,7 +94,7 @@ def assert_restarts_on_sighup(worker):
         time.sleep(0.2)
 
 
-def test_they_are_missed_within_fifteen_seconds(settings):
+def test_heartbeat_limits_detect_a_missing_worker_or_beat_within_15_seconds(settings):
     """At worst a sign is given just before the end, and an answer of /readyz just before the sign's."""
     longest = max(heartbeats.MAX_AGE_S[heartbeats.WORKER], heartbeats.MAX_AGE_S[heartbeats.BEAT])
     assert longest > heartbeats.INTERVAL_S * 2

@@ -28,14 +28,14 @@ async def is_woken(key: str, act: Callable[[], object], timeout: float = PATIENC
 
 @pytest.mark.embedded
 @pytest.mark.django_db(transaction=True)
-def test_ring_wakes_its_key_only() -> None:
+def test_notify_wakes_only_the_subscribers_of_its_keys() -> None:
     assert asyncio.run(is_woken("node a", lambda: pubsub.notify(["node a", "node b"])))
     assert not asyncio.run(is_woken("node a", lambda: pubsub.notify(["node b"]), timeout=0.3))
 
 
 @pytest.mark.embedded
 @pytest.mark.django_db(transaction=True)
-def test_ring_waits_for_the_commit() -> None:
+def test_notify_wakes_subscribers_only_after_the_commit() -> None:
     committed = threading.Event()
 
     def act() -> None:
@@ -57,7 +57,7 @@ def test_ring_waits_for_the_commit() -> None:
 
 
 @pytest.mark.embedded
-def test_nobody_is_left_in_the_hub() -> None:
+def test_a_closed_subscription_is_removed_from_the_registry() -> None:
     async def run() -> None:
         async with pubsub.subscribe("node a", "node b"):
             assert set(pubsub._registry._subscriptions) == {"node a", "node b"}
@@ -67,7 +67,7 @@ def test_nobody_is_left_in_the_hub() -> None:
 
 
 @pytest.mark.slow
-def test_loop_ends_although_the_relay_is_just_connecting() -> None:
+def test_the_event_loop_ends_even_while_the_redis_listener_is_connecting() -> None:
     """A coordinator that is stopped right after its start must not hang."""
 
     async def run(steps: int) -> None:
@@ -80,7 +80,7 @@ def test_loop_ends_although_the_relay_is_just_connecting() -> None:
 
 
 @pytest.mark.slow
-def test_ring_of_another_process() -> None:
+def test_a_notification_from_another_process_wakes_a_subscriber() -> None:
     code = (
         "import django; django.setup(); from foundation.runtime import pubsub;"
         " pubsub._publish_now([('node', '')])"
@@ -92,7 +92,7 @@ def test_ring_of_another_process() -> None:
     assert asyncio.run(is_woken("node", act))
 
 
-def test_echo_of_the_own_ring_is_not_heard_twice() -> None:
+def test_a_notification_from_the_same_process_is_delivered_only_once() -> None:
     async def run() -> tuple[bool, bool]:
         async with pubsub.subscribe("node") as subscription:
             await subscription.wait(0.5)
@@ -102,7 +102,7 @@ def test_echo_of_the_own_ring_is_not_heard_twice() -> None:
     assert asyncio.run(run()) == (True, False)
 
 
-def test_lost_connection_comes_back_and_wakes_everybody() -> None:
+def test_a_lost_redis_connection_is_restored_and_wakes_the_subscribers() -> None:
     """What was rung meanwhile is lost, so all polls look for themselves once Redis is back."""
     client = redis.Redis.from_url(settings.QUORATE["REDIS_URL"])
 
@@ -121,7 +121,7 @@ def test_lost_connection_comes_back_and_wakes_everybody() -> None:
 
 
 @pytest.mark.django_db(transaction=True)
-def test_dead_redis_fails_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_notify_still_wakes_local_subscribers_while_redis_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(settings.QUORATE, "REDIS_URL", "redis://127.0.0.1:1/0")
     # The poll of this process is rung all the same.
     assert asyncio.run(is_woken("node", lambda: pubsub.notify(["node"])))

@@ -47,7 +47,7 @@ def tls_group(tmp_path_factory):
         yield group
 
 
-def test_all_three_clients_reach_the_masters_database_with_tls_and_hard_passwords(tls_group):
+def test_all_three_clients_reach_the_master_with_tls_and_special_characters_in_passwords(tls_group):
     url = normalize_redis_url(f"{tls_group.url}&ssl_check_hostname=false")
     with celery_app(url) as app:
         app.send_task("any", queue="jobs")
@@ -87,7 +87,7 @@ def test_setup_accepts_sentinel_and_says_what_to_check_if_there_is_no_master(tls
         preflight.check_redis(f"{url}&sentinel_password=wrong", on_command_line=False)
 
 
-def test_a_sentinel_password_does_not_belong_on_a_command_line():
+def test_setup_refuses_a_sentinel_password_on_the_command_line():
     with pytest.raises(SetupError, match="Set REDIS_URL in the environment"):
         preflight.check_redis(
             "redis+sentinel://127.0.0.1:1?master=a&sentinel_password=b", on_command_line=True

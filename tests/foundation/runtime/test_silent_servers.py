@@ -63,7 +63,7 @@ def test_health_checks_and_metrics_do_not_wait_again_for_a_silent_redis(settings
 
 
 @pytest.mark.slow
-def test_a_silent_subscription_is_renewed_and_a_quiet_one_is_kept(settings, monkeypatch):
+def test_an_unresponsive_subscription_is_reconnected_but_an_idle_one_is_kept(settings, monkeypatch):
     monkeypatch.setattr(pubsub, "_PING_AFTER_S", 0.05)
     monkeypatch.setattr(pubsub, "_RECONNECT_S", 0)
     pings, ping = [], pubsub.PubSub.ping

@@ -30,7 +30,7 @@ def has_connection() -> bool:
     return connection.connection is not None
 
 
-def test_more_work_than_threads_is_all_done_and_the_last_thread_goes_on() -> None:
+def test_the_pool_runs_more_jobs_than_threads_and_then_reuses_one_thread() -> None:
     both = threading.Barrier(2, timeout=PATIENCE)
 
     def meet() -> int:
@@ -46,7 +46,7 @@ def test_more_work_than_threads_is_all_done_and_the_last_thread_goes_on() -> Non
 
 
 @pytest.mark.parametrize(("raised", "told"), [(KeyError, KeyError), (StopIteration, RuntimeError)])
-def test_an_error_goes_to_who_asked_and_the_context_to_the_work(raised: type, told: type) -> None:
+def test_errors_reach_the_caller_and_context_variables_reach_the_job(raised: type, told: type) -> None:
     known = ContextVar[str]("known")
 
     def fail() -> None:
@@ -61,7 +61,7 @@ def test_an_error_goes_to_who_asked_and_the_context_to_the_work(raised: type, to
     assert asyncio.run(run()) == "here"
 
 
-def test_work_that_nobody_waits_for_any_more_is_not_begun() -> None:
+def test_a_job_that_is_cancelled_while_queued_never_runs() -> None:
     go, done = threading.Event(), list[str]()
 
     async def run() -> None:
@@ -94,7 +94,9 @@ def test_a_connection_is_reused_while_jobs_come_unless_it_is_dead(monkeypatch: p
 
 @postgres
 @pytest.mark.parametrize("limit", ["_MAX_IDLE_S", "_MAX_HOLD_S"])
-def test_a_connection_is_released_after_either_limit(limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_connection_is_released_after_its_idle_or_hold_time_limit(
+    limit: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name in ("_MAX_IDLE_S", "_MAX_HOLD_S"):
         monkeypatch.setattr(thread_pool, name, 0 if name == limit else 2 * PATIENCE)
     released, release = threading.Event(), thread_pool.release_connection

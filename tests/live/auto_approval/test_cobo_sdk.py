@@ -39,7 +39,7 @@ def results(sdk_output: SdkOutput) -> dict[str, Any]:
     return sdk_output.results
 
 
-def test_every_answer_is_of_its_documented_type(sdk_output: SdkOutput) -> None:
+def test_every_response_has_its_documented_type(sdk_output: SdkOutput) -> None:
     assert f"SDK {sdk_output.version} project" == sdk_output.results["project"]["name"]
     assert_documented(sdk_output)
     expected = {
@@ -67,7 +67,7 @@ def test_every_answer_is_of_its_documented_type(sdk_output: SdkOutput) -> None:
     assert expected.items() <= sdk_output.types.items()
 
 
-def test_api_key_and_service_holders(stack: Stack, results: dict[str, Any]) -> None:
+def test_the_sdk_reads_the_api_key_info_and_the_service_holder(stack: Stack, results: dict[str, Any]) -> None:
     assert results["api_key_info"]["key"] == stack.setup["api_public_key"]
     assert results["api_key_info"]["curve_type"] == "ED25519"
     (service,) = results["service_holders"]
@@ -75,7 +75,7 @@ def test_api_key_and_service_holders(stack: Stack, results: dict[str, Any]) -> N
     assert service["type"] == "Cobo"
 
 
-def test_projects(results: dict[str, Any]) -> None:
+def test_a_project_can_be_created_read_renamed_and_listed(results: dict[str, Any]) -> None:
     project = results["project"]
     assert (project["participants"], project["threshold"]) == (3, 2)
     assert results["project_read"] == project
@@ -84,7 +84,7 @@ def test_projects(results: dict[str, Any]) -> None:
     assert results["user_vaults"]["data"] == [results["user_vault"]]
 
 
-def test_vaults_and_pages(results: dict[str, Any]) -> None:
+def test_a_vault_can_be_renamed_and_the_vault_list_paged_in_both_directions(results: dict[str, Any]) -> None:
     vault = results["vault"]
     assert vault["type"] == "Org-Controlled"
     assert not vault.get("root_pubkeys")
@@ -97,7 +97,7 @@ def test_vaults_and_pages(results: dict[str, Any]) -> None:
     assert results["vaults_back"]["data"] == first["data"]
 
 
-def test_group_and_holders(stack: Stack, results: dict[str, Any]) -> None:
+def test_a_new_group_and_its_holders_can_be_read_and_listed(stack: Stack, results: dict[str, Any]) -> None:
     group = results["group"]
     assert (group["type"], group["status"]) == ("MainGroup", "New")
     assert (group["participants"], group["threshold"]) == (3, 2)
@@ -109,7 +109,9 @@ def test_group_and_holders(stack: Stack, results: dict[str, Any]) -> None:
     assert results["holder"]["online"] is True
 
 
-def test_key_gen(stack: Stack, results: dict[str, Any]) -> None:
+def test_key_gen_succeeds_and_makes_the_group_valid_on_both_curves(
+    stack: Stack, results: dict[str, Any]
+) -> None:
     made, ended = results["key_gen"], results["key_gen_end"]
     assert made["status"] == "PendingKeyHolderConfirmation"
     assert ended["status"] == "Success", ended
@@ -121,20 +123,20 @@ def test_key_gen(stack: Stack, results: dict[str, Any]) -> None:
     assert all(len(entry["tss_key_share_group_id"]) == 20 for entry in group["tss_key_share_groups"])
 
 
-def test_3_of_5_with_the_service_signer(stack: Stack, results: dict[str, Any]) -> None:
+def test_3_of_5_key_gen_with_the_service_signer_succeeds(stack: Stack, results: dict[str, Any]) -> None:
     assert results["service_group"]["participants"] == 5
     assert results["service_group"]["threshold"] == 3
     assert results["service_key_gen_end"]["status"] == "Success", results["service_key_gen_end"]
     assert_keys(stack, results["service_vault_with_key"], ("alice", "bob", "carol", "dave", "service"))
 
 
-def test_cancel(results: dict[str, Any]) -> None:
+def test_a_cancelled_request_has_the_status_key_holder_confirmation_failed(results: dict[str, Any]) -> None:
     # Cobo reports a successful cancellation as Success. Later reads show the request's own status.
     assert results["cancelled"]["status"] == "Success"
     assert results["cancelled_read"]["status"] == "KeyHolderConfirmationFailed"
 
 
-def test_delete_of_a_group_without_a_key(results: dict[str, Any]) -> None:
+def test_a_group_without_a_key_can_be_deleted(results: dict[str, Any]) -> None:
     assert results["group_deleted"] == {"submitted": True}
     assert results["groups_after_delete"]["data"] == []
 
@@ -154,5 +156,7 @@ def test_delete_of_a_group_without_a_key(results: dict[str, Any]) -> None:
         ("threshold", "BadRequestException", 2006),
     ],
 )
-def test_errors_are_typed(sdk_output: SdkOutput, step: str, kind: str, code: int) -> None:
+def test_errors_raise_the_matching_sdk_exception_with_their_code(
+    sdk_output: SdkOutput, step: str, kind: str, code: int
+) -> None:
     assert_error(sdk_output, step, kind, code)

@@ -36,7 +36,7 @@ def results(sdk_output: SdkOutput) -> dict[str, Any]:
     return sdk_output.results
 
 
-def test_every_answer_is_of_its_documented_type(sdk_output: SdkOutput) -> None:
+def test_every_response_has_its_documented_type(sdk_output: SdkOutput) -> None:
     assert_documented(sdk_output)
     expected = {
         "signing_key": "TSSRequest",
@@ -68,7 +68,7 @@ def test_a_named_choice_of_source_holders_is_shown_as_given(stack: Stack, result
         ("recovered", "MainGroup", ("alice", "bob", "erin")),
     ],
 )
-def test_a_group_gets_the_same_root_keys(
+def test_a_new_signing_or_recovery_group_gets_the_root_keys_of_the_vault(
     stack: Stack, results: dict[str, Any], step: str, kind: str, members: tuple[str, ...]
 ) -> None:
     assert results[f"{step}_end"]["status"] == "Success"
@@ -89,7 +89,9 @@ def test_each_group_is_listed_under_its_type(results: dict[str, Any]) -> None:
         assert len(results[f"groups_{kind}"]["data"]) == count
 
 
-def test_a_replaced_holder_is_changed_until_the_recovery(stack: Stack, results: dict[str, Any]) -> None:
+def test_a_replaced_holder_has_the_status_changed_until_the_recovery(
+    stack: Stack, results: dict[str, Any]
+) -> None:
     assert results["changed"]["status"] == "Changed"
     holders = results["recovered_group"]["key_share_holders"]
     assert {holder["status"] for holder in holders} == {"Valid"}
@@ -118,7 +120,9 @@ def test_upgrade_invalidates_the_old_main_group_by_default(results: dict[str, An
     assert old["key_share_holder_group_id"] not in {group["key_share_holder_group_id"] for group in signing}
 
 
-def test_groups_can_be_deleted_but_not_the_last_that_can_sign(results: dict[str, Any]) -> None:
+def test_deleted_signing_and_recovery_groups_leave_only_the_main_group_listed(
+    results: dict[str, Any],
+) -> None:
     assert results["deleted_recovery"] == results["deleted_signing"] == {"submitted": True}
     assert results["groups_at_the_end"]["data"] == results["main_groups_after_invalidating"]["data"]
 
@@ -142,5 +146,7 @@ def test_the_root_keys_stay_the_same_throughout(results: dict[str, Any]) -> None
         ("delete_last", 2029),
     ],
 )
-def test_errors_are_typed(sdk_output: SdkOutput, step: str, code: int) -> None:
+def test_refused_steps_raise_bad_request_exception_with_their_error_code(
+    sdk_output: SdkOutput, step: str, code: int
+) -> None:
     assert_error(sdk_output, step, "BadRequestException", code)

@@ -46,7 +46,7 @@ def webhook_run(stack: Stack, request: pytest.FixtureRequest) -> WebhookRun:
         return WebhookRun(seen, receiver.url, receiver.wait(3))
 
 
-def test_every_answer_is_of_its_documented_type(webhook_run: WebhookRun) -> None:
+def test_every_response_has_its_documented_type(webhook_run: WebhookRun) -> None:
     assert_documented(webhook_run.seen)
     expected = {
         "definitions": "list of ListWebhookEventDefinitions200ResponseInner",
@@ -64,7 +64,7 @@ def test_every_answer_is_of_its_documented_type(webhook_run: WebhookRun) -> None
     assert expected.items() <= webhook_run.seen.types.items()
 
 
-def test_endpoints(webhook_run: WebhookRun) -> None:
+def test_a_webhook_endpoint_can_be_created_read_updated_and_deactivated(webhook_run: WebhookRun) -> None:
     endpoint = webhook_run.results["endpoint"]
     assert (endpoint["url"], endpoint["status"]) == (webhook_run.url, "STATUS_ACTIVE")
     assert webhook_run.results["endpoint_read"] == endpoint
@@ -75,7 +75,9 @@ def test_endpoints(webhook_run: WebhookRun) -> None:
     assert webhook_run.results["callback_messages"]["data"] == []
 
 
-def test_events_and_logs(stack: Stack, webhook_run: WebhookRun) -> None:
+def test_a_delivered_event_is_signed_and_listed_with_its_delivery_log(
+    stack: Stack, webhook_run: WebhookRun
+) -> None:
     (event,) = webhook_run.results["events"]["data"]
     assert webhook_run.results["event"] == event
     assert event["status"] == "Success"
@@ -96,7 +98,7 @@ def test_events_and_logs(stack: Stack, webhook_run: WebhookRun) -> None:
     VerifyKey(bytes.fromhex(stack.response_key)).verify(digest, signature)
 
 
-def test_what_nobody_hears_is_retried_until_it_is_given_up(webhook_run: WebhookRun) -> None:
+def test_an_undeliverable_event_is_retried_and_finally_marked_failed(webhook_run: WebhookRun) -> None:
     (event,) = webhook_run.results["retrying"]["data"]
     assert event["retries_left"] == 10
     assert event["next_retry_timestamp"] > event["created_timestamp"]
@@ -114,5 +116,7 @@ def test_what_nobody_hears_is_retried_until_it_is_given_up(webhook_run: WebhookR
         ("unknown_event", "NotFoundException", 2028),
     ],
 )
-def test_errors_are_typed(webhook_run: WebhookRun, step: str, kind: str, code: int) -> None:
+def test_errors_raise_the_matching_sdk_exception_with_their_code(
+    webhook_run: WebhookRun, step: str, kind: str, code: int
+) -> None:
     assert_error(webhook_run.seen, step, kind, code)

@@ -1,4 +1,4 @@
-"""Key import and export on real processes, through the holders' commands (R11, R19; N20, N21)."""
+"""Key import and export on real processes, through the holders' commands (R11, R19)."""
 
 import json
 import subprocess
@@ -34,7 +34,7 @@ def import_key(stack: Stack, vault_id: str, private_key: str) -> dict[str, Any]:
     return printed
 
 
-def test_a_wallets_key_comes_in_signs_and_goes_out_again(stack: Stack) -> None:
+def test_an_imported_wallet_key_signs_and_is_exported_unchanged(stack: Stack) -> None:
     vault_id = stack.vault("transfers")
     stack.api.put(f"/vaults/{vault_id}/policy", RULES | {"export_approvals": 3})
     group_id = stack.group(vault_id, MAIN, 2)

@@ -1,4 +1,4 @@
-"""Test 16: no key share, seed or secret nonce of any node reaches the coordinator.
+"""No key share, seed or secret nonce of any node reaches the coordinator.
 
 A KeyGen and a KeyGenFromKeyGroup are paused in round 0, when every node still has the seeds from which all
 its session secrets are derived. They then run to Success, and everything that the coordinator has is
@@ -70,29 +70,31 @@ def secrets_of_a_ceremony(
     return found
 
 
-def test_16_database_and_mailbox(stack: Stack, search: SecretSearch) -> None:
+def test_no_secret_appears_in_the_database_or_mailbox(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.database_dump(stack)) == set()
 
 
-def test_16_redis(stack: Stack, search: SecretSearch) -> None:
+def test_no_secret_appears_in_redis(stack: Stack, search: SecretSearch) -> None:
     assert search.find(secret_search.redis_dump(stack)) == set()
 
 
-def test_16_logs(stack: Stack, search: SecretSearch) -> None:
+def test_no_secret_appears_in_the_logs(stack: Stack, search: SecretSearch) -> None:
     for name in ("site", "worker"):
         lines = stack.processes.children[name].log.read_text().splitlines()
         assert any(line.startswith('{"time":') for line in lines), f"{name} logs as production does"
     assert search.find(secret_search.logs(stack)) == set()
 
 
-def test_16_http_traffic(stack: Stack, search: SecretSearch) -> None:
+def test_no_secret_appears_in_http_traffic(stack: Stack, search: SecretSearch) -> None:
     assert any(proxy.traffic for proxy in stack.proxies.values())
     assert search.find(secret_search.traffic(stack)) == set()
 
 
 @pytest.mark.story
 @pytest.mark.parametrize("process", ["site", "worker"])
-def test_16_memory(stack: Stack, search: SecretSearch, process: str) -> None:
+def test_no_secret_appears_in_the_memory_of_the_web_process_or_worker(
+    stack: Stack, search: SecretSearch, process: str
+) -> None:
     pids = secret_search.process_tree(stack.processes.children[process].pid)
     places = list(chain.from_iterable(secret_search.memory(pid) for pid in pids))
     assert sum(len(data) for _, data in places) > 10_000_000
@@ -102,7 +104,7 @@ def test_16_memory(stack: Stack, search: SecretSearch, process: str) -> None:
     assert search.find(places) == set()
 
 
-def test_16_a_planted_secret_is_found(stack: Stack) -> None:
+def test_a_planted_secret_is_found(stack: Stack) -> None:
     planted = b"planted secret: thirty-two bytes"
     search = SecretSearch({"planted": planted})
     stack.sql("UPDATE vaults_organisation SET name = %s", planted.hex())

@@ -1,4 +1,4 @@
-"""N02, N03: a participant equivocates, with the help of the coordinator.
+"""A participant equivocates, with the help of the coordinator.
 
 Alice's key signs a second message for the same round, and the network delivers it to bob alone. The ceremony
 aborts before any harm is done, and the request shows both signed messages.
@@ -77,7 +77,9 @@ def equivocation(stack: Stack, request_id: str) -> set[str]:
 @pytest.mark.parametrize(
     "round_number", [*(pytest.param(each, marks=pytest.mark.story) for each in range(LAST)), LAST]
 )
-def test_n03_two_messages_for_one_slot(stack: Stack, round_number: int) -> None:
+def test_two_messages_for_one_slot_become_evidence_and_nodes_stay_on_one_epoch(
+    stack: Stack, round_number: int
+) -> None:
     vault_id, main = stack.main_key(f"equivocation {round_number}", MAIN)
     with second_message(stack, round_number) as put:
         request_id = stack.native(vault_id, "Refresh", main)

@@ -56,7 +56,7 @@ def as_eth_abi_returns(type, value):
 
 @settings(max_examples=1000)
 @given(types=st.lists(TYPES, min_size=1, max_size=3), trailing=st.binary(max_size=33), data=st.data())
-def test_an_encoding_is_accepted_only_if_encoding_its_values_gives_it_again(eth_abi, types, trailing, data):
+def test_the_decoder_accepts_only_abi_data_that_eth_abi_encodes_identically(eth_abi, types, trailing, data):
     parameters = AbiFunction.parse(f"f({','.join(types)})").parameters
     values = data.draw(values_of(parameters))
     encoded = eth_abi.encode(types, values)

@@ -84,7 +84,7 @@ def documents(draw: st.DrawFn) -> dict[str, Any]:
 
 @settings(max_examples=300)
 @given(documents())
-def test_typed_data_has_one_encoding(document: dict[str, Any]) -> None:
+def test_typed_data_is_encoded_exactly_as_eth_account_encodes_it(document: dict[str, Any]) -> None:
     from eth_account.messages import encode_typed_data
 
     theirs = encode_typed_data(full_message=document)
@@ -108,7 +108,7 @@ TRANSACTIONS = st.builds(
 
 @settings(max_examples=200)
 @given(TRANSACTIONS)
-def test_transactions_have_one_encoding(ours: EvmTransaction) -> None:
+def test_signed_transactions_are_encoded_exactly_as_eth_account_encodes_them(ours: EvmTransaction) -> None:
     from eth_account import Account
 
     prices = {"maxFeePerGas": ours.gas_price, "maxPriorityFeePerGas": 0, "type": 2}

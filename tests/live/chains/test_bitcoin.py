@@ -37,7 +37,9 @@ def account(vault: LiveVault, kind: str) -> WatchOnlyAccount:
     return WatchOnlyAccount(listed["descriptors"][0])
 
 
-def test_a_payment_that_is_stuck_pays_more_and_is_mined_once(vault: LiveVault, tmp_path: Path) -> None:
+def test_a_stuck_payment_is_replaced_with_a_higher_fee_and_mined_once(
+    vault: LiveVault, tmp_path: Path
+) -> None:
     ours, chain = account(vault, "p2tr"), Regtest(tmp_path)
     funds = chain.fund([ours.receiving().script_pubkey()])
     paid = build_psbt([(funds, 0, ours.receiving())], [(COIN // 2, PAYEE), (COIN // 2 - FEE, ours.change())])

@@ -75,7 +75,9 @@ def shell(vault: LiveVault, tmp_path: Path) -> Callable[..., str]:
     return run
 
 
-def test_what_a_wallet_builds_is_signed_and_mined(shell: Callable[..., str], tmp_path: Path) -> None:
+def test_a_psbt_from_a_bdk_wallet_is_signed_and_mined_for_each_address_type(
+    shell: Callable[..., str], tmp_path: Path
+) -> None:
     """From each kind of address: first by a file, then the change as Bitcoin Core's external signer."""
     assert "`quorate-bitcoin descriptors`" in PAGE
     wallets = [BdkWallet(each) for each in shell("quorate-bitcoin descriptors").split()]

@@ -52,7 +52,7 @@ def docs_examples(vault: LiveVault, ethereum: AnvilChain) -> DocsExamples:
     return page
 
 
-def test_a_transaction_is_mined(
+def test_the_transaction_from_the_documented_client_example_is_mined(
     docs_examples: DocsExamples, ethereum: AnvilChain, capsys: pytest.CaptureFixture[str]
 ) -> None:
     before = ethereum.balance(PAYEE)
@@ -101,7 +101,7 @@ def test_solana_executes_a_payment(docs_examples: DocsExamples) -> None:
     assert chain.get_balance(payee) == 10**9
 
 
-def test_it_warns_where_people_have_to_decide(
+def test_the_solana_signer_warns_that_a_transaction_may_expire_before_approval(
     docs_examples: DocsExamples, approvers: ManualApprovers
 ) -> None:
     signer = docs_examples.names["vault"].solana_signer(timeout=6)
@@ -113,6 +113,8 @@ def test_it_warns_where_people_have_to_decide(
     waiting.value.request.cancel()
 
 
-def test_who_awaits_gets_the_same(docs_examples: DocsExamples, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_documented_async_example_prints_a_signature(
+    docs_examples: DocsExamples, capsys: pytest.CaptureFixture[str]
+) -> None:
     docs_examples.run("AsyncQuorate")
     assert len(bytes.fromhex(capsys.readouterr().out)) == 65

@@ -83,7 +83,7 @@ def test_a_payment_with_a_blob_is_mined(payer: EthereumPayer, ethereum: AnvilCha
     assert receipt["type"] == "0x3"
 
 
-def test_a_token_is_paid(payer: EthereumPayer, ethereum: AnvilChain) -> None:
+def test_a_signed_erc20_transfer_credits_its_recipient(payer: EthereumPayer, ethereum: AnvilChain) -> None:
     token = ethereum.deploy(TOKEN, b"Token", b"TKN", 10**9, int.from_bytes(payer.account))
     transfer = abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 12_500)
     (transaction,) = payer.signed(payer.payment(to=token, value=0, data=transfer))
@@ -91,7 +91,7 @@ def test_a_token_is_paid(payer: EthereumPayer, ethereum: AnvilChain) -> None:
     assert ethereum.read(token, "balanceOf(address)", int.from_bytes(PAYEE)) == 12_500
 
 
-def test_a_payment_that_is_stuck_is_called_off(
+def test_a_stuck_payment_is_cancelled_by_a_replacement_and_pays_nothing(
     vault: LiveVault, payer: EthereumPayer, ethereum: AnvilChain
 ) -> None:
     items = [{"message": payer.payment().encode().hex(), "path": payer.path}]

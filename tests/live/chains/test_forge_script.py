@@ -65,7 +65,7 @@ def test_a_script_that_rules_approve_deploys_anew_on_each_run(ethereum, project,
         assert [each["nonce"] for each in transfers()] == list(range(count))
 
 
-def test_a_second_run_before_the_approvals_joins_the_first(
+def test_a_second_run_before_approval_reuses_the_transfers_of_the_first(
     stack, ethereum, project, approvers, transfers, timed_out
 ):
     def count_waiting():

@@ -91,7 +91,9 @@ def test_a_client_that_is_run_again_after_a_timeout_pays_once(
     assert (transfer["transaction_hash"][2:] in output, ethereum.balance(rpc_payment.to)) == (True, 1)
 
 
-def test_a_rejection_is_reported(ethereum, rpc_payment, approvers, rpc_client, transfers):
+def test_the_client_gets_a_user_rejected_error_when_approvers_reject(
+    ethereum, rpc_payment, approvers, rpc_client, transfers
+):
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(until_answered, lambda: rpc_client(rpc_payment))
         approvers.reject()
@@ -100,7 +102,7 @@ def test_a_rejection_is_reported(ethereum, rpc_payment, approvers, rpc_client, t
     assert ([each["state"] for each in transfers()], ethereum.balance(rpc_payment.to)) == (["Cancelled"], 0)
 
 
-def test_equal_payments_join_only_until_the_client_knows_the_outcome(
+def test_equal_payments_are_deduplicated_only_until_the_client_knows_the_outcome(
     request, stack, ethereum, rpc_payment, rpc_client, transfers
 ):
     def pay(order):
@@ -117,7 +119,9 @@ def test_equal_payments_join_only_until_the_client_knows_the_outcome(
     assert counts == ([1, 2, 3, 4, 4] if names_nonce else [1, 1, 2, 3, 3])
 
 
-def test_another_chain_than_the_urls_is_refused(rpc_payment, rpc_client, transfers):
+def test_a_transaction_for_a_chain_other_than_that_of_the_rpc_url_is_refused(
+    rpc_payment, rpc_client, transfers
+):
     with pytest.raises(AssertionError, match=r"(?i)chain"):
         rpc_client(replace(rpc_payment, chain=11155111))
     assert transfers() == []

@@ -67,7 +67,9 @@ def test_a_payment_survives_being_dropped_and_a_reorg(stack, ethereum, rpc_payme
 
 
 @pytest.mark.campaign  # The nodes have three tries of 20 seconds each.
-def test_what_the_nodes_could_not_sign_is_tried_again(stack, ethereum, rpc_payment, approvers):
+def test_repeating_a_payment_retries_it_after_the_nodes_failed_to_sign(
+    stack, ethereum, rpc_payment, approvers
+):
     with pytest.raises(AssertionError, match="Awaiting approval"):
         cast(rpc_payment)
     stack.processes.kill("node-bob")

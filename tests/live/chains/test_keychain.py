@@ -59,7 +59,7 @@ class SolanaAccount:
 
 
 @pytest.mark.parametrize("language", ["js", "python"])
-def test_a_payment_outlasts_the_time_that_people_take(
+def test_a_durable_nonce_payment_executes_after_its_blockhash_has_expired(
     vault: LiveVault, approvers: ManualApprovers, capsys: pytest.CaptureFixture[str], language: str
 ) -> None:
     from solders.pubkey import Pubkey

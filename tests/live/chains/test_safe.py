@@ -30,7 +30,7 @@ def deploy_safe(owner: str, ethereum: AnvilChain) -> str:
     return evm_checksum_address(account)
 
 
-def test_a_safe_pays_what_its_owner_has_signed(
+def test_a_safe_executes_a_payment_that_the_vault_signed_as_its_owner(
     vault: LiveVault, ethereum: AnvilChain, capsys: pytest.CaptureFixture[str]
 ) -> None:
     # As it is called where it is installed.

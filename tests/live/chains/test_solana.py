@@ -44,7 +44,7 @@ def payer(vault: LiveVault) -> SolanaPayer:
     return SolanaPayer(vault)
 
 
-def test_a_payment_in_each_form_is_executed(payer: SolanaPayer) -> None:
+def test_legacy_v0_and_v1_solana_payments_are_executed(payer: SolanaPayer) -> None:
     from solders.message import Message, MessageV0, MessageV1
     from solders.pubkey import Pubkey
     from solders.system_program import TransferParams, transfer
@@ -62,7 +62,7 @@ def test_a_payment_in_each_form_is_executed(payer: SolanaPayer) -> None:
     assert payer.chain.get_balance(payee) == 6 * SOL
 
 
-def test_a_token_is_paid_to_somebody_who_has_none(payer: SolanaPayer) -> None:
+def test_a_token_is_paid_to_a_recipient_without_a_token_account(payer: SolanaPayer) -> None:
     from solders.account import Account
     from solders.instruction import AccountMeta, Instruction
     from solders.message import MessageV0

@@ -21,7 +21,7 @@ def run_script(project, name, **options):
     )
 
 
-def test_it_passes_the_shared_vectors_and_distrusts_the_coordinator(project):
+def test_the_typescript_client_passes_the_shared_vectors_and_distrusts_the_coordinator(project):
     run_script(project, "mocked.mjs", given=json.dumps(VECTORS))
 
 
@@ -37,12 +37,12 @@ def test_the_manuals_examples_sign_and_pay(project, exchange):
     assert (exchange.chain.balance(PAYEE) - before, exchange.token_balance(PAYEE)) == (10**16, 250_500_000)
 
 
-def test_r35_nodes_verify_its_requests_and_their_replacements(project, exchange):
+def test_r35_nodes_verify_requests_and_replacements_from_the_typescript_client(project, exchange):
     exchange.require_requester()
     run_script(project, "replacements.ts", **exchange.environment)
 
 
-def test_it_reaches_every_endpoint(project, exchange):
+def test_the_typescript_client_reaches_every_endpoint(project, exchange):
     exchange.approve_everything()
     exchange.chain.fund(evm_address(exchange.xpub, 6000))
     exchange.deposit_ether(exchange.vault.allocate_address("a b&c").address, 10**18)

@@ -1,4 +1,4 @@
-"""T01: after SIGKILL of any process in any round and a restart, the request ends and a new one works.
+"""After SIGKILL of any process in any round and a restart, the request ends and a new one works.
 
 The request explains how it ended. A gate in the proxy blocks one node's message of round r, so the ceremony
 stays in round r while the process is killed. The test checks this in the database.
@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 HELD = "bob"
 MEMBERS = ["alice", "bob", "carol"]
 VICTIMS = ("site", "worker", "node-carol", f"node-{HELD}")
-# bin/stories runs each victim and each round once; bin/kill-matrix runs the others.
+# bin/campaign stories runs each victim and each round once; bin/campaign kill-matrix runs the others.
 KILLS = [
     pytest.param(
         victim,
@@ -28,7 +28,9 @@ KILLS = [
 
 
 @pytest.mark.parametrize(("victim", "round_number"), KILLS)
-def test_t01_kill_mid_ceremony_and_restart(stack: Stack, victim: str, round_number: int) -> None:
+def test_a_ceremony_succeeds_or_fails_with_a_reason_after_a_process_is_killed(
+    stack: Stack, victim: str, round_number: int
+) -> None:
     with stack.proxies[HELD].holding(carries_round(round_number)) as gate:
         vault_id = stack.vault(f"kill {victim} {round_number}")
         request_id = stack.key_gen(vault_id, stack.group(vault_id, MEMBERS, 2))
@@ -58,8 +60,10 @@ def test_t01_kill_mid_ceremony_and_restart(stack: Stack, victim: str, round_numb
 
 @pytest.mark.story
 @pytest.mark.parametrize("victim", ["worker", "site"])
-def test_t01_kill_between_last_approval_and_start(stack: Stack, victim: str) -> None:
-    """The approved request outlives the worker and the message in Redis (T02)."""
+def test_an_approved_request_succeeds_after_a_process_is_killed_before_its_start(
+    stack: Stack, victim: str
+) -> None:
+    """The approved request outlives the worker and the message in Redis."""
     stack.kill("worker")
     vault_id = stack.vault(f"queued {victim}")
     request_id = stack.key_gen(vault_id, stack.group(vault_id, MEMBERS, 2))
@@ -74,7 +78,7 @@ def test_t01_kill_between_last_approval_and_start(stack: Stack, victim: str) -> 
 
 
 @pytest.mark.story
-def test_t01_a_node_that_stays_away_is_named(stack: Stack) -> None:
+def test_a_ceremony_fails_and_names_a_node_that_stays_offline(stack: Stack) -> None:
     with stack.proxies[HELD].holding(carries_round(1)) as gate:
         vault_id = stack.vault("gone for good")
         request_id = stack.key_gen(vault_id, stack.group(vault_id, MEMBERS, 2))

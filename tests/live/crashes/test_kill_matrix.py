@@ -1,4 +1,4 @@
-"""A sample of the kill matrix (bin/kill-matrix runs all): each kind of process, and each phase once."""
+"""A sample of the campaign kill-matrix: each kind of process, and each phase once."""
 
 import pytest
 
@@ -32,5 +32,5 @@ def test_the_whole_matrix_has_at_least_sixty_cells() -> None:
 @pytest.mark.parametrize(
     "cell", [pytest.param(each, marks=() if each == SHORT else pytest.mark.story) for each in CELLS], ids=str
 )
-def test_n13_t01_one_epoch_stays_usable(matrix: KillMatrix, cell: Cell) -> None:
+def test_one_epoch_stays_usable_in_every_cell_of_the_kill_matrix(matrix: KillMatrix, cell: Cell) -> None:
     assert isinstance(matrix.run(cell), CellOutcome)

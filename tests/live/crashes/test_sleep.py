@@ -73,7 +73,7 @@ def test_an_approved_request_waits_for_a_sleeping_node(stack, smtp, connection):
 
 
 @pytest.mark.parametrize(("kind", "round_number"), [("Sign", 1), ("Sign", 2), ("Refresh", 1), ("Refresh", 2)])
-def test_a_sleep_in_a_ceremony_costs_one_attempt_and_no_ban(stack, kind, round_number):
+def test_a_node_that_sleeps_during_a_ceremony_causes_one_retry_and_is_not_banned(stack, kind, round_number):
     with on_laptop(stack, "bob", stack.proxies["bob"].url) as bob:
         vault_id, group_id = stack.main_key(f"{kind} {round_number}", ["alice", "bob"])
         with stack.proxies["bob"].holding(carries_round(round_number), lose=True) as gate:
@@ -99,7 +99,7 @@ def test_a_sleep_in_a_ceremony_costs_one_attempt_and_no_ban(stack, kind, round_n
             assert store.execute("SELECT * FROM bans").fetchall() == []
 
 
-def test_a_short_sleep_in_a_ceremony_costs_nothing(stack):
+def test_a_ceremony_succeeds_on_the_first_attempt_if_a_node_sleeps_briefly(stack):
     with on_laptop(stack, "bob", stack.proxies["bob"].url) as bob:
         vault_id, _ = stack.main_key("short", ["alice", "bob"])
         with stack.proxies["bob"].holding(carries_round(1), lose=True) as gate:

@@ -7,6 +7,6 @@ from tests.campaigns import kill_signing
 pytestmark = [pytest.mark.slow, pytest.mark.story]
 
 
-def test_t01_another_web_process_completes_the_requests() -> None:
+def test_another_web_process_completes_the_requests() -> None:
     said: list[str] = []
     assert kill_signing.campaign(("web",), said.append) == 0, said

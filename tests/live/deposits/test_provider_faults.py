@@ -37,7 +37,7 @@ FAULTS = {
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_the_cursor_waits_for_a_block_that_the_provider_does_not_have_whole(exchange, fault):
+def test_the_scan_waits_while_the_provider_returns_an_incomplete_block(exchange, fault):
     exchange.call("issue", 10**6)
     exchange.call("issue", 2 * 10**6)
     exchange.distortions = FAULTS[fault]
@@ -50,7 +50,7 @@ def test_the_cursor_waits_for_a_block_that_the_provider_does_not_have_whole(exch
 
 
 @pytest.mark.parametrize("is_listed", [False, True])
-def test_a_list_whose_first_log_is_missing_or_removed_gives_way_to_receipts(exchange, is_listed):
+def test_the_scan_falls_back_to_receipts_if_the_first_log_is_missing_or_removed(exchange, is_listed):
     exchange.lack(RECEIPTS)
     exchange.distortions[LOGS] = lambda logs, _: [logs[0] | {"removed": True}] * is_listed + logs[1:]
     exchange.call("issue", 10**6)
@@ -59,7 +59,7 @@ def test_a_list_whose_first_log_is_missing_or_removed_gives_way_to_receipts(exch
     assert exchange.events("amount") == [("confirmed", "1"), ("confirmed", "2")]
 
 
-def test_a_limit_on_results_is_met_with_single_receipts(exchange):
+def test_the_scan_fetches_single_receipts_if_the_provider_limits_its_results(exchange):
     exchange.distortions = dict.fromkeys((RECEIPTS, LOGS), fail("query returned more than 1 results", -32005))
     exchange.call("issueTwice", 10**6)
     exchange.confirm()
@@ -98,7 +98,7 @@ def test_an_orphaned_block_of_a_stale_node_is_not_confirmed(exchange, later_bloc
     assert exchange.events() == []
 
 
-def test_a_final_block_waits_for_a_trace_that_has_failed(exchange):
+def test_the_scan_waits_at_a_final_block_until_its_failed_trace_succeeds(exchange):
     exchange.call("forward", value=ETHER)
     exchange.distortions = dict.fromkeys(TRACE_METHODS, fail())
     assert "no trace of block 4" in exchange.scan(CONFIRMATIONS)
@@ -127,7 +127,7 @@ def test_a_method_that_the_provider_lacks_is_not_asked_for_each_block(exchange):
     assert [exchange.calls[method] for method in TRACE_METHODS] == [1, 1]
 
 
-def test_a_call_that_repeats_the_value_of_its_transaction_is_no_second_deposit(exchange):
+def test_a_traced_call_that_repeats_its_transaction_is_not_counted_twice(exchange):
     exchange.distortions[TRACE_METHODS[0]] = lambda rows, _: [
         {"result": row["result"] | {"calls": [row["result"]]}} for row in rows
     ]
@@ -166,7 +166,7 @@ def test_balances_that_a_reorg_has_changed_meanwhile_are_not_reported_as_unexpla
     assert exchange.events() == [("mined",)]
 
 
-def test_a_token_without_balances_is_named_and_stops_nothing(exchange):
+def test_an_unreadable_token_balance_is_reported_and_does_not_stop_the_scan(exchange):
     exchange.distortions["eth_call"] = fail("execution reverted", 3)
     exchange.call("issue", 10**6)
     exchange.confirm()

@@ -44,7 +44,7 @@ def test_coins_and_listed_tokens_are_mined_and_then_confirmed(exchange, missing)
     assert exchange.totals() == {"ETH": ("1", "0"), "USDC": ("0.000002", "0")}
 
 
-def test_the_value_of_a_failed_transaction_is_no_deposit(exchange):
+def test_a_failed_transaction_creates_no_deposit(exchange):
     exchange.chain.ask("anvil_setCode", exchange.address, "0x60006000fd")
     exchange.send(value=ETHER)
     exchange.confirm()
@@ -61,7 +61,7 @@ def test_either_trace_format_shows_the_internal_calls_that_have_paid(exchange, m
     assert exchange.totals()["ETH"] == ("3", "0")
 
 
-def test_without_traces_an_internal_call_is_unexplained_until_a_rescan_has_them(exchange, monkeypatch):
+def test_an_internal_call_stays_unexplained_until_a_rescan_with_traces_finds_it(exchange, monkeypatch):
     monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_TRACES", (1,))
     exchange.call("forward", value=ETHER)
     exchange.confirm()
@@ -200,7 +200,7 @@ def test_a_worker_that_has_lost_its_lease_records_nothing(exchange, monkeypatch)
     assert exchange.deposits() == []
 
 
-def test_the_first_scan_begins_before_the_chain_was_configured_however_late_it_runs(exchange):
+def test_a_delayed_first_scan_still_starts_from_the_time_the_chain_was_configured(exchange):
     exchange.send(value=1)
     exchange.mine(5)
     exchange.chain.ask("evm_increaseTime", 86_400)

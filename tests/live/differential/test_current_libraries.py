@@ -15,7 +15,7 @@ _VIEM_SYMBOLS = {97: "tBNB", 100: "XDAI", 11142220: "S-CELO"}
 _LOCAL_CHAINS = (1337, 31337)
 
 
-def test_kit_builds_the_stored_messages(tmp_path):
+def test_solana_kit_still_builds_the_stored_test_messages(tmp_path):
     built = run_node("build_with_kit.cjs", json.dumps(SOLANA))
     (copy := tmp_path / KIT_FILE.name).write_text(built)
     assert built == KIT_FILE.read_text(), f"if the script has changed, copy {copy} to {KIT_FILE}"

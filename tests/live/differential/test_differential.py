@@ -2,7 +2,7 @@
 
 In every case the node and the verifier must say the same, without an exception. If a transaction counts as
 fully decoded, no balance may fall by more, and no other party may gain more, than the decoding says.
-bin/test runs a few cases with a fixed seed, bin/differential many with a new one.
+bin/test runs a few cases with a fixed seed, bin/campaign differential many with a new one.
 """
 
 import os
@@ -48,14 +48,14 @@ def chain(request, monkeypatch, tmp_path):
             yield request.param, Evm(running)
 
 
-def test_r34_the_decoding_is_what_the_chain_executes(chain):
+def test_r34_decoded_transactions_match_their_execution_on_the_chain(chain):
     name, model = chain
     run_cases(model, "brief", CASES[name][0])
 
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-def test_r34_the_decoding_is_what_the_chain_executes_at_length(chain):
+def test_r34_decoded_transactions_match_their_execution_in_a_long_run(chain):
     name, model = chain
     seed = os.environ.get("QUORATE_DIFFERENTIAL_SEED") or secrets.token_hex(4)
     cases = int(os.environ.get("QUORATE_DIFFERENTIAL_CASES") or CASES[name][1])

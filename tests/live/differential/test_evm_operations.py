@@ -31,14 +31,14 @@ def test_r34_operations_are_decoded_as_the_chain_executes_them(model):
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-def test_r34_ethereum_operations_are_decoded_as_the_chain_executes_them_at_length(model):
+def test_r34_decoded_evm_operations_match_their_execution_in_a_long_run(model):
     seed = os.environ.get("QUORATE_DIFFERENTIAL_SEED") or secrets.token_hex(4)
     cases = int(os.environ.get("QUORATE_DIFFERENTIAL_CASES") or 5000)
     print(f"\nEVM operations, seed {seed}, {cases} cases: {dict(run_cases(model, seed, cases))}")
 
 
 @pytest.mark.story
-def test_r35_what_viem_builds_is_described_and_fits_a_rule():
+def test_r35_payloads_built_by_viem_are_decoded_and_match_an_auto_approval_rule():
     names = {
         name.lower(): getattr(known, name) for name in ("OWN", "WETH", "SAVINGS", "ACCOUNT", "PAYMASTER")
     }

@@ -1,4 +1,4 @@
-"""geth's receipts, bloom filters and traces yield the same deposits as anvil's. bin/geth runs this test."""
+"""geth's receipts, bloom filters and traces yield the same deposits as anvil's."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ from tests.live.geth.node import ETHER
 pytestmark = [pytest.mark.campaign, pytest.mark.timeout(1800)]
 
 
-def test_coins_tokens_and_internal_calls_are_confirmed_and_swept_without_a_rest(payer, stack, geth):
+def test_coin_token_and_internal_call_deposits_are_confirmed_and_swept_completely(payer, stack, geth):
     path = f"/vaults/{payer.vault_id}"
     payer.recipient = address = stack.api.post(f"{path}/addresses", {"external_id": "customer"})["address"]
     wallet = deploy_source(geth, Path(__file__).parents[1] / "deposits/Payer.sol")

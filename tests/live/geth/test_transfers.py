@@ -1,4 +1,4 @@
-"""A transfer's status is true on geth. bin/geth runs these tests."""
+"""A transfer's status is true on geth. bin/campaign geth runs these tests."""
 
 from decimal import Decimal
 
@@ -24,7 +24,7 @@ def is_refused(transfer):
     return "refuses" in transfer["state_reason"]
 
 
-def test_the_node_has_no_peers(geth):
+def test_the_test_geth_has_no_peers(geth):
     assert (geth.ask("net_peerCount"), int(geth.ask("eth_chainId"), 16)) == ("0x0", CHAIN_ID)
 
 
@@ -43,7 +43,7 @@ def test_coin_and_token_are_confirmed_once_their_block_is_final(payer, geth):
     assert [Decimal(each["balance"]) for each in balances["assets"]] == [left, Decimal("987.5")]
 
 
-def test_a_stuck_transfer_is_already_known_until_a_speed_up_pays_it_once(payer, geth):
+def test_a_stuck_transfer_is_rebroadcast_without_error_and_paid_once_after_a_speed_up(payer, geth):
     stuck = payer.wait(payer.pay(TOKEN, "7", **STUCK), is_broadcast)
     resent = "SELECT 1 FROM payments_attempt WHERE transaction_hash = %s AND sends > 1"
     payer.stack.wait_for(lambda: payer.stack.sql(resent, stuck["transaction_hash"]), "a second broadcast")

@@ -98,7 +98,7 @@ def test_login_refresh_and_logout_work_after_a_key_rotation(provider):
     assert browser.log_in(provider, name) == ""
 
 
-def test_an_unverified_address_links_nothing_but_an_invitation_does_once(provider):
+def test_an_unverified_email_links_no_account_but_an_invitation_links_it_once(provider):
     name, browser = add_user(provider, is_verified=False), Visitor()
     _, code = invite(SimulatedCoordinator.make(), name)
     assert f"has not verified “{name}@example.com”" in browser.log_in(provider, name)

@@ -24,7 +24,7 @@ action = "auto"
 """
 
 
-def test_r35_nodes_fetch_a_book_of_5000_recipients_and_pay_only_the_name_in_their_rule(stack):
+def test_r35_nodes_fetch_5000_recipients_and_pay_only_the_one_that_their_rule_names(stack):
     vault_id, suppliers = vault_with_key(stack, "large address book"), many_recipients(4999)
     book = AddressBook((*suppliers, NamedRecipient(NAME, "chain 1", PAYMENT["to"])))
     body = {"type": "PolicyChange", "policy": {"book": book.to_json()}}

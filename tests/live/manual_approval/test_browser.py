@@ -48,7 +48,9 @@ def inbox_row(at, request_id):
     return at.page.get_by_role("heading").filter(has=at.page.locator(f'a[href*="{request_id}"]'))
 
 
-def test_an_approver_watches_a_key_being_made(stack: Stack, browser: Browser, amy: StorageState) -> None:
+def test_desktop_and_phone_pages_follow_a_key_generation_to_its_success(
+    stack: Stack, browser: Browser, amy: StorageState
+) -> None:
     vault_id = stack.vault("Treasury")
     request_id = stack.key_gen(vault_id, stack.group(vault_id, NAMES, 2))
     request = stack.request(vault_id, request_id)

@@ -95,13 +95,15 @@ def _offer_only_rs256(route: Route) -> None:
 
 
 @pytest.mark.story
-def test_a_passkey_of_windows_hello_votes(stack: Stack, tmp_path: Path) -> None:
+def test_a_windows_hello_passkey_can_approve_a_key_generation(stack: Stack, tmp_path: Path) -> None:
     """Before alice's card asks for hers."""
     with chromium() as browser, _registered(stack, browser, tmp_path, "wendy", "bob", hello=True) as at:
         _key_by_passkey(stack, at, "By Windows Hello", "bob")
 
 
-def test_r10_a_passkey_then_the_node_and_the_key_is_made(stack: Stack, passkey_tab: Tab) -> None:
+def test_r10_a_key_generation_succeeds_after_approval_by_passkey_and_node(
+    stack: Stack, passkey_tab: Tab
+) -> None:
     _key_by_passkey(stack, passkey_tab, "By passkey", "alice")
 
 
@@ -132,7 +134,7 @@ def _key_by_passkey(stack: Stack, desk: Tab, vault: str, holder: str) -> None:
     desk.check()
 
 
-def test_p09_p10_p11_a_rejection_replayed_as_an_approval(stack: Stack, passkey_tab: Tab) -> None:
+def test_a_passkey_rejection_replayed_as_an_approval_is_refused(stack: Stack, passkey_tab: Tab) -> None:
     """The rejection is lost on its way; who recorded it calls it an approval, to coordinator and node."""
     page, node = passkey_tab.page, stack.nodes["alice"]
     request_id, vault_id = _request_key_gen(stack, "Replayed")
@@ -180,7 +182,9 @@ def test_p09_p10_p11_a_rejection_replayed_as_an_approval(stack: Stack, passkey_t
     passkey_tab.check()
 
 
-def test_r10_p03_a_page_that_shows_one_request_and_asks_for_another(stack: Stack, passkey_tab: Tab) -> None:
+def test_r10_a_passkey_vote_for_a_swapped_request_does_not_make_the_node_approve(
+    stack: Stack, passkey_tab: Tab
+) -> None:
     page, node = passkey_tab.page, stack.nodes["alice"]
     shown, _ = _request_key_gen(stack, "Shown")
     wanted, wanted_vault = _request_key_gen(stack, "Wanted")
@@ -225,7 +229,7 @@ def test_r10_p03_a_page_that_shows_one_request_and_asks_for_another(stack: Stack
     passkey_tab.check()
 
 
-def test_on_a_phone_everything_is_there_and_within_reach(stack: Stack, passkey_tab: Tab) -> None:
+def test_a_request_can_be_rejected_on_a_phone_with_nothing_cut_off(stack: Stack, passkey_tab: Tab) -> None:
     """The whole way from the inbox to a rejection, 390 pixels wide (`Tab.keep` refuses what is cut off)."""
     page = passkey_tab.page
     request_id, vault_id = _request_key_gen(stack, "On the way")

@@ -113,7 +113,9 @@ class NodeOperators:
         return not known
 
 
-def test_r5_from_the_first_key_to_a_recovery(stack: Stack, nodes: dict[str, DemoNode]) -> None:
+def test_r5_introduced_nodes_get_from_key_gen_to_recovery_without_pinning_every_peer(
+    stack: Stack, nodes: dict[str, DemoNode]
+) -> None:
     people = NodeOperators(stack, nodes)
     with ThreadPoolExecutor(1) as pool:
         story = pool.submit(run_on_stack, stack, python_sdk(NEWEST, "introduce"), wait_s=150)

@@ -23,7 +23,9 @@ def browser() -> Iterator[Browser]:
         yield opened
 
 
-def test_a_vault_is_made_and_pays(stack: Stack, browser: Browser) -> None:
+def test_a_vault_is_created_and_a_payment_signed_through_the_dashboard(
+    stack: Stack, browser: Browser
+) -> None:
     organisation = str(stack.sql("SELECT id FROM vaults_organisation")[0][0])
     options = ("--organisation", organisation, "--username", "olga", "--role", "operator", "--name", "Olga")
     stack.manage("access", "add-member", *options)

@@ -1,4 +1,4 @@
-"""A compromised coordinator cannot make an honest node act (A3; P10, N01, N02, N09).
+"""A compromised coordinator cannot make an honest node act (A3).
 
 The tests write directly into the database, or alter the traffic between coordinator and node, and check the
 reason that each node gives for refusing.
@@ -28,7 +28,7 @@ from wire.votes.approval import NodeApproval
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
-def test_p10_forged_approval_rows_move_no_node(stack: Stack) -> None:
+def test_nodes_refuse_a_ceremony_whose_approval_rows_are_forged(stack: Stack) -> None:
     request_id, vault_id = new_request(stack, "forged")
     intent = intent_of(stack, request_id)
     for name in MEMBERS:
@@ -40,7 +40,7 @@ def test_p10_forged_approval_rows_move_no_node(stack: Stack) -> None:
     assert_no_keys(stack, vault_id)
 
 
-def test_p10_a_real_approval_beside_forged_ones(stack: Stack) -> None:
+def test_a_node_that_approved_refuses_the_forged_approvals_of_the_others(stack: Stack) -> None:
     """Alice really approved; what the database says of Bob and Carol does not convince her node."""
     request_id, vault_id = new_request(stack, "half forged")
     approve(stack, "alice", request_id)
@@ -54,7 +54,7 @@ def test_p10_a_real_approval_beside_forged_ones(stack: Stack) -> None:
     assert_no_keys(stack, vault_id)
 
 
-def test_n01_swapped_key_under_a_pinned_id(stack: Stack) -> None:
+def test_a_node_refuses_a_swapped_key_under_a_pinned_node_id(stack: Stack) -> None:
     vault_id = stack.vault("swapped")
     group_id = stack.group(vault_id, MEMBERS, 2)
     roster = stored_manifest(stack, group_id).to_json()
@@ -67,7 +67,7 @@ def test_n01_swapped_key_under_a_pinned_id(stack: Stack) -> None:
     )
 
 
-def test_n01_a_stranger_in_the_roster(stack: Stack) -> None:
+def test_a_node_refuses_a_roster_with_an_unpinned_node(stack: Stack) -> None:
     """A member replaced by a node of the attacker, validly described: nobody has pinned it (R5)."""
     vault_id = stack.vault("stranger")
     group_id = stack.group(vault_id, MEMBERS, 2)
@@ -87,7 +87,7 @@ def test_n01_a_stranger_in_the_roster(stack: Stack) -> None:
     assert Fingerprint.from_keys(stranger.signing_key, stranger.encryption_key).code in message
 
 
-def test_n09_threshold_lowered_after_the_approvals(stack: Stack) -> None:
+def test_nodes_refuse_a_threshold_that_was_lowered_after_the_approvals(stack: Stack) -> None:
     stack.kill("worker")
     names = ["alice", "bob", "carol", "dave", "erin"]
     vault_id = stack.vault("lowered")
@@ -108,7 +108,7 @@ def test_n09_threshold_lowered_after_the_approvals(stack: Stack) -> None:
     assert_no_keys(stack, vault_id)
 
 
-def test_n09_threshold_below_the_nodes_floor(stack: Stack) -> None:
+def test_a_node_refuses_a_threshold_below_its_minimum(stack: Stack) -> None:
     policy = stack.nodes["alice"].folder / "policy.toml"
     before = policy.read_text()
     policy.write_text(before.replace("minimum_threshold = 2", "minimum_threshold = 3"))
@@ -119,7 +119,7 @@ def test_n09_threshold_below_the_nodes_floor(stack: Stack) -> None:
         policy.write_text(before)
 
 
-def test_n02_two_nodes_given_different_rosters(stack: Stack) -> None:
+def test_a_node_refuses_an_approval_that_was_given_for_a_different_roster(stack: Stack) -> None:
     """Carol is shown another roster, approves it, and her approval is passed off to the others."""
     vault_id = stack.vault("split view")
     shown: dict[str, str] = {}

@@ -33,7 +33,9 @@ def test_a_vault_signs_with_every_scheme(stack: Stack) -> None:
 
 @pytest.mark.story
 @pytest.mark.parametrize("scheme", ["ecdsa", "ed25519"])
-def test_r23_a_node_killed_in_the_middle_signs_anew_with_other_nonces(stack: Stack, scheme: str) -> None:
+def test_r23_a_node_killed_during_signing_uses_new_nonces_in_the_next_attempt(
+    stack: Stack, scheme: str
+) -> None:
     vault_id = vault_with_key(stack, f"killed {scheme}")
     both = [stack.node_ids[name] for name in ("alice", "bob")]
     request_id = request_signature(stack, vault_id, scheme, PATHS, source_node_ids=both)

@@ -41,5 +41,5 @@ def test_a_later_run_continues_in_the_same_mode(tmp_path, mode):
 
 
 @pytest.mark.parametrize("option", [None, "auto", "manual"])
-def test_a_new_folder_is_manual_only_on_request(tmp_path, option):
+def test_a_new_demo_uses_manual_approval_only_if_the_option_is_given(tmp_path, option):
     assert _is_manual_approval(DemoOptions(tmp_path / "new", 0, option)) == (option == "manual")

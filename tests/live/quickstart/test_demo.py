@@ -58,7 +58,7 @@ def second_run(finished_demo: tuple[Path, str]) -> Iterator[SecondRun]:
         yield SecondRun(process, read_until(process, "Running until Ctrl-C"), before)
 
 
-def test_first_run_tells_the_whole_story(finished_demo: tuple[Path, str]) -> None:
+def test_the_first_run_completes_every_step_with_the_same_root_keys(finished_demo: tuple[Path, str]) -> None:
     state, output = finished_demo
     data = read_state_file(state)
     assert data["done"] is True
@@ -97,7 +97,7 @@ def test_first_run_tells_the_whole_story(finished_demo: tuple[Path, str]) -> Non
     assert parsed.derive("m/0/1").to_base58().startswith("xpub")
 
 
-def test_nodes_hold_what_the_story_says(finished_demo: tuple[Path, str]) -> None:
+def test_each_demo_node_holds_the_expected_groups_and_epochs(finished_demo: tuple[Path, str]) -> None:
     state, _ = finished_demo
     data = read_state_file(state)
     epochs = {}
@@ -114,7 +114,9 @@ def test_nodes_hold_what_the_story_says(finished_demo: tuple[Path, str]) -> None
     }
 
 
-def test_d04_its_backups_give_the_key_that_it_showed(finished_demo: tuple[Path, str]) -> None:
+def test_the_demo_backups_reveal_the_private_key_of_the_printed_root_key(
+    finished_demo: tuple[Path, str],
+) -> None:
     """The command that the demo prints needs no node, coordinator or installed package."""
     state, output = finished_demo
     data = read_state_file(state)
@@ -130,7 +132,7 @@ def test_d04_its_backups_give_the_key_that_it_showed(finished_demo: tuple[Path, 
 
 
 @pytest.mark.story
-def test_the_wallet_is_refreshed_as_printed(second_run: SecondRun) -> None:
+def test_the_printed_commands_refresh_the_demo_wallet(second_run: SecondRun) -> None:
     refresh, party, backup = [
         line.split("]", 1)[1].strip()
         for line in second_run.output
@@ -159,18 +161,22 @@ def shell(command: str) -> Any:
     return json.loads(done.stdout)
 
 
-def test_record_is_private(finished_demo: tuple[Path, str]) -> None:
+def test_the_state_file_and_folder_are_accessible_only_to_their_owner(
+    finished_demo: tuple[Path, str],
+) -> None:
     state, _ = finished_demo
     assert stat.S_IMODE((state / "quickstart.json").stat().st_mode) == 0o600
     assert stat.S_IMODE(state.stat().st_mode) == 0o700
 
 
-def test_demo_policy_is_announced(finished_demo: tuple[Path, str]) -> None:
+def test_the_output_announces_the_demo_policy(finished_demo: tuple[Path, str]) -> None:
     assert "DEMO POLICY" in finished_demo[1]
 
 
 @pytest.mark.story
-def test_second_run_adds_nothing(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
+def test_a_second_run_repeats_no_step_and_keeps_the_state(
+    finished_demo: tuple[Path, str], second_run: SecondRun
+) -> None:
     before, after = second_run.before, read_state_file(finished_demo[0])
     for name in ("results", "vault_id", "main_group_id", "service_node_id", "api_secret", "demo_seconds"):
         assert after[name] == before[name]
@@ -181,7 +187,7 @@ def test_second_run_adds_nothing(finished_demo: tuple[Path, str], second_run: Se
 
 
 @pytest.mark.story
-def test_the_printed_way_into_the_admin_works(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
+def test_the_printed_admin_login_works(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
     data = read_state_file(finished_demo[0])
     browser = log_in(data, "".join(second_run.output))
     home = browser.open(data["admin_url"], timeout=10).read()

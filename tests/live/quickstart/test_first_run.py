@@ -22,7 +22,7 @@ def first_run(tmp_path_factory):
         yield read_state_file(state), lines
 
 
-def test_each_step_is_one_line_and_the_link_has_at_most_five_more(first_run):
+def test_each_step_prints_one_line_and_the_ending_with_the_link_at_most_six(first_run):
     _, lines = first_run
     numbers = [number for number, line in enumerate(lines) if STEP.fullmatch(line)]
     steps, ending = lines[numbers[0] : numbers[-1] + 1], lines[numbers[-1] + 1 :]
@@ -44,7 +44,7 @@ def test_the_tutorial_quotes_the_output(first_run):
     assert [line for line in quoted.splitlines() if "http" not in line and line not in output] == []
 
 
-def test_the_link_leads_to_a_green_overview(first_run):
+def test_the_printed_link_opens_an_overview_without_warnings(first_run):
     data, lines = first_run
     page = log_in(data, "\n".join(lines)).open(data["admin_url"], timeout=30).read().decode()
     tiles = parse_health_tiles(page)

@@ -72,7 +72,7 @@ def test_a_second_run_continues_the_chain_and_stops_it(first_run):
     assert_stopped(anvil)
 
 
-def test_the_users_own_providers_are_used_instead(first_run):
+def test_the_demo_starts_no_local_chain_if_rpc_providers_are_configured(first_run):
     state = first_run[0]
     with running_demo(state, PATH=PATH, ETHEREUM_NODES="5=http://127.0.0.1:1") as demo:
         read_until(demo, "steps are not repeated")

@@ -12,12 +12,12 @@ from tests.live.setup.documented_commands import LIMIT, adapted_command, documen
 HOLDERS = ("alice", "bob", "carol")
 
 
-def test_the_number_of_commands_is_limited():
+def test_the_documented_setup_stays_within_its_command_limit():
     assert sum(len(HOLDERS) if "signer" in each else 1 for each in documented_commands()) <= LIMIT
 
 
 @pytest.mark.story
-def test_three_holders_make_a_key(machine, setup_output):
+def test_the_documented_commands_give_three_holders_the_same_key(machine, setup_output):
     homes = {name: {"HOME": str(machine.folder / name)} for name in HOLDERS}
 
     def join(name):

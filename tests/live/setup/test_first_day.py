@@ -163,7 +163,7 @@ def machine(tmp_path_factory):
             yield made
 
 
-def test_from_an_empty_site_to_a_signed_payment(machine):
+def test_a_team_gets_from_an_empty_coordinator_to_a_signed_payment(machine):
     with ExitStack() as resources:
         browser = resources.enter_context(chromium())
         kept = []

@@ -46,7 +46,7 @@ def send(machine, call, **headers):
 
 
 @pytest.mark.parametrize("path", ["/vaults/a%2Fb/policy", "/vaults/%7Ea%2fb//policy"])
-def test_the_path_arrives_as_it_was_sent(proxied_machine, client, path):
+def test_the_proxy_forwards_percent_encoded_paths_unchanged(proxied_machine, client, path):
     # A path that was changed on the way would not fit its signature, which is looked at first: 401.
     status, _ = send(proxied_machine, client.sign("GET", path))
     assert status == 404
@@ -73,14 +73,14 @@ def test_an_event_arrives_while_the_stream_is_open(proxied_machine, client):
         assert any(line.startswith(b"data:") and name.encode() in line for line in lines)
 
 
-def test_bodies_of_nodes_pass_up_to_the_sites_own_limit(proxied_machine):
+def test_the_proxy_forwards_node_requests_up_to_the_body_limit_of_the_coordinator(proxied_machine):
     with exchange(proxied_machine, "POST", "/node/v1/sync", b"x" * MAX_BODY_BYTES) as answer:
         # This is the coordinator's own response: the whole body arrived, but it is not signed.
         assert (answer.status, answer.headers["Content-Type"]) == (401, "application/json")
 
 
 @pytest.mark.parametrize(("allowed", "status"), [("127.0.0.1", 200), ("203.0.113.7", 401)])
-def test_a_caller_cannot_say_where_it_calls_from(proxied_machine, allowed, status):
+def test_a_forged_x_forwarded_for_header_is_ignored(proxied_machine, allowed, status):
     made = proxied_machine.manage(f"create_api_key --name forged --valid-ips {allowed}")
     call = Client(made["api_secret"]).sign("GET", "/developers/api_key_info")
     assert (

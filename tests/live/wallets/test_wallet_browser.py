@@ -80,7 +80,9 @@ def call_sdk(page: Page, coordinator: WalletStack, method: str, *parameters: Any
 
 
 @pytest.mark.story
-def test_a_page_finds_its_users_wallets_and_hears_refusals(coordinator: WalletStack, shop: Page) -> None:
+def test_the_browser_sdk_finds_the_wallets_of_its_user_and_can_read_error_responses(
+    coordinator: WalletStack, shop: Page
+) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     address = phone.sign(wallet_id).address
@@ -98,7 +100,9 @@ def test_a_page_finds_its_users_wallets_and_hears_refusals(coordinator: WalletSt
 
 
 @pytest.mark.story
-def test_a_page_refreshes_a_wallet(coordinator: WalletStack, shop: Page) -> None:
+def test_the_browser_sdk_refreshes_a_wallet_and_keeps_its_address(
+    coordinator: WalletStack, shop: Page
+) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     room = shop.evaluate("(given) => window.refresh(...given)", [sdk_options(coordinator), wallet_id])

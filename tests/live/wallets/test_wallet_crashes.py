@@ -41,7 +41,7 @@ def active_sets(phone: Phone, wallet_id: str) -> list[str]:
     return [properties["shareSetId"], *(each["shareSetId"] for each in properties["otherShareSets"])]
 
 
-def test_the_signer_or_the_site_dies_in_each_round(coordinator: WalletStack) -> None:
+def test_a_refresh_survives_a_signer_or_coordinator_crash_in_each_round(coordinator: WalletStack) -> None:
     phone = Phone(coordinator, patience_s=120)
     wallet_id = phone.create("SVM")
     for victim, number in (("wallet-signer", 0), ("site", 1), ("wallet-signer", 2), ("wallet-signer", 3)):
@@ -60,7 +60,7 @@ def test_the_signer_or_the_site_dies_in_each_round(coordinator: WalletStack) -> 
         assert_signs(phone, wallet_id, f"the {victim} died at {ROUNDS[number]}")
 
 
-def test_the_device_dies_in_each_round(coordinator: WalletStack) -> None:
+def test_a_refresh_can_be_resumed_after_a_device_crash_in_each_round(coordinator: WalletStack) -> None:
     phone = Phone(coordinator, patience_s=120)
     wallet_id = phone.create("SVM")
 
@@ -81,7 +81,9 @@ def test_the_device_dies_in_each_round(coordinator: WalletStack) -> None:
         assert_signs(phone, wallet_id)
 
 
-def test_deaths_around_the_swap(coordinator: WalletStack) -> None:
+def test_crashes_during_share_set_activation_leave_one_active_set_that_signs(
+    coordinator: WalletStack,
+) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     room = phone.user.request(f"{wallet_id}/refresh")
@@ -103,7 +105,7 @@ def test_deaths_around_the_swap(coordinator: WalletStack) -> None:
     assert active_sets(phone, wallet_id) == [room["shareSetId"]]
 
 
-def test_a_refresh_that_is_given_up(coordinator: WalletStack) -> None:
+def test_a_wallet_still_signs_and_refreshes_after_a_cancelled_refresh(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     room = phone.user.request(f"{wallet_id}/refresh")

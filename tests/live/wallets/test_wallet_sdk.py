@@ -61,7 +61,7 @@ def events(process: "subprocess.Popen[str]") -> Iterator[tuple[Any, Any]]:
 
 
 @pytest.mark.story
-def test_refresh_backup_recover(coordinator: WalletStack) -> None:
+def test_the_sdk_refreshes_a_wallet_and_stores_and_recovers_its_backup(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     known = call_sdk(
@@ -101,7 +101,7 @@ def test_refresh_backup_recover(coordinator: WalletStack) -> None:
 
 
 @pytest.mark.story
-def test_export(coordinator: WalletStack) -> None:
+def test_an_export_through_the_sdk_returns_the_private_key_of_the_address(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     address = phone.sign(wallet_id).address
@@ -116,7 +116,7 @@ def test_export(coordinator: WalletStack) -> None:
 
 
 @pytest.mark.story
-def test_events_of_a_refresh(coordinator: WalletStack) -> None:
+def test_a_refresh_streams_room_created_and_then_ceremony_complete(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     path = f"/sdk/{coordinator.environment_id}/waas/{wallet_id}/refresh"
@@ -135,7 +135,9 @@ def test_events_of_a_refresh(coordinator: WalletStack) -> None:
 
 
 @pytest.mark.story
-def test_events_that_come_to_nothing(coordinator: WalletStack) -> None:
+def test_the_stream_reports_an_unknown_share_set_and_a_cancelled_ceremony_as_errors(
+    coordinator: WalletStack,
+) -> None:
     wallet_id = Phone(coordinator).create("SVM")
     path = f"/sdk/{coordinator.environment_id}/waas/{wallet_id}/refresh"
     with start_nodejs(coordinator, "listen", path=path, body={"shareSetId": NOBODY}) as process:

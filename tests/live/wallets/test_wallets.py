@@ -18,7 +18,7 @@ from tests.live.wallets.wallet_stack import Phone, WalletStack, assert_signs
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
-def test_an_ethereum_wallet_signs_as_wallets_do(coordinator: WalletStack) -> None:
+def test_a_personal_message_signature_recovers_to_the_address_of_the_wallet(coordinator: WalletStack) -> None:
     """Whoever recovers the signer of a personal message finds the wallet's address."""
     phone = Phone(coordinator)
     wallet_id = phone.create("EVM")
@@ -35,7 +35,7 @@ def test_an_ethereum_wallet_signs_as_wallets_do(coordinator: WalletStack) -> Non
 
 
 @pytest.mark.story
-def test_from_a_terminal_and_after_the_loss_of_the_device(coordinator: WalletStack) -> None:
+def test_a_backup_restores_a_wallet_on_a_new_device_from_the_command_line(coordinator: WalletStack) -> None:
     """The user's own backup, kept as ciphertext by the service, brings the wallet to a new device."""
     user = coordinator.user("lost")
     wallet_id, share_set_id, address = user.create_wallet("EVM")
@@ -68,7 +68,7 @@ def count_share_sets(phone: Phone, wallet_id: str) -> int:
     return len({key.certificate for key in phone.keys.owned_by(wallet_id)})
 
 
-def test_create_sign_refresh_swap_sign(coordinator: WalletStack) -> None:
+def test_a_wallet_signs_before_and_after_its_refreshed_shares_are_activated(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     assert_signs(phone, wallet_id)
@@ -83,7 +83,7 @@ def test_create_sign_refresh_swap_sign(coordinator: WalletStack) -> None:
 
 
 @pytest.mark.story
-def test_a_taproot_signature_is_good_for_the_address(coordinator: WalletStack) -> None:
+def test_a_taproot_signature_verifies_against_the_address_of_the_wallet(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     outcome = phone.sign(phone.create("BTC"), "ab" * 32, isFormatted=True)
     assert outcome.signature is not None
@@ -101,7 +101,7 @@ def test_a_taproot_signature_is_good_for_the_address(coordinator: WalletStack) -
         (2, {"threshold": 3, "serverShares": 2}),
     ],
 )
-def test_several_shares_on_each_side(
+def test_a_wallet_with_several_shares_per_party_signs_before_and_after_a_refresh(
     coordinator: WalletStack, shares: int, options: dict[str, object]
 ) -> None:
     phone = Phone(coordinator)
@@ -112,7 +112,7 @@ def test_several_shares_on_each_side(
 
 
 @pytest.mark.story
-def test_reshare_there_and_back(coordinator: WalletStack) -> None:
+def test_resharing_to_larger_and_smaller_schemes_keeps_the_wallet_address(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
     before = phone.sign(wallet_id).address
@@ -130,7 +130,7 @@ def test_reshare_there_and_back(coordinator: WalletStack) -> None:
 
 
 @pytest.mark.story
-def test_a_key_comes_in_and_goes_out(coordinator: WalletStack) -> None:
+def test_an_imported_key_signs_and_is_exported_unchanged(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     secret = SigningKey.generate()
     seed, address = secret.encode().hex(), b58encode(secret.verify_key.encode())

@@ -60,7 +60,7 @@ def test_a_passkey_logs_in_and_leaves_audit_rows(alice: BrowserUser) -> None:
 
 
 @pytest.mark.parametrize("algorithm", [EDDSA, RS256])
-def test_a_passkey_of_another_algorithm_does_as_well(
+def test_eddsa_and_rs256_passkeys_can_register_and_log_in(
     coordinator: SimulatedCoordinator, algorithm: str
 ) -> None:
     """RS256 is Windows Hello's."""
@@ -80,7 +80,7 @@ def test_a_passkey_of_another_algorithm_does_as_well(
         {"type": "webauthn.create"},
     ],
 )
-def test_p11_a_login_from_elsewhere_is_refused_and_audited(
+def test_a_login_with_an_invalid_passkey_assertion_is_refused_and_audited(
     alice: BrowserUser, changes: dict[str, Any]
 ) -> None:
     status, answer = alice.log_in(**changes)
@@ -89,7 +89,7 @@ def test_p11_a_login_from_elsewhere_is_refused_and_audited(
 
 
 @pytest.mark.embedded
-def test_p11_a_challenge_is_good_once_and_for_one_purpose(alice: BrowserUser) -> None:
+def test_a_challenge_is_valid_once_for_one_purpose_and_until_it_expires(alice: BrowserUser) -> None:
     _, options = alice.call("/account/login/options", {})
     body = {"credential": alice.device.get(options)}
     assert alice.call("/account/login/passkey", body)[0] == 200
@@ -101,12 +101,12 @@ def test_p11_a_challenge_is_good_once_and_for_one_purpose(alice: BrowserUser) ->
     assert alice.call("/account/login/passkey", {"credential": alice.device.get(late)})[0] == 400
 
 
-def test_p11_an_unknown_passkey_is_refused(alice: BrowserUser) -> None:
+def test_an_unknown_passkey_is_refused(alice: BrowserUser) -> None:
     alice.device = Authenticator()
     assert alice.log_in()[0] == 403
 
 
-def test_r9_a_falling_counter_is_an_alarm_and_no_more(alice: BrowserUser) -> None:
+def test_r9_a_decreasing_passkey_counter_raises_an_alarm_but_allows_the_login(alice: BrowserUser) -> None:
     assert alice.log_in(counter=90)[0] == 200
     assert "passkey.alarm" not in audit_events()
     assert alice.log_in(counter=7)[0] == 200
@@ -123,12 +123,16 @@ def test_r9_a_falling_counter_is_an_alarm_and_no_more(alice: BrowserUser) -> Non
         {"cross_origin": True},
     ],
 )
-def test_p11_a_registration_from_elsewhere_is_refused(alice: BrowserUser, changes: dict[str, Any]) -> None:
+def test_a_registration_with_a_wrong_origin_or_no_user_verification_is_refused(
+    alice: BrowserUser, changes: dict[str, Any]
+) -> None:
     assert alice.register(Authenticator(), **changes)[0] == 400
     assert Passkey.objects.count() == 1
 
 
-def test_a_passkey_belongs_to_one_account(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+def test_a_passkey_cannot_be_registered_for_a_second_account(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
     other = create_logged_in_user(coordinator, "bert")
     assert other.register(alice.device)[0] == 409
 
@@ -136,7 +140,9 @@ def test_a_passkey_belongs_to_one_account(alice: BrowserUser, coordinator: Simul
 @pytest.mark.parametrize(
     "credential", [None, {}, {"rawId": "AA", "response": {}}, {"rawId": 1, "response": []}]
 )
-def test_a_malformed_answer_names_its_field(alice: BrowserUser, credential: object) -> None:
+def test_a_malformed_credential_is_refused_with_its_field_name(
+    alice: BrowserUser, credential: object
+) -> None:
     for url, more in (("/account/login/passkey", {}), ("/account/passkeys/register", {"label": "x"})):
         status, answer = alice.call(url, {"credential": credential, **more})
         assert status == 400
@@ -144,7 +150,7 @@ def test_a_malformed_answer_names_its_field(alice: BrowserUser, credential: obje
 
 
 @pytest.mark.embedded
-def test_a_password_needs_a_code_that_works_once(alice: BrowserUser) -> None:
+def test_a_password_login_needs_an_unused_totp_code(alice: BrowserUser) -> None:
     assert log_in_with_password(alice, "") == 403
     code = set_up_totp(alice).now()
     assert log_in_with_password(alice, code, "wrong") == 403
@@ -154,20 +160,20 @@ def test_a_password_needs_a_code_that_works_once(alice: BrowserUser) -> None:
     assert PASSWORD not in "".join(current_rows().values_list("detail", flat=True))
 
 
-def test_a_code_may_be_typed_as_the_app_shows_it(alice: BrowserUser) -> None:
+def test_a_totp_code_with_spaces_is_accepted(alice: BrowserUser) -> None:
     code = set_up_totp(alice).now()
     assert log_in_with_password(alice, f" {code[:3]}\u00a0{code[3:]}") == 302
     # The name was free all the time.
     assert not LoginTries.objects.filter(subject__startswith="name:").exists()
 
 
-def test_codes_are_stored_sealed(alice: BrowserUser) -> None:
+def test_the_totp_secret_is_not_stored_in_plain_text(alice: BrowserUser) -> None:
     totp = set_up_totp(alice)
     assert totp.secret.encode() not in bytes(OneTimeCodes.objects.get().sealed)
 
 
 @pytest.mark.embedded
-def test_repeated_failures_lock_the_name_and_not_its_passkey(alice: BrowserUser) -> None:
+def test_repeated_failures_lock_the_password_login_but_not_the_passkey_login(alice: BrowserUser) -> None:
     code = set_up_totp(alice)
     for _ in range(lockout.MAX_ATTEMPTS_PER_USERNAME):
         assert log_in_with_password(alice, "wrong") == 403
@@ -179,20 +185,20 @@ def test_repeated_failures_lock_the_name_and_not_its_passkey(alice: BrowserUser)
 
 
 @pytest.mark.embedded
-def test_a_locked_name_is_told_when_to_come_back(alice: BrowserUser) -> None:
+def test_a_locked_username_gets_429_with_retry_after(alice: BrowserUser) -> None:
     form = {"username": "alice", "password": "wrong", "code": "000000", "csrfmiddlewaretoken": alice.token()}
     answers = [alice.client.post("/account/login", form) for _ in range(6)]
     assert [answer.status_code for answer in answers] == [403] * 5 + [429]
     assert answers[-1].headers["Retry-After"] == "900"
 
 
-def test_repeated_failures_lock_the_address(alice: BrowserUser) -> None:
+def test_repeated_login_failures_lock_the_ip_address(alice: BrowserUser) -> None:
     LoginTries.objects.filter(subject="address:127.0.0.1").update(tries=lockout.MAX_ATTEMPTS_PER_IP)
     assert alice.log_in()[0] == 429
 
 
 @pytest.mark.embedded
-def test_a_recovery_code_works_once_and_takes_old_keys_away(
+def test_a_recovery_code_works_once_and_removes_the_old_passkeys(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
     user = alice.user
@@ -209,7 +215,7 @@ def test_a_recovery_code_works_once_and_takes_old_keys_away(
     assert not Passkey.objects.exists()
 
 
-def test_an_old_recovery_code_opens_nothing(coordinator: SimulatedCoordinator) -> None:
+def test_an_expired_recovery_code_is_refused(coordinator: SimulatedCoordinator) -> None:
     person = create_logged_in_user(coordinator, "alice")
     code = recovery.create_recovery_code(actor=SYSTEM, user=person.user)
     RecoveryCode.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
@@ -217,7 +223,7 @@ def test_an_old_recovery_code_opens_nothing(coordinator: SimulatedCoordinator) -
     assert person.client.post("/account/recover", form).status_code == 403
 
 
-def test_p17_changing_how_one_logs_in_needs_a_recent_login(alice: BrowserUser) -> None:
+def test_changing_passkeys_or_totp_needs_a_recent_login(alice: BrowserUser) -> None:
     session = alice.client.session
     session["authenticated_at"] -= 20 * 60
     session.save()
@@ -231,7 +237,7 @@ def test_p17_changing_how_one_logs_in_needs_a_recent_login(alice: BrowserUser) -
     assert Passkey.objects.count() == 1
 
 
-def test_the_file_for_the_node_is_the_credential(
+def test_only_the_owner_can_download_the_credential_file_of_a_passkey(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
     url = f"/account/passkeys/{Passkey.objects.get().pk}/credential"
@@ -243,25 +249,22 @@ def test_the_file_for_the_node_is_the_credential(
     assert create_logged_in_user(coordinator, "bert").client.get(url).status_code == 404
 
 
-def test_a_passkey_is_removed(alice: BrowserUser) -> None:
+def test_removing_a_passkey_deletes_it_and_is_audited(alice: BrowserUser) -> None:
     url = f"/account/passkeys/{Passkey.objects.get().pk}/remove"
     assert alice.client.post(url, {"csrfmiddlewaretoken": alice.token()}).status_code == 302
     assert not Passkey.objects.exists()
     assert audit_events()[-1] == "passkey.removed"
 
 
-# A15
-
-
 @pytest.mark.embedded
-def test_a15_a_demoted_member_is_out_at_once(alice: BrowserUser) -> None:
+def test_a_demoted_member_is_logged_out_immediately(alice: BrowserUser) -> None:
     assert alice.client.get("/account/passkeys").status_code == 200
     vaults.change_role(actor=SYSTEM, member=alice.member, role="auditor")
     assert alice.client.get("/account/passkeys").status_code == 302
     assert "_auth_user_id" not in alice.client.session
 
 
-def test_a15_a_passkey_that_is_taken_away_ends_the_sessions_that_it_opened(alice: BrowserUser) -> None:
+def test_removing_a_passkey_ends_the_sessions_that_it_opened(alice: BrowserUser) -> None:
     """Alice lost her key and removes it from a session that another one opened; the thief is out."""
     spare = Authenticator()
     assert alice.register(spare)[0] == 200
@@ -274,7 +277,7 @@ def test_a15_a_passkey_that_is_taken_away_ends_the_sessions_that_it_opened(alice
     assert alice.client.get("/account/passkeys").status_code == 200
 
 
-def test_a15_a_code_app_that_is_taken_away_ends_the_sessions_that_it_opened(alice: BrowserUser) -> None:
+def test_removing_the_authenticator_app_ends_the_sessions_that_it_opened(alice: BrowserUser) -> None:
     totp = set_up_totp(alice)
     thief = Client(enforce_csrf_checks=True)
     assert log_in_with_password(alice, totp.now(), browser=thief) == 302
@@ -285,7 +288,7 @@ def test_a15_a_code_app_that_is_taken_away_ends_the_sessions_that_it_opened(alic
     assert alice.client.get("/account/passkeys").status_code == 200
 
 
-def test_a15_another_code_app_ends_what_the_former_one_opened_elsewhere(alice: BrowserUser) -> None:
+def test_replacing_the_authenticator_app_ends_the_other_sessions_that_it_opened(alice: BrowserUser) -> None:
     """Who has a new phone is not out on the way."""
     totp = set_up_totp(alice)
     here, there = (Client(enforce_csrf_checks=True) for _ in range(2))
@@ -300,18 +303,18 @@ def test_a15_another_code_app_ends_what_the_former_one_opened_elsewhere(alice: B
     assert log_in_with_password(alice, new.now()) == 302
 
 
-def test_codes_that_nobody_began_are_not_confirmed(alice: BrowserUser) -> None:
+def test_confirming_totp_is_refused_if_its_setup_was_not_started(alice: BrowserUser) -> None:
     form = {"act": "confirm", "code": "123456", "csrfmiddlewaretoken": alice.token()}
     assert alice.client.post("/account/totp", form).status_code == 400
     assert not OneTimeCodes.objects.exists()
 
 
-def test_a_name_that_is_no_text_is_nobodys(alice: BrowserUser) -> None:
+def test_a_username_with_a_nul_character_is_refused(alice: BrowserUser) -> None:
     form = {"username": "alice\x00", "password": PASSWORD, "code": "123456"}
     assert Client().post("/account/login", form).status_code == 403
 
 
-def test_a15_a_disabled_user_is_out_at_once(alice: BrowserUser) -> None:
+def test_a_disabled_user_is_logged_out_immediately(alice: BrowserUser) -> None:
     vaults.set_enabled(actor=SYSTEM, user=alice.user, enabled=False)
     assert alice.client.get("/account/passkeys").status_code == 302
     assert alice.log_in()[0] == 403
@@ -323,7 +326,7 @@ def test_logging_out_ends_the_session(alice: BrowserUser) -> None:
     assert audit_events()[-1] == "logout"
 
 
-def test_a_session_without_second_factor_opens_nothing(alice: BrowserUser) -> None:
+def test_a_session_without_a_second_factor_cannot_open_account_pages(alice: BrowserUser) -> None:
     """Django's own login page of the admin knows passwords only."""
     alice.client = Client(enforce_csrf_checks=True)
     alice.client.force_login(alice.user)
@@ -334,7 +337,7 @@ def test_a_session_without_second_factor_opens_nothing(alice: BrowserUser) -> No
 # pages
 
 
-def test_p17_pages_run_no_script_but_their_own_and_in_nobodys_frame(alice: BrowserUser) -> None:
+def test_account_pages_forbid_inline_scripts_foreign_scripts_and_framing(alice: BrowserUser) -> None:
     for path in ("login", "recover", "", "passkeys", "totp", "password"):
         response = alice.client.get(f"/account/{path}")
         policy = response["Content-Security-Policy"]
@@ -361,7 +364,7 @@ def test_p17_pages_run_no_script_but_their_own_and_in_nobodys_frame(alice: Brows
         "passkeys/1/remove",
     ],
 )
-def test_p16_a_get_changes_nothing(alice: BrowserUser, path: str) -> None:
+def test_get_on_a_state_changing_endpoint_returns_405(alice: BrowserUser, path: str) -> None:
     rows = current_rows().count()
     assert alice.client.get(f"/account/{path}").status_code == 405
     assert current_rows().count() == rows
@@ -371,18 +374,18 @@ def test_p16_a_get_changes_nothing(alice: BrowserUser, path: str) -> None:
 @pytest.mark.parametrize(
     "path", ["login", "recover", "totp", "password", "logout", "passkeys/options", "login/passkey"]
 )
-def test_p17_a_post_of_another_site_is_refused(alice: BrowserUser, path: str) -> None:
+def test_a_post_without_a_csrf_token_is_refused(alice: BrowserUser, path: str) -> None:
     assert alice.client.post(f"/account/{path}", {}).status_code == 403
 
 
-def test_cookies_are_strict(alice: BrowserUser) -> None:
+def test_session_and_csrf_cookies_are_samesite_strict(alice: BrowserUser) -> None:
     for name in ("sessionid", "csrftoken"):
         assert alice.client.cookies[name]["samesite"] == "Strict"
     assert alice.client.cookies["sessionid"]["httponly"]
 
 
 @pytest.mark.parametrize("wanted", ["https://evil.example/", "//evil.example", "javascript:alert(1)"])
-def test_after_the_login_nobody_is_sent_elsewhere(alice: BrowserUser, wanted: str) -> None:
+def test_the_login_page_ignores_an_external_next_url(alice: BrowserUser, wanted: str) -> None:
     page = alice.client.get("/account/login", {"next": wanted}).content.decode()
     assert "evil" not in page
     assert "alert" not in page

@@ -17,7 +17,9 @@ def exhaust_limit(name: str, settings: LazySettings) -> None:
 
 
 @pytest.mark.slow
-def test_a_person_who_is_too_fast(alice: BrowserUser, settings: LazySettings) -> None:
+def test_a_user_above_the_rate_limit_gets_429_for_pages_and_votes(
+    alice: BrowserUser, settings: LazySettings
+) -> None:
     """Pages, live updates and votes alike, and nobody else but alice."""
     assert alice.client.get("/admin/inbox/").status_code == 200
     token = alice.token()
@@ -34,7 +36,7 @@ def test_a_person_who_is_too_fast(alice: BrowserUser, settings: LazySettings) ->
     assert Client().get("/account/login").status_code == 200
 
 
-def test_an_address_before_the_login(db: None, settings: LazySettings) -> None:
+def test_anonymous_requests_are_rate_limited_by_ip_address(db: None, settings: LazySettings) -> None:
     """What asks for login challenges by the thousand fills no table."""
     exhaust_limit("address:192.0.2.1", settings)
     for address, status in (("192.0.2.1", 429), ("192.0.2.2", 200)):
@@ -45,6 +47,6 @@ def test_an_address_before_the_login(db: None, settings: LazySettings) -> None:
         assert options.status_code == status
 
 
-def test_other_paths_do_not_count(db: None, settings: LazySettings) -> None:
+def test_the_liveness_check_is_exempt_from_the_page_rate_limit(db: None, settings: LazySettings) -> None:
     exhaust_limit("address:192.0.2.3", settings)
     assert Client(REMOTE_ADDR="192.0.2.3").get("/livez").status_code == 200

@@ -39,14 +39,14 @@ def test_a_new_password_ends_the_other_sessions(alice: BrowserUser) -> None:
     assert not {PASSWORD, NEW} & set("".join(current_rows().values_list("detail", flat=True)).split('"'))
 
 
-def test_what_is_no_good_password_is_refused(alice: BrowserUser) -> None:
+def test_a_weak_or_mismatched_new_password_is_refused(alice: BrowserUser) -> None:
     for password in ("short", "password1234", "", *["short"] * lockout.MAX_ATTEMPTS_PER_USERNAME):
         assert change_password(alice, password=password) == 400, password
     assert change_password(alice, again="something else") == 400
     assert alice.user.check_password(PASSWORD)
 
 
-def test_guesses_at_the_present_password_are_counted(alice: BrowserUser) -> None:
+def test_repeated_wrong_current_passwords_lock_the_password_change(alice: BrowserUser) -> None:
     for _ in range(lockout.MAX_ATTEMPTS_PER_USERNAME):
         assert change_password(alice, present="wrong") == 403
     assert change_password(alice) == 429
@@ -57,14 +57,14 @@ def test_guesses_at_the_present_password_are_counted(alice: BrowserUser) -> None
     assert change_password(alice) == 200
 
 
-def test_strangers_who_lock_the_name_do_not_keep_its_owner_from_a_new_password(alice: BrowserUser) -> None:
+def test_a_login_lockout_does_not_block_a_password_change_by_the_logged_in_owner(alice: BrowserUser) -> None:
     form = {"username": "alice", "password": "wrong", "code": "000000"}
     answers = [Client().post("/account/login", form).status_code for _ in range(6)]
     assert answers[-1] == 429
     assert change_password(alice) == 200
 
 
-def test_p17_a_password_is_changed_soon_after_a_login_only(alice: BrowserUser) -> None:
+def test_a_password_change_needs_a_recent_login(alice: BrowserUser) -> None:
     session = alice.client.session
     session["authenticated_at"] -= 20 * 60
     session.save()
@@ -74,7 +74,9 @@ def test_p17_a_password_is_changed_soon_after_a_login_only(alice: BrowserUser) -
 
 
 @pytest.mark.parametrize("path", ["/admin/password_change/", "/admin/password_change/done/"])
-def test_the_frameworks_own_page_leads_here(alice: BrowserUser, path: str) -> None:
+def test_the_django_password_page_redirects_to_the_account_password_page(
+    alice: BrowserUser, path: str
+) -> None:
     """It counts no tries, asks for no recent login and leaves no audit row."""
     form = {"old_password": PASSWORD, "new_password1": NEW, "new_password2": NEW}
     form["csrfmiddlewaretoken"] = alice.token()

@@ -34,17 +34,17 @@ def open_transactions(db, monkeypatch):
     return found
 
 
-def test_setup_hashes_before_its_transaction(open_transactions):
+def test_setup_hashes_the_password_outside_its_transaction(open_transactions):
     initial_accounts.ensure_organisation("Example", "ann")
     assert open_transactions == [0]
 
 
-def test_create_organisation_hashes_before_its_transaction(open_transactions):
+def test_create_organisation_hashes_the_password_outside_its_transaction(open_transactions):
     call_command("create_organisation", "--name=Example", "--admin-username=ann", stdout=StringIO())
     assert open_transactions == [0]
 
 
-def test_the_account_services_hash_before_their_transactions(open_transactions):
+def test_the_account_services_hash_passwords_outside_their_transactions(open_transactions):
     user = services.create_user(actor=ACTOR, username="ann", password=PASSWORD)
     passwords.change(user=user, current_password=PASSWORD, password=NEW, address="192.0.2.1")
     code = recovery.create_recovery_code(actor=ACTOR, user=user)

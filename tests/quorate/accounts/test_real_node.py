@@ -76,7 +76,7 @@ def _owner_and_request(coordinator: SimulatedCoordinator, node: SignerNode) -> t
     return alice, coordinator.request(group)
 
 
-def test_r33_from_the_nodes_notification_over_the_page_back_to_the_node(
+def test_r33_a_node_approves_once_the_code_from_its_notification_is_entered_on_the_page(
     coordinator: SimulatedCoordinator, node: SignerNode
 ) -> None:
     alice, request = _owner_and_request(coordinator, node)
@@ -102,7 +102,7 @@ def test_r33_from_the_nodes_notification_over_the_page_back_to_the_node(
     assert "attempts left" not in str(explain_request(reload_request(request))["waiting_for"])
 
 
-def test_r10_from_the_passkey_to_the_nodes_own_signature(
+def test_r10_a_node_adds_its_own_approval_after_the_passkey_vote_of_its_owner(
     coordinator: SimulatedCoordinator, node: SignerNode
 ) -> None:
     own_id = node.identity.node_id
@@ -128,7 +128,7 @@ def test_r10_from_the_passkey_to_the_nodes_own_signature(
 
 
 @pytest.mark.story
-def test_r33_a_passkey_that_is_newer_than_the_shares_signs_with_the_nodes_code(
+def test_r33_a_passkey_added_after_key_generation_needs_the_confirmation_code_to_sign(
     db: None, template: Path, tmp_path: Path
 ) -> None:
     real = CoordinatorWithRealNodes.keyed(template, tmp_path / "real")
@@ -160,7 +160,7 @@ def test_r33_a_passkey_that_is_newer_than_the_shares_signs_with_the_nodes_code(
 
 
 @pytest.mark.story
-def test_any_holder_freezes_a_vault_and_a_vote_of_main_lifts_it(
+def test_any_holder_can_freeze_a_vault_and_a_vote_of_the_main_group_unfreezes_it(
     db: None, template: Path, tmp_path: Path
 ) -> None:
     real = CoordinatorWithRealNodes.keyed(template, tmp_path / "real")

@@ -1,4 +1,4 @@
-"""Passkey votes on a request's page: who may vote, with what, and when (P01-P11, P16-P18, A15, T10)."""
+"""Passkey votes on a request's page: who may vote, with what, and when."""
 
 import secrets
 import time
@@ -28,7 +28,9 @@ from wire.votes.passkey_approval import PasskeyApproval
 pytestmark = pytest.mark.slow
 
 
-def test_a_vote_is_taken_shown_and_receipted(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+def test_a_passkey_vote_is_stored_and_gets_a_signed_receipt(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
     request = coordinator.request()
     status, done = vote(alice, request)
     assert (status, done["state"]) == (200, "AwaitingApproval")
@@ -74,7 +76,7 @@ def test_a_rejection_with_its_reason_ends_the_request(
     assert current_rows().order_by("-sequence")[0].actor == f"member:{alice.member.id}"
 
 
-def test_p01_the_same_vote_again_is_one_vote(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+def test_a_repeated_vote_is_stored_once(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     _, options = vote_options(alice, request)
     body = {"decision": "approve", "reason": "", "time": options["time"], "node_id": options["node_id"]}
@@ -84,9 +86,7 @@ def test_p01_the_same_vote_again_is_one_vote(alice: BrowserUser, coordinator: Si
     assert Approval.objects.count() == 1
 
 
-def test_p02_a_vote_for_another_request_is_refused(
-    alice: BrowserUser, coordinator: SimulatedCoordinator
-) -> None:
+def test_a_vote_for_another_request_is_refused(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
     request, other = coordinator.request(), coordinator.request(coordinator.new_group())
     _, options = vote_options(alice, request)
     body = {
@@ -102,7 +102,9 @@ def test_p02_a_vote_for_another_request_is_refused(
     assert not Approval.objects.exists()
 
 
-def test_p03_a_second_device_is_no_second_vote(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+def test_a_rejection_after_an_approval_by_the_same_holder_returns_409(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
     request = coordinator.request()
     assert vote(alice, request)[0] == 200
     status, answer = vote(alice, request, "reject")
@@ -110,7 +112,7 @@ def test_p03_a_second_device_is_no_second_vote(alice: BrowserUser, coordinator: 
 
 
 @pytest.mark.parametrize("changed", ["reject", "withdraw"])
-def test_p09_an_approval_does_not_pass_as_another_decision(
+def test_an_approval_does_not_pass_as_another_decision(
     alice: BrowserUser, coordinator: SimulatedCoordinator, changed: str
 ) -> None:
     request = coordinator.request()
@@ -121,7 +123,9 @@ def test_p09_an_approval_does_not_pass_as_another_decision(
     assert not Approval.objects.exists()
 
 
-def test_p05_an_expired_request_takes_no_vote(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+def test_a_vote_on_an_expired_request_returns_409(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
     request = coordinator.request()
     TssRequest.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
     status, answer = vote(alice, request)
@@ -129,7 +133,7 @@ def test_p05_an_expired_request_takes_no_vote(alice: BrowserUser, coordinator: S
     assert reload_request(request).state == "Expired"
 
 
-def test_p08_who_owns_no_holder_of_the_request_learns_nothing(
+def test_a_user_who_owns_no_holder_of_the_request_cannot_vote(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
     request = coordinator.request()
@@ -156,7 +160,7 @@ def test_p08_who_owns_no_holder_of_the_request_learns_nothing(
         {"challenge": "AAAA"},
     ],
 )
-def test_p11_what_is_no_valid_assertion_is_refused(
+def test_an_invalid_passkey_assertion_is_refused_and_audited(
     alice: BrowserUser, coordinator: SimulatedCoordinator, changes: dict[str, Any]
 ) -> None:
     request = coordinator.request()
@@ -166,7 +170,7 @@ def test_p11_what_is_no_valid_assertion_is_refused(
     assert current_rows().order_by("-sequence")[0].act == "denied"
 
 
-def test_p11_the_passkey_of_somebody_else_is_refused(
+def test_the_passkey_of_somebody_else_is_refused(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
     request, bert = coordinator.request(), create_logged_in_user(coordinator, "bert", coordinator.signers[1])
@@ -177,14 +181,14 @@ def test_p11_the_passkey_of_somebody_else_is_refused(
     assert vote(bert, request)[0] == 409
 
 
-def test_p11_a_falling_counter_raises_an_alarm(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+def test_a_falling_counter_raises_an_alarm(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     Passkey.objects.update(counter=1000)
     assert vote(alice, request)[0] == 200
     assert current_rows().filter(act="passkey.alarm").count() == 1
 
 
-def test_p17_an_old_signature_is_asked_for_again(
+def test_a_vote_signed_20_minutes_ago_is_refused(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
     request = coordinator.request()
@@ -193,9 +197,7 @@ def test_p17_an_old_signature_is_asked_for_again(
     assert (status, answer["field"]) == (403, "time")
 
 
-def test_p16_p17_only_a_post_of_our_own_page_votes(
-    alice: BrowserUser, coordinator: SimulatedCoordinator
-) -> None:
+def test_a_vote_needs_a_post_with_a_csrf_token(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     for path in ("vote", "vote/options"):
         url = f"/account/requests/{request.id}/{path}"
@@ -216,7 +218,7 @@ def test_p16_p17_only_a_post_of_our_own_page_votes(
         ("node_id", {"decision": "reject", "node_id": 5}),
     ],
 )
-def test_a_malformed_call_names_its_field(
+def test_a_malformed_vote_request_is_refused_with_its_field_name(
     alice: BrowserUser, coordinator: SimulatedCoordinator, field: str, body: object
 ) -> None:
     request = coordinator.request()
@@ -224,13 +226,15 @@ def test_a_malformed_call_names_its_field(
     assert (status, answer["field"]) == (400, field)
 
 
-def test_a_reason_may_come_in_decomposed_form(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+def test_a_rejection_reason_in_decomposed_unicode_is_accepted(
+    alice: BrowserUser, coordinator: SimulatedCoordinator
+) -> None:
     body = {"decision": "reject", "reason": "e\u0301"}
     status, _ = alice.call(f"/account/requests/{coordinator.request().id}/vote/options", body)
     assert status == 200
 
 
-def test_a15_a_demoted_member_votes_no_more(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
+def test_a_demoted_member_can_no_longer_vote(alice: BrowserUser, coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     _, options = vote_options(alice, request)
     vaults.change_role(actor=SYSTEM, member=alice.member, role="auditor")
@@ -247,7 +251,7 @@ def test_a15_a_demoted_member_votes_no_more(alice: BrowserUser, coordinator: Sim
     assert not Approval.objects.exists()
 
 
-def test_t10_without_its_audit_row_a_vote_does_not_happen(
+def test_a_vote_is_rolled_back_if_its_audit_event_cannot_be_written(
     alice: BrowserUser, coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     request = coordinator.request()
@@ -274,7 +278,7 @@ def test_t10_without_its_audit_row_a_vote_does_not_happen(
     assert Passkey.objects.get().counter == counter
 
 
-def test_of_two_holders_the_one_that_has_not_voted_is_next(
+def test_the_second_vote_of_a_user_with_two_holders_counts_for_the_other_holder(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
     assign_nodes(alice.member, coordinator.signers[1])
@@ -289,7 +293,7 @@ def test_of_two_holders_the_one_that_has_not_voted_is_next(
     }
 
 
-def test_r33_a_code_goes_to_the_own_node_once_and_is_kept_nowhere(
+def test_r33_a_confirmation_code_reaches_only_the_voters_node_once_and_is_not_audited(
     alice: BrowserUser, coordinator: SimulatedCoordinator
 ) -> None:
     request = coordinator.request()

@@ -34,7 +34,9 @@ def skip_days(monkeypatch, days):
     monkeypatch.setattr(timezone, "now", lambda: later)
 
 
-def test_compaction(keyed, monkeypatch, settings):
+def test_the_compaction_backlog_metric_grows_with_time_and_is_zero_after_compaction(
+    keyed, monkeypatch, settings
+):
     settings.QUORATE = settings.QUORATE | {"COMPACTION_DELAY_S": DAY_S}
     assert read_days("quorate_compaction_backlog_seconds") == {None: 0}
     skip_days(monkeypatch, 10)
@@ -43,7 +45,7 @@ def test_compaction(keyed, monkeypatch, settings):
     assert read_days("quorate_compaction_backlog_seconds") == {None: 0}
 
 
-def test_pruning(keyed, ann, monkeypatch):
+def test_the_pruning_backlog_metric_grows_with_time_and_is_zero_after_pruning(keyed, ann, monkeypatch):
     now = timezone.now()
     Letter.objects.create(request=TssRequest.objects.first(), member=Member.objects.first(), sent_at=now)
     key = services.generate_api_key(
@@ -63,7 +65,7 @@ def test_pruning(keyed, ann, monkeypatch):
     assert read_days("quorate_pruning_backlog_seconds") == nothing
 
 
-def test_the_search_index(keyed, monkeypatch):
+def test_the_search_backlog_metric_grows_with_time_and_is_zero_after_indexing(keyed, monkeypatch):
     append_pending()
     skip_days(monkeypatch, 3)
     assert read_days("quorate_search_backlog_seconds") == {"new": 3, "old": 3}

@@ -76,7 +76,7 @@ def test_the_root_url_leads_to_the_login_and_to_the_inbox(
 # Chromium needs minutes for all pages: login and inbox stand for them in bin/test.
 @pytest.mark.story
 @pytest.mark.parametrize("username", ["root", "adele", "ann"])
-def test_every_page_is_clean(
+def test_every_page_passes_the_browser_checks_and_shows_no_raw_api_terms(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState], username: str
 ) -> None:
     """To who may open it: on a desk in the light, on a phone in the dark."""
@@ -110,7 +110,7 @@ def test_every_type_of_request_fits_three_screens_of_a_phone(
 
 
 @pytest.mark.story
-def test_the_tables_of_rows_are_clean(
+def test_admin_tables_and_their_rows_pass_the_browser_checks(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
     with tab(browser, live_coordinator.origin, storage_state=sessions["root"]) as at:
@@ -124,7 +124,7 @@ def test_the_tables_of_rows_are_clean(
 
 
 @pytest.mark.story
-def test_the_pages_are_in_reach_of_the_keyboard(
+def test_the_tab_order_starts_with_the_skip_link_and_follows_the_navigation(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
     with tab(browser, live_coordinator.origin, storage_state=sessions["root"]) as at:
@@ -136,7 +136,7 @@ def test_the_pages_are_in_reach_of_the_keyboard(
 
 
 @pytest.mark.story
-def test_a_refusal_is_a_page_for_people(
+def test_the_400_403_404_and_500_pages_pass_the_browser_checks(
     live_coordinator: PopulatedServer,
     browser: Browser,
     sessions: dict[str, StorageState],
@@ -164,7 +164,7 @@ def test_a_refusal_is_a_page_for_people(
 
 
 @pytest.mark.story
-def test_who_belongs_to_no_organisation_is_told_so(
+def test_a_user_without_an_organisation_sees_a_permission_error(
     live_coordinator: PopulatedServer, browser: Browser, sessions: dict[str, StorageState]
 ) -> None:
     with tab(browser, live_coordinator.origin, storage_state=sessions["new"]) as at:
@@ -174,7 +174,7 @@ def test_who_belongs_to_no_organisation_is_told_so(
 
 
 @pytest.mark.story
-def test_a_form_from_before_the_login_says_that_it_is_too_old(
+def test_a_login_form_submitted_without_its_cookie_says_that_it_has_expired(
     live_coordinator: PopulatedServer, browser: Browser
 ) -> None:
     with tab(browser, live_coordinator.origin) as at:
@@ -198,7 +198,7 @@ def _fresh_key(coordinator: SimulatedCoordinator, name: str = "Fresh") -> TssReq
 
 
 @pytest.mark.story
-def test_a_live_page_tells_how_its_reader_stands(
+def test_a_live_page_reports_the_passkey_state_a_lost_connection_and_an_expired_login(
     live_coordinator: PopulatedServer,
     browser: Browser,
     sessions: dict[str, StorageState],
@@ -293,7 +293,7 @@ def test_a_new_user_sets_up_an_authenticator_app_and_changes_the_password(
 
 
 @pytest.mark.story
-def test_the_red_button_of_a_vault(
+def test_the_freeze_button_freezes_the_vault(
     live_coordinator: PopulatedServer,
     browser: Browser,
     sessions: dict[str, StorageState],

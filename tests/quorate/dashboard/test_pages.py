@@ -76,7 +76,9 @@ def test_tables_have_names_in_english() -> None:
     assert not [name for name in names if re.search(r"([^aeiou]y|s)s$", name)]
 
 
-def test_the_audit_log_says_when_and_who(coordinator: SimulatedCoordinator, root: Browser) -> None:
+def test_the_audit_log_shows_the_name_of_the_actor_and_a_readable_time(
+    coordinator: SimulatedCoordinator, root: Browser
+) -> None:
     holder = coordinator.signers[0]
     row = current_rows().filter(actor=f"node:{holder.node_id}").latest("sequence")
     for page in (
@@ -88,7 +90,9 @@ def test_the_audit_log_says_when_and_who(coordinator: SimulatedCoordinator, root
         assert str(row.time) not in page
 
 
-def test_a01_another_organisations_rows_do_not_exist(keyed: SimulatedCoordinator, root: Browser) -> None:
+def test_pages_of_another_organisation_return_the_same_404_as_unknown_ids(
+    keyed: SimulatedCoordinator, root: Browser
+) -> None:
     request = keyed.request(type="Refresh")
     other = vaults.create_organisation(actor=SYSTEM, name="Globex")
     user = User.objects.create(username="gus", is_staff=True)
@@ -110,7 +114,7 @@ def test_a01_another_organisations_rows_do_not_exist(keyed: SimulatedCoordinator
     assert "Treasury" in read_page(root, "vaults")
 
 
-def test_nobody_gets_in_without_a_login(coordinator: SimulatedCoordinator) -> None:
+def test_every_page_redirects_anonymous_users_to_the_login(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     for address in page_urls(request):
         answer = Browser().get(address)
@@ -120,7 +124,7 @@ def test_nobody_gets_in_without_a_login(coordinator: SimulatedCoordinator) -> No
 
 
 @pytest.mark.slow
-def test_the_inbox_holds_what_waits_for_ones_own_nodes(
+def test_the_inbox_of_an_approver_lists_only_requests_that_await_their_nodes(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
     create_member(coordinator, "ben", "approver")
@@ -157,7 +161,7 @@ def many_requests(coordinator: SimulatedCoordinator, names: range) -> list[TssRe
 
 
 @pytest.mark.story
-def test_the_inbox_costs_the_same_however_many_wait(
+def test_the_inbox_is_paged_and_its_query_count_does_not_grow_with_the_requests(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
     first = many_requests(coordinator, range(1))
@@ -182,12 +186,12 @@ def test_the_inbox_costs_the_same_however_many_wait(
 @pytest.mark.parametrize(
     "path", ["request/%00/", "request/%00/intent.json", "vault/%00/", f"inbox/?page={'9' * 5000}"]
 )
-def test_a06_what_names_nothing_is_not_found(ann: Browser, path: str) -> None:
+def test_a_malformed_id_or_page_number_returns_404(ann: Browser, path: str) -> None:
     assert ann.get(f"/admin/{path}").status_code == 404
     assert ann.get("/account/requests/%00/receipt").status_code == 404
 
 
-def test_r19_a_vault_whose_private_keys_somebody_has_says_so(
+def test_r19_the_vault_page_warns_if_the_private_key_was_exported(
     keyed: SimulatedCoordinator, ann: Browser
 ) -> None:
     address = str(keyed.vault.id)
@@ -198,7 +202,9 @@ def test_r19_a_vault_whose_private_keys_somebody_has_says_so(
     assert "can sign alone" in page
 
 
-def test_downloads_are_what_the_api_answers(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_the_intent_receipt_and_audit_events_of_a_request_can_be_downloaded(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     request = keyed.request(type="Refresh")
     answer = ann.get(reverse("admin:request_intent", args=[request.id]))
     assert answer.headers["Content-Disposition"] == f'attachment; filename="{request.id}.request.json"'
@@ -213,7 +219,7 @@ def test_downloads_are_what_the_api_answers(keyed: SimulatedCoordinator, ann: Br
     assert len(rows[0]["hash"]) == len(rows[0]["previous_hash"]) == 64
 
 
-def test_every_answer_carries_the_policy(coordinator: SimulatedCoordinator) -> None:
+def test_every_response_has_the_content_security_policy_header(coordinator: SimulatedCoordinator) -> None:
     assert "unsafe" not in POLICY
     for address in ("/admin/login/", "/livez", "/nowhere", "/static/dashboard/live.js"):
         assert Browser().get(address).headers[HEADER] == POLICY

@@ -1,4 +1,4 @@
-"""T07: with many finished requests, pages and e-mails still make few queries and use indexes."""
+"""With many finished requests, pages and e-mails still make few queries and use indexes."""
 
 from collections.abc import Callable
 from itertools import product
@@ -29,7 +29,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
 @pytest.mark.story
-def test_t07_pages_and_emails_beside_many_requests_that_ended(
+def test_pages_and_emails_scan_no_table_with_many_finished_requests(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
     with connection.cursor() as cursor:

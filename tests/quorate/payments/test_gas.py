@@ -83,7 +83,7 @@ def test_a_named_gas_limit_below_21000_is_accepted_only_where_it_suffices(pipeli
     assert newest(pipeline.create(gas=15_000)).gas == 15_000
 
 
-def test_an_estimate_of_no_gas_is_an_outage(pipeline):
+def test_a_gas_estimate_of_zero_is_treated_as_a_provider_outage(pipeline):
     transfer = pipeline.broadcast()
     need_gas(pipeline, 0)
     assert (pipeline.post().status, pipeline.api.post(f"/transfers/{transfer.pk}/cancel").status) == (
@@ -104,7 +104,7 @@ def test_no_gas_limit_exceeds_the_cap_of_osaka(pipeline):
 
 
 @pytest.mark.parametrize("amsterdam", [False, True], ids=["before Osaka", "Amsterdam"])
-def test_other_forks_limit_the_gas_only_by_the_block(pipeline, amsterdam):
+def test_forks_other_than_osaka_cap_gas_only_at_the_block_gas_limit(pipeline, amsterdam):
     need_gas(pipeline, 29_000_000, amsterdam=amsterdam)
     assert newest(pipeline.create(gas=29_500_000)).gas == 29_500_000
     assert newest(pipeline.create()).gas == 30_000_000
@@ -181,7 +181,7 @@ def test_replacements_and_gap_fillers_reserve_the_l1_fee(pipeline):
 
 
 @pytest.mark.parametrize(("contracts", "status"), [({ORACLE.lower()}, 503), (set(), 201)])
-def test_an_oracle_that_cannot_be_asked_is_an_outage_if_it_exists(pipeline, contracts, status):
+def test_a_failing_l1_fee_oracle_returns_503_only_if_its_contract_exists(pipeline, contracts, status):
     def intercept(method, parameters):
         if method == "eth_call" and parameters[0]["to"] == ORACLE:
             raise RpcFailure("missing trie node")

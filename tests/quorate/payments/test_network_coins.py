@@ -7,7 +7,9 @@ pytestmark = [pytest.mark.paired, pytest.mark.embedded]
 
 
 @pytest.mark.parametrize(("chain_id", "symbol"), [(11155111, "testETH"), (59144, "ETH")])
-def test_eth_is_paid_on_its_own_network(pipeline, monkeypatch, chain_id, symbol):
+def test_the_asset_eth_resolves_to_the_coin_of_a_known_network_and_is_refused_elsewhere(
+    pipeline, monkeypatch, chain_id, symbol
+):
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {chain_id: "https://coins.example"})
     pipeline.chain.chain_id = chain_id
     transfer = pipeline.broadcast(chain_id=chain_id, asset="ETH")

@@ -48,7 +48,7 @@ def test_a_lagging_provider_never_causes_a_nonce_to_be_reused(pipeline):
     assert [pipeline.broadcast().nonce, pipeline.create().nonce] == [2, 3]
 
 
-def test_concurrent_transfers_get_distinct_nonces_and_repeats_join(pipeline):
+def test_concurrent_transfers_get_distinct_nonces_and_repeats_are_deduplicated(pipeline):
     if connection.vendor != "postgresql":
         pytest.skip("the test database of SQLite is in memory, and has no second writer")
     with ThreadPoolExecutor(8) as threads:
@@ -144,13 +144,13 @@ def test_a_rejected_filler_is_not_requested_again(pipeline):
     assert "was not approved" in pipeline.get(behind)["waits_for"]["reason"]
 
 
-def test_the_gap_of_a_named_nonce_is_not_filled(pipeline):
+def test_a_gap_left_by_an_explicit_nonce_gets_no_automatic_filler(pipeline):
     behind = strand(pipeline, nonce=0)
     assert not Transfer.objects.filter(fills_gap=True).exists()
     assert "The next new transfer takes it" in pipeline.get(behind)["waits_for"]["reason"]
 
 
-def test_a_named_nonce_waits_its_turn(pipeline):
+def test_a_transfer_with_a_later_nonce_is_held_until_the_earlier_nonce_is_used(pipeline):
     later = pipeline.create(nonce=1)
     pipeline.sign()
     pipeline.settle()
@@ -173,6 +173,6 @@ def test_a_named_nonce_replaces_a_transfer_only_with_higher_fees(pipeline):
     assert "too high" in pipeline.post(nonce=300).json["error_message"]
 
 
-def test_a_nonce_may_be_256_ahead(pipeline):
+def test_a_nonce_more_than_256_ahead_is_refused(pipeline):
     assert "too high" in pipeline.post(nonce=257).json["error_message"]
     assert pipeline.create(nonce=256).nonce == 256

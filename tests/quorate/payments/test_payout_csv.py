@@ -57,7 +57,7 @@ VARIANTS = {
 
 
 @pytest.mark.parametrize("name", VARIANTS)
-def test_a_file_means_the_same_however_it_was_saved(name):
+def test_every_csv_variant_gives_the_same_payments(name):
     assert payments(VARIANTS[name]) == PAYMENTS
 
 
@@ -121,11 +121,11 @@ def test_an_amount_that_contradicts_the_chosen_separator_is_refused():
         ("USDC", "USDT", "must be one of ETH, USDC"),
     ],
 )
-def test_what_cannot_be_paid_as_written_is_refused(old, new, message):
+def test_a_malformed_payout_file_is_refused_with_its_reason(old, new, message):
     assert message in file_error(FILE.replace(old, new))
 
 
-def test_a_note_keeps_its_joiners():
+def test_a_note_keeps_its_zero_width_joiners():
     mechanic = "\U0001f468\u200d\U0001f527"
     assert payments(FILE.replace("Löhne", mechanic))[0][-1] == mechanic
 
@@ -141,7 +141,7 @@ def test_a_name_is_valid_only_on_its_chain():
         parse_payouts("recipient,asset,amount\npayroll,ETH,1", BOOK, 10)
 
 
-def test_a_workbook_is_refused_by_name():
+def test_an_excel_workbook_is_refused_with_the_advice_to_save_it_as_csv():
     assert "Save it as CSV" in file_error(b"PK\3\4")
 
 
@@ -203,7 +203,7 @@ def test_a_split_amount_is_found_in_any_order_of_columns(text):
         ("amount,external id,recipient,asset\n12,500,payroll,USDC", "", (12, "500")),
     ],
 )
-def test_a_number_after_the_amount_is_accepted_if_the_row_has_one_reading(text, mark, paid):
+def test_a_number_after_the_amount_is_accepted_if_the_row_is_unambiguous(text, mark, paid):
     _, _, amount, external_id, _ = payments(text, mark)[0]
     assert (amount / 10**6, external_id) == paid
 

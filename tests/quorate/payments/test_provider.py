@@ -45,7 +45,7 @@ def test_a_failing_url_is_passed_over_until_the_other_fails(hosts):
     assert RpcProvider(1).latest_block().hash == first.blocks[0].hash
 
 
-def test_a_url_of_another_chain_is_never_asked_anything_else(hosts, caplog):
+def test_a_url_that_serves_another_chain_is_skipped_after_the_chain_id_check(hosts, caplog):
     first, second = hosts
     first.chain_id = 5
     assert RpcProvider(1).latest_block().hash == second.blocks[0].hash
@@ -87,7 +87,7 @@ REQUESTS = {
 
 @pytest.mark.parametrize("error", PROVIDER_ERRORS)
 @pytest.mark.parametrize("ask", REQUESTS.values(), ids=REQUESTS)
-def test_an_error_for_every_request_fails_over_and_is_no_verdict(hosts, ask, error):
+def test_an_error_for_every_request_causes_failover_and_counts_as_an_outage(hosts, ask, error):
     first, second = hosts
     first.intercept = fail_with(*error)
     assert ask(RpcProvider(1))
@@ -121,14 +121,14 @@ def fail_for_call(*error, times=100):
         (("insufficient funds",), ProviderRefusal),
     ],
 )
-def test_an_error_for_one_call_is_a_verdict_unless_it_reports_overload(hosts, error, expected):
+def test_an_error_for_one_call_counts_as_a_refusal_unless_it_reports_overload(hosts, error, expected):
     for chain in hosts:
         chain.intercept = fail_for_call(*error)
     with pytest.raises(expected):
         REQUESTS["simulation"](RpcProvider(1))
 
 
-def test_a_simulation_needs_the_same_error_twice_and_no_result_from_another_url(hosts):
+def test_a_simulation_succeeds_if_a_retry_or_another_url_returns_a_result(hosts):
     first, second = hosts
     first.intercept, second.intercept = fail_for_call("block not found", times=1), fail_with("down")
     assert REQUESTS["simulation"](RpcProvider(1)) == 21_000
@@ -136,7 +136,7 @@ def test_a_simulation_needs_the_same_error_twice_and_no_result_from_another_url(
     assert REQUESTS["simulation"](RpcProvider(1)) == 21_000
 
 
-def test_a_revert_is_a_verdict_at_once(hosts):
+def test_a_revert_is_a_refusal_without_retry_or_failover(hosts):
     first, second = hosts
     first.intercept = fail_for_call("execution reverted")
     with pytest.raises(ProviderRefusal):
@@ -193,7 +193,7 @@ def test_the_settings_take_several_urls_and_one_depth_for_a_chain(monkeypatch):
             read_confirmations("DEPTHS")
 
 
-def test_a_url_that_has_stopped_following_the_chain_is_left(hosts):
+def test_the_provider_switches_away_from_a_url_whose_latest_block_is_stale(hosts):
     first, second = hosts
     second.mine()
     assert RpcProvider(1).latest_block().number == 0

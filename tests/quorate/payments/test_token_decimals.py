@@ -30,7 +30,7 @@ def test_a_policy_change_with_wrong_decimals_is_refused_by_name(pipeline):
     assert (reply.status, "warnings" in reply.json) == (201, False)
 
 
-def test_a_first_policy_is_checked_too(pipeline):
+def test_token_decimals_are_checked_in_the_first_policy_of_a_vault(pipeline):
     vault = pipeline.api.post("/wallets/mpc/vaults", {"name": "New", "vault_type": "Org-Controlled"}).json
     path = f"/vaults/{vault['vault_id']}/policy"
     answer_decimals(pipeline, SIX + "00" * 64)
@@ -43,14 +43,14 @@ def test_a_first_policy_is_checked_too(pipeline):
 
 
 @pytest.mark.parametrize("answer", LACKING, ids=str)
-def test_a_contract_without_the_function_is_accepted_with_a_warning(pipeline, answer):
+def test_a_token_without_a_decimals_function_is_accepted_with_a_warning(pipeline, answer):
     answer_decimals(pipeline, answer)
     for reply in (pipeline.post(asset="USDC"), propose(pipeline, USDC, USDT)):
         (warning,) = reply.json["warnings"]
         assert (reply.status, "has no decimals() function" in warning) == (201, True)
 
 
-def test_any_other_failure_is_an_outage(pipeline):
+def test_a_failed_decimals_call_or_a_missing_contract_returns_503(pipeline):
     for answer in FAILING:
         answer_decimals(pipeline, answer)
         assert (pipeline.post(asset="USDC").status, propose(pipeline, USDT).status) == (503, 503), answer
@@ -61,7 +61,7 @@ def test_any_other_failure_is_an_outage(pipeline):
         assert (reply.status, "has no contract at" in reply.json["error_message"]) == (503, True), answer
 
 
-def test_a_lagging_node_does_not_hide_the_function(pipeline):
+def test_wrong_decimals_are_refused_even_if_the_provider_lags(pipeline):
     answer_decimals(pipeline, SIX)
     current = pipeline.chain.intercept
     lagging = httpx2.Response(200, json={"result": "0x"})
@@ -71,7 +71,7 @@ def test_a_lagging_node_does_not_hide_the_function(pipeline):
     assert propose(pipeline, USDT | {"decimals": 8}).status == 400
 
 
-def test_only_new_tokens_of_chains_with_a_provider_are_asked_for(pipeline):
+def test_decimals_are_fetched_only_for_new_tokens_on_chains_with_a_provider(pipeline):
     pipeline.chain.intercept = lambda method, parameters: httpx2.Response(502)
     coin = {"chain": "chain 5", "contract": "", "symbol": "GOR", "decimals": 18}
     tron = USDT | {"chain": "Tron", "contract": "TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t"}
@@ -79,7 +79,7 @@ def test_only_new_tokens_of_chains_with_a_provider_are_asked_for(pipeline):
     assert "USDT on OP Mainnet are not checked. The chain has no RPC provider" in warning
 
 
-def test_a_token_that_the_book_already_lists_wrongly_is_not_paid(pipeline):
+def test_a_token_with_wrong_decimals_in_the_address_book_is_not_paid(pipeline):
     overwrite_policy(pipeline.coordinator, book=BOOK | {"tokens": [USDC | {"decimals": 8}]})
     reply = pipeline.post(asset="USDC", amount="5")
     assert (reply.error, Transfer.objects.count()) == ((400, 2029, "asset"), 0)

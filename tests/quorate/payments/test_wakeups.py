@@ -5,7 +5,7 @@ from quorate.payments.models import Account
 from quorate.payments.tracking import worker
 
 
-def test_the_end_of_a_request_wakes_the_account(pipeline):
+def test_a_rejected_request_schedules_its_account_for_tracking(pipeline):
     transfer = pipeline.create()
     Account.objects.update(look_at=None)
     pipeline.reject(transfer)

@@ -39,7 +39,7 @@ def full_room(size: int = 2) -> tuple[str, list[RoomParty]]:
     return room, parties
 
 
-def test_whoever_has_the_token_makes_rooms(settings: LazySettings) -> None:
+def test_creating_a_room_needs_the_relay_token_and_a_valid_size(settings: LazySettings) -> None:
     token = settings.QUORATE["RELAY_TOKEN"]
     status, answer = run(post(CREATE, {"size": 3}, token))
     assert status == 200
@@ -53,7 +53,7 @@ def test_whoever_has_the_token_makes_rooms(settings: LazySettings) -> None:
     assert Room.objects.count() == 1
 
 
-def test_all_learn_the_roster_when_the_last_party_joins(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_party_receives_the_roster_when_the_last_party_joins(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(long_poll, "_RECHECK_S", 60)
     room, parties = str(create_room(size=3).pk), [RoomParty() for _ in range(3)]
 
@@ -69,14 +69,14 @@ def test_all_learn_the_roster_when_the_last_party_joins(monkeypatch: pytest.Monk
     assert run(join()) == [(200, {"size": 3, "parties": roster, "envelopes": []})] * 3
 
 
-def test_a_party_that_comes_again_keeps_its_place_and_a_stranger_gets_none() -> None:
+def test_a_full_room_admits_a_returning_party_and_refuses_a_new_one() -> None:
     room, (first, _) = full_room()
     assert len(run(first.visit(room))[1]["parties"]) == 2
     assert status_and_code(run(RoomParty().visit(room))) == (409, "room_full")
     assert Room.objects.get(pk=room).joined == 2
 
 
-def test_a_room_says_what_it_is_for_once() -> None:
+def test_the_purpose_of_a_room_can_be_set_only_once() -> None:
     room = create_room(size=2).pk
     set_room_purpose(room_id=room, size=2, purpose="to sign")
     for size, purpose in ((2, "to export"), (3, "to sign")):
@@ -86,7 +86,7 @@ def test_a_room_says_what_it_is_for_once() -> None:
     assert status_and_code(run(post(f"{CREATE}/{uuid.uuid4()}/purpose", {}))) == (404, "unknown_room")
 
 
-def test_the_last_place_is_taken_once() -> None:
+def test_concurrent_joins_never_exceed_the_room_size() -> None:
     room = str(create_room(size=2).pk)
 
     async def rush() -> list[Any]:
@@ -97,7 +97,7 @@ def test_the_last_place_is_taken_once() -> None:
     assert Room.objects.get(pk=room).parties.count() == 2
 
 
-def test_a_round_is_handed_out_when_all_others_have_sent() -> None:
+def test_a_party_receives_a_round_once_all_other_parties_have_sent_their_messages() -> None:
     room, parties = full_room(3)
     envelopes = [party.envelope(place, 0, b"hello") for place, party in enumerate(parties, start=1)]
 
@@ -114,21 +114,21 @@ def test_a_round_is_handed_out_when_all_others_have_sent() -> None:
         assert {b64decode(each) for each in answer["envelopes"]} == set(envelopes) - {envelopes[place]}
 
 
-def test_a_message_for_one_party_is_shown_to_nobody_else() -> None:
+def test_a_private_message_is_delivered_only_to_its_recipient() -> None:
     room, (first, second, third) = full_room(3)
     run(first.visit(room, 0, first.envelope(1, 0, b"for the second", recipient=2)))
     assert len(run(second.visit(room, 0))[1]["envelopes"]) == 1
     assert run(third.visit(room, 0))[1]["envelopes"] == []
 
 
-def test_an_abort_ends_every_wait() -> None:
+def test_an_abort_ends_a_long_poll_for_any_round() -> None:
     room, (first, second, _) = full_room(3)
     run(first.visit(room, 0, first.envelope(1, 0, b"why", type=ABORT)))
     status, answer = run(second.visit(room, 7, wait_ms=60_000))
     assert (status, len(answer["envelopes"])) == (200, 1)
 
 
-def test_a_flood_of_aborts_hides_nothing() -> None:
+def test_repeated_aborts_do_not_displace_the_messages_of_other_parties() -> None:
     room, (first, second, third) = full_room(3)
     said = [
         third.envelope(3, 0, b"hello"),
@@ -141,7 +141,7 @@ def test_a_flood_of_aborts_hides_nothing() -> None:
     assert shown[0] == said[0]
 
 
-def test_a_slot_takes_one_value_for_ever() -> None:
+def test_a_slot_accepts_a_repeat_of_its_message_but_refuses_a_different_one() -> None:
     room, (first, second) = full_room()
     envelope = first.envelope(1, 0, b"one")
     assert run(first.visit(room, 0, envelope))[0] == 200
@@ -151,7 +151,7 @@ def test_a_slot_takes_one_value_for_ever() -> None:
     assert Room.objects.get(pk=room).stored_bytes == len(envelope)
 
 
-def test_a_party_speaks_for_itself_only() -> None:
+def test_a_message_with_a_wrong_sender_or_signature_is_refused() -> None:
     room, (first, second) = full_room()
     cases = {
         "foreign_sender": first.envelope(2, 0, b""),
@@ -172,7 +172,7 @@ def test_a_party_speaks_for_itself_only() -> None:
     assert not Message.objects.exists()
 
 
-def test_nothing_is_taken_before_the_room_is_full() -> None:
+def test_messages_are_refused_until_the_room_is_full() -> None:
     room, party = str(create_room(size=2).pk), RoomParty()
     assert status_and_code(run(party.visit(room, 0, party.envelope(1, 0, b"early")))) == (
         409,
@@ -180,7 +180,7 @@ def test_nothing_is_taken_before_the_room_is_full() -> None:
     )
 
 
-def test_a_room_has_a_cap_in_bytes(settings: LazySettings) -> None:
+def test_a_message_above_the_byte_limit_of_the_room_gets_413(settings: LazySettings) -> None:
     settings.QUORATE = settings.QUORATE | {"ROOM_BYTES": 1000}
     room, (first, second) = full_room()
     assert run(first.visit(room, 0, first.envelope(1, 0, bytes(600))))[0] == 200
@@ -191,7 +191,7 @@ def test_a_room_has_a_cap_in_bytes(settings: LazySettings) -> None:
     assert Message.objects.count() == 1
 
 
-def test_a_room_expires_and_is_forgotten() -> None:
+def test_an_expired_room_returns_404_and_is_deleted() -> None:
     waiting, party = create_room(size=2), RoomParty()
     Room.objects.filter(pk=waiting.pk).update(expires_at=timezone.now() - timedelta(seconds=1))
     assert status_and_code(run(party.visit(str(waiting.pk)))) == (404, "unknown_room")
@@ -200,13 +200,13 @@ def test_a_room_expires_and_is_forgotten() -> None:
     assert not Room.objects.filter(pk=waiting.pk).exists()
 
 
-def test_a_full_room_stands_for_whoever_missed_the_end(settings: LazySettings) -> None:
+def test_a_full_room_is_kept_for_the_whole_retention_period(settings: LazySettings) -> None:
     room, _ = full_room()
     left = Room.objects.get(pk=room).expires_at - timezone.now()
     assert left > timedelta(seconds=settings.QUORATE["ROOM_KEPT_S"] - 60)
 
 
-def test_calls_are_limited(settings: LazySettings) -> None:
+def test_room_requests_above_the_rate_limit_get_429(settings: LazySettings) -> None:
     settings.QUORATE = settings.QUORATE | {"ROOM_CALL_RATE": 1}
     room, (first, _) = full_room()
 

@@ -26,7 +26,7 @@ def sign(tool: VaultRpcClient, message: bytes, number: str = "") -> str:
     return str(error)
 
 
-def test_it_signs_once_people_have_decided(rpc_client: VaultRpcClient) -> None:
+def test_a_repeated_sign_request_returns_the_signature_after_approval(rpc_client: VaultRpcClient) -> None:
     place = f"keys/{rpc_client.coordinator.vault.id}.3"
     described = call_transit(rpc_client, "GET", place).json["data"]
     assert (described["type"], described["supports_signing"]) == ("ed25519", True)
@@ -42,7 +42,7 @@ def test_it_signs_once_people_have_decided(rpc_client: VaultRpcClient) -> None:
     VerifyKey(b64decode(public)).verify(LASTING, b64decode(signature))
 
 
-def test_it_says_what_will_have_lapsed_and_who_said_no(rpc_client: VaultRpcClient) -> None:
+def test_sign_errors_explain_blockhash_expiry_rejection_and_blind_signing(rpc_client: VaultRpcClient) -> None:
     told = sign(rpc_client, TRANSFER)
     assert "will probably expire before people have approved it. A durable nonce" in told
     assert "the same request" not in told
@@ -51,7 +51,7 @@ def test_it_says_what_will_have_lapsed_and_who_said_no(rpc_client: VaultRpcClien
     assert "Blind signing is not allowed" in sign(rpc_client, b"d" * 32)
 
 
-def test_what_is_refused(rpc_client: VaultRpcClient) -> None:
+def test_a_wrong_token_key_name_body_or_method_is_refused(rpc_client: VaultRpcClient) -> None:
     vault = rpc_client.coordinator.vault
     other = services.create_vault(
         actor=SYSTEM, organisation=rpc_client.coordinator.organisation, name="Other", type="Org-Controlled"
@@ -75,7 +75,7 @@ def test_what_is_refused(rpc_client: VaultRpcClient) -> None:
 
 
 @pytest.mark.parametrize("setting", [{"API_RATE": 1, "API_BURST": 1}])
-def test_calls_are_counted(
+def test_transit_requests_above_the_rate_limit_get_429(
     rpc_client: VaultRpcClient, settings: Any, isolated_rate_limits: None, setting: dict[str, int]
 ) -> None:
     settings.QUORATE = settings.QUORATE | setting

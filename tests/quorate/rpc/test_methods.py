@@ -24,7 +24,9 @@ from tss.models import TssRequest
 from vaults import services
 
 
-def test_forms_of_calls(rpc_client: VaultRpcClient) -> None:
+def test_batches_work_and_invalid_requests_get_the_matching_json_rpc_error(
+    rpc_client: VaultRpcClient,
+) -> None:
     replies = rpc_client.post(
         [{"id": 1, "method": "eth_chainId"}, {"id": "a", "method": "net_version", "params": []}]
     )
@@ -39,7 +41,7 @@ def test_forms_of_calls(rpc_client: VaultRpcClient) -> None:
     assert rpc_client.ask("eth_blockNumber")[0] == 4901
 
 
-def test_json_that_cannot_be_read_in_one_way_is_refused(rpc_client: VaultRpcClient) -> None:
+def test_json_with_duplicate_keys_or_invalid_unicode_is_refused(rpc_client: VaultRpcClient) -> None:
     account = rpc_client.ask("eth_accounts")[0]
     for method, parameters, problem in (
         ("eth_sendTransaction", f'{{"to": "{account}", "value": 1, "value": 2}}', "'value' appears twice"),
@@ -52,7 +54,7 @@ def test_json_that_cannot_be_read_in_one_way_is_refused(rpc_client: VaultRpcClie
     assert not TssRequest.objects.filter(type="Sign").exists()
 
 
-def test_each_call_of_a_batch_counts(
+def test_each_request_of_a_batch_counts_towards_the_rate_limit(
     rpc_client: VaultRpcClient, settings: LazySettings, isolated_rate_limits: None
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"API_RATE": 1, "API_BURST": 2}
@@ -81,14 +83,14 @@ def test_texts_and_typed_data_are_signed(rpc_client: VaultRpcClient) -> None:
     assert TssRequest.objects.filter(type="Sign").count() == 2
 
 
-def test_r18_no_hash_is_signed_as_a_text(rpc_client: VaultRpcClient) -> None:
+def test_r18_personal_sign_refuses_a_32_byte_hash(rpc_client: VaultRpcClient) -> None:
     """Programs for a Safe can have its owners sign the hash of a transaction so."""
     code, text = rpc_client.ask("personal_sign", "0x" + "5a" * 32, rpc_client.ask("eth_accounts")[0])
     assert (code, "eth_signTypedData_v4" in text) == (4100, True)
     assert not TssRequest.objects.filter(type="Sign").exists()
 
 
-def test_a_key_is_for_one_vault_until_it_is_revoked(rpc_client: VaultRpcClient) -> None:
+def test_an_rpc_key_works_only_for_its_vault_and_until_it_is_revoked(rpc_client: VaultRpcClient) -> None:
     other = services.create_vault(
         actor=SYSTEM, organisation=rpc_client.coordinator.organisation, name="Other", type="Org-Controlled"
     )
@@ -102,7 +104,9 @@ def test_a_key_is_for_one_vault_until_it_is_revoked(rpc_client: VaultRpcClient) 
     assert rpc_client.post(call, login=good).json["error"]["code"] == 4100
 
 
-def test_r12_the_vaults_policy_counts_here_too(rpc_client: VaultRpcClient) -> None:
+def test_r12_an_rpc_request_that_the_vault_policy_forbids_is_refused_and_audited(
+    rpc_client: VaultRpcClient,
+) -> None:
     overwrite_policy(rpc_client.coordinator, creators={"Sign": ["admin"]})
     code, text = rpc_client.ask("eth_sendTransaction", {"to": "0x" + "11" * 20})
     assert (code, "type Sign may be created by only these roles: admin" in text) == (4100, True)
@@ -111,7 +115,7 @@ def test_r12_the_vaults_policy_counts_here_too(rpc_client: VaultRpcClient) -> No
     assert denied.subject == f"POST /rpc/{rpc_client.coordinator.vault.id}/1"
 
 
-def test_urls_are_made_and_ended_by_command(rpc_client: VaultRpcClient) -> None:
+def test_the_rpc_command_adds_lists_and_revokes_keys(rpc_client: VaultRpcClient) -> None:
     def run(*arguments: str) -> dict[str, Any]:
         output = StringIO()
         call_command("rpc", *arguments, stdout=output)
@@ -137,7 +141,7 @@ def test_urls_are_made_and_ended_by_command(rpc_client: VaultRpcClient) -> None:
             run(*arguments)
 
 
-def test_a_key_ends_with_its_expiry_and_with_its_owners_account(rpc_client: VaultRpcClient) -> None:
+def test_an_rpc_key_is_refused_once_it_expires_or_its_owner_is_disabled(rpc_client: VaultRpcClient) -> None:
     def member(name: str, role: str) -> Any:
         user = services.create_user(actor=SYSTEM, username=name, password="long enough for this test")
         return services.add_member(

@@ -28,12 +28,12 @@ def states():
 
 
 def roll_back():
-    """Leave only the rows that release 0.2.0 knows. bin/upgrade does this with the release's own program."""
+    """Leave only the rows that release 0.2.0 knows. The upgrade campaign uses the release's own program."""
     migration.to_payments(apps, None)
     assert not Transfer.objects.exists()
 
 
-def test_open_payments_go_on_and_repeats_still_join(pipeline, send):
+def test_migrated_open_payments_complete_and_their_repeats_are_still_deduplicated(pipeline, send):
     for value in (1, 2, 3):
         send(value)
         pipeline.sign()

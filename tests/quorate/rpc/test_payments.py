@@ -44,7 +44,7 @@ def pay(rpc_client, pipeline, send):
     return run
 
 
-def test_a_repeated_request_joins_until_the_receipt_is_read(rpc_client, pipeline, send):
+def test_a_repeated_request_reuses_its_transfer_until_the_receipt_is_read(rpc_client, pipeline, send):
     code, text = send(PAYMENT)
     assert (code, pipeline.newest_request().id in text) == (PENDING, True)
     assert pipeline.newest_request().description == "Requested with the RPC key deploy script"
@@ -89,7 +89,9 @@ def test_a_script_that_stopped_at_a_provider_outage_can_be_run_again(pipeline, s
     assert (send(PAYMENT)[0], Transfer.objects.count()) == (PENDING, 3)
 
 
-def test_an_idempotency_key_holds_for_a_day_whatever_was_read(pipeline, send, pay, monkeypatch):
+def test_an_idempotency_key_deduplicates_until_it_expires_even_after_the_receipt_is_read(
+    pipeline, send, pay, monkeypatch
+):
     key = {"Idempotency-Key": "march"}
     hash = pay(PAYMENT, **key)
     assert pay(PAYMENT, **key) == pay(PAYMENT | {"nonce": "0x1"}, **key) == hash
@@ -106,7 +108,7 @@ def test_one_idempotency_key_covers_several_different_payments(pay):
 
 
 @pytest.mark.parametrize(("first", "second"), [("march", ""), ("", "march")])
-def test_calls_with_and_without_an_idempotency_key_join_only_by_their_nonce(send, first, second):
+def test_requests_with_and_without_an_idempotency_key_share_a_transfer_only_by_nonce(send, first, second):
     send(PAYMENT, **{"Idempotency-Key": first})
     send(PAYMENT | {"nonce": "0x0"}, **{"Idempotency-Key": second})
     assert Transfer.objects.count() == 1
@@ -121,7 +123,7 @@ def test_equal_calls_of_a_batch_share_its_idempotency_key(rpc_client):
     assert Transfer.objects.count() == 2
 
 
-def test_a_payment_that_is_not_mined_is_never_forgotten(pipeline, send, monkeypatch):
+def test_an_unmined_payment_is_deduplicated_beyond_the_idempotency_window(pipeline, send, monkeypatch):
     send(PAYMENT)
     monkeypatch.setitem(settings.QUORATE, "IDEMPOTENCY_S", -60)
     assert (send(PAYMENT)[0], Transfer.objects.count()) == (PENDING, 1)
@@ -130,7 +132,9 @@ def test_a_payment_that_is_not_mined_is_never_forgotten(pipeline, send, monkeypa
     assert (send(PAYMENT)[0], Transfer.objects.count()) == (PENDING, 2)
 
 
-def test_another_nonce_joins_only_while_nobody_has_the_hash(rpc_client, pipeline, send, pay):
+def test_a_repeat_with_another_nonce_reuses_the_transfer_until_its_hash_was_returned(
+    rpc_client, pipeline, send, pay
+):
     send(PAYMENT | {"nonce": "0x0"})
     assert rpc_client.ask("eth_getTransactionCount", pipeline.sender, "pending") == "0x1"
     assert rpc_client.ask("eth_getTransactionCount", pipeline.sender, "latest") == "0x0"
@@ -200,7 +204,7 @@ def test_a_timeout_at_the_accounts_lock_asks_for_a_retry(send, monkeypatch):
     assert ("Awaiting approval" in send(PAYMENT)[1], Transfer.objects.count()) == (True, 1)
 
 
-def test_the_same_nonce_with_higher_fees_speeds_up_or_corrects(pipeline, send):
+def test_the_same_nonce_with_higher_fees_speeds_up_or_replaces_the_payment(pipeline, send):
     send(PAYMENT)
     pipeline.sign()
     pipeline.track()
@@ -275,7 +279,7 @@ def test_a_repeated_request_retries_what_the_nodes_could_not_sign(pipeline, send
     assert kinds[-2:] == ["payment_sent", "payment_mined"]
 
 
-def test_a_payment_behind_an_unapproved_one_gets_its_hash_like_in_a_mempool(pipeline, send):
+def test_a_payment_behind_an_unapproved_one_gets_its_hash_before_broadcast(pipeline, send):
     send(PAYMENT)
     send(OTHER)
     pipeline.sign()
@@ -300,7 +304,7 @@ def test_a_call_to_a_contract_whose_deployment_was_rejected_is_held_back(pipelin
 
 
 @pytest.mark.parametrize("tip", [30 * GWEI, GWEI // 1000])
-def test_the_default_tip_is_the_providers(pipeline, send, tip):
+def test_the_priority_fee_defaults_to_the_suggestion_of_the_provider(pipeline, send, tip):
     pipeline.chain.tip = tip
     send(PAYMENT)
     assert Attempt.objects.get().transaction.tip == tip
@@ -375,7 +379,7 @@ def test_a_revert_is_refused_with_its_reason_unless_it_may_depend_on_the_queue(s
     assert (send(reverting)[0], Transfer.objects.count()) == (PENDING, 2)
 
 
-def test_a_chain_without_a_provider_takes_no_payment(rpc_client, send):
+def test_a_payment_on_a_chain_without_a_provider_is_refused(rpc_client, send):
     rpc_client.chain_id = 10
     assert send(PAYMENT | {"nonce": "0x0"} | HIGH_FEES)[0] == 4901
 

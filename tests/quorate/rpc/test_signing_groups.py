@@ -15,7 +15,7 @@ from tss.models import TssRequest
 
 
 @pytest.mark.paired
-def test_a_key_uses_its_own_group_or_else_the_oldest(rpc_client, pipeline):
+def test_an_rpc_key_uses_its_own_signing_group_or_else_the_oldest(rpc_client, pipeline):
     vault = rpc_client.coordinator.vault
     first = group_with_shares(rpc_client.coordinator, "SigningGroup", "Desk", "Server")
     second = group_with_shares(rpc_client.coordinator, "SigningGroup", "Carol", "Dave")

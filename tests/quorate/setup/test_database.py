@@ -65,7 +65,7 @@ def test_an_administrator_with_too_few_privileges_is_refused_by_the_plan(managed
         database.plan_database(managed_administrator(privileges), "half_made")
 
 
-def test_another_server_is_not_touched(administrator):
+def test_a_database_url_of_another_server_is_not_treated_as_an_unfinished_plan(administrator):
     elsewhere = f"postgresql://half_made:x@127.0.0.2:{urlsplit(administrator).port}/half_made"
     assert database.find_unfinished_plan(administrator, elsewhere) is None
 

@@ -26,7 +26,7 @@ def source_in_shell(path):
     return json.loads(subprocess.run(command, capture_output=True, check=True, text=True, env={}).stdout)
 
 
-def test_shells_and_we_read_what_was_written(tmp_path):
+def test_the_parser_and_a_shell_read_back_the_values_that_were_written(tmp_path):
     path = tmp_path / "new" / "site.env"
     write(path, set_variables("# The coordinator.\n", VALUES))
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
@@ -36,7 +36,7 @@ def test_shells_and_we_read_what_was_written(tmp_path):
     assert [file.name for file in path.parent.iterdir()] == ["site.env"]
 
 
-def test_an_update_leaves_the_rest_as_it_was():
+def test_setting_variables_preserves_all_other_lines():
     text = "# Ours.\nA=1\n\nB='old'\n# B=no\n"
     assert set_variables(text, {"B": "new", "C": "3"}) == "# Ours.\nA=1\n\nB=new\n# B=no\nC=3\n"
 
@@ -54,7 +54,7 @@ def test_an_update_leaves_the_rest_as_it_was():
         ("A=top#secret", "line 1: A must be in 'single quotes'"),
     ],
 )
-def test_what_others_read_differently_is_refused(text, words):
+def test_ambiguous_syntax_is_refused_without_showing_the_value(text, words):
     with pytest.raises(EnvironmentFileError, match=words) as caught:
         parse(text, "site.env")
     assert "secret" not in str(caught.value)

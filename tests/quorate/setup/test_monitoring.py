@@ -29,14 +29,14 @@ def promtool(*arguments: str) -> str:
 
 
 @pytest.mark.slow
-def test_the_alerts_call_somebody_when_they_should(tmp_path: Path) -> None:
+def test_the_alert_rules_pass_their_promtool_tests(tmp_path: Path) -> None:
     shutil.copy(ALERTS, tmp_path)
     shutil.copy(Path(__file__).parent / "alerts.test.yml", tmp_path)
     assert "SUCCESS: 31 rules found" in promtool("check", "rules", str(tmp_path / "alerts.yml"))
     promtool("test", "rules", str(tmp_path / "alerts.test.yml"))
 
 
-def test_the_dashboard_asks_what_prometheus_understands(tmp_path: Path) -> None:
+def test_every_dashboard_query_is_valid_promql(tmp_path: Path) -> None:
     panels = json.loads(DASHBOARD.read_text())["panels"]
     asked = [target["expr"] for panel in panels for target in panel["targets"]]
     rules = [{"record": f"panel:{number}", "expr": each} for number, each in enumerate(asked)]
@@ -46,7 +46,7 @@ def test_the_dashboard_asks_what_prometheus_understands(tmp_path: Path) -> None:
 
 
 @pytest.mark.django_db
-def test_every_figure_that_they_name_is_given() -> None:
+def test_every_metric_used_by_the_alerts_and_the_dashboard_is_exported() -> None:
     # The time of the newest checkpoint is given once there is one.
     audit.record(actor="system:test", act="thing.made", subject="thing:1", detail={})
     audit.checkpoint()

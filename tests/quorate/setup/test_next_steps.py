@@ -49,7 +49,7 @@ def test_the_nodes_of_holders_belong_to_members_who_can_log_in(client, capsys):
 
 
 @pytest.mark.django_db
-def test_a_script_for_0_3_0_finds_its_commands_and_adds_the_holders_as_members(capsys):
+def test_setup_output_and_add_member_stay_compatible_with_scripts_for_0_3_0(capsys):
     url = "https://quorate.example.com"
     options = SetupOptions(
         url, "Example", "ann", ("bob", "carol", "dan"), "quorate", "", None, Path("env"), Path("units"), None

@@ -50,17 +50,17 @@ def setup(tmp_path, monkeypatch, capsys):
         ("https://under_score.example.com", "must have a scheme and a host but no path"),
     ],
 )
-def test_an_address_that_cannot_work(setup, url, words):
+def test_an_unusable_public_url_is_refused_with_its_reason(setup, url, words):
     assert words in setup(url=url)
 
 
-def test_all_that_is_missing_is_named_at_once(setup):
+def test_all_missing_options_are_named_in_one_error(setup):
     assert "Specify --url, --organisation, --admin. Setup cannot prompt" in setup(
         url=None, organisation=None, admin=None
     )
 
 
-def test_no_redis(setup, monkeypatch):
+def test_an_unreachable_redis_is_reported_with_its_host_and_port(setup, monkeypatch):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))  # and does not listen
         port = taken.getsockname()[1]
@@ -75,11 +75,11 @@ def test_a_wrong_password_of_redis_is_not_shown(setup, monkeypatch):
     assert "wrong" not in said
 
 
-def test_passwords_do_not_belong_on_a_command_line(setup):
+def test_a_redis_password_on_the_command_line_is_refused(setup):
     assert "Set REDIS_URL in the environment" in setup(redis=os.environ["REDIS_URL"])
 
 
-def test_no_postgres(setup, monkeypatch):
+def test_an_unreachable_postgres_is_reported_without_its_password(setup, monkeypatch):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         port = taken.getsockname()[1]
@@ -104,19 +104,19 @@ def test_a_wrong_address_of_postgres_is_not_shown(setup, monkeypatch, change, wo
     assert "wrong" not in said
 
 
-def test_a_database_of_somebody_else_is_left_alone(setup):
+def test_setup_refuses_a_role_or_database_name_that_already_exists(setup):
     role = urlsplit(os.environ["DATABASE_ADMIN_URL"]).username
     assert f"already has a role named {role}" in setup(**{"database-name": role})
     assert "already has a database named postgres" in setup(**{"database-name": "postgres"})
 
 
-def test_a_port_that_is_taken(setup):
+def test_a_port_that_is_already_in_use_is_reported(setup):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         assert f"Cannot listen on 127.0.0.1:{port} (Address already in use" in setup(port=port)
 
 
-def test_a_caddy_that_serves_others_is_left_alone(setup, tmp_path_factory):
+def test_setup_refuses_a_caddyfile_that_configures_other_websites(setup, tmp_path_factory):
     read = tmp_path_factory.mktemp("caddy") / "Caddyfile"
     read.write_text("shop.example.com {\n\tfile_server\n}\n")
     assert f"{read} already configures other websites" in setup(caddy=read)
@@ -125,7 +125,9 @@ def test_a_caddy_that_serves_others_is_left_alone(setup, tmp_path_factory):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to be somebody else")
-def test_who_may_not_write_there_is_told_so(tmp_path, monkeypatch, capsys):
+def test_an_unwritable_settings_folder_is_reported_with_the_advice_to_run_as_root(
+    tmp_path, monkeypatch, capsys
+):
     os.seteuid(65534)
     try:
         assert main(["--env", "/etc/quorate-refused/site.env"]) == 1
@@ -134,7 +136,7 @@ def test_who_may_not_write_there_is_told_so(tmp_path, monkeypatch, capsys):
     assert "Cannot write to /etc/quorate-refused. Run this command as root" in capsys.readouterr().err
 
 
-def test_services_must_see_what_they_start(monkeypatch, capsys):
+def test_an_install_path_that_the_services_cannot_access_is_refused(monkeypatch, capsys):
     monkeypatch.setattr("product.ROOT", Path("/root/quorate"))
     assert main(["--env", "/etc/quorate-refused/site.env"]) == 1
     assert (

@@ -26,13 +26,13 @@ def answer_prompts(monkeypatch, typed, wishes=NOTHING):
     return _prompt_for_optional_settings(wishes)
 
 
-def test_caddy_is_offered(monkeypatch, caddyfile):
+def test_setup_offers_to_configure_caddy_and_defaults_to_yes(monkeypatch, caddyfile):
     caddyfile.write_text(EXAMPLE)
     assert answer_prompts(monkeypatch, "\n") == replace(NOTHING, caddy=caddyfile)
     assert answer_prompts(monkeypatch, "n\n") == NOTHING
 
 
-def test_what_was_said_is_not_asked(monkeypatch, caddyfile):
+def test_setup_does_not_prompt_for_options_that_were_already_given(monkeypatch, caddyfile):
     said = replace(NOTHING, holders=("alice",), caddy=caddyfile)
     assert answer_prompts(monkeypatch, "", said) == said
     # Nor what cannot be: this Caddy serves others.

@@ -11,7 +11,7 @@ def test_systemd_accepts_the_units(tmp_path):
     check_units(folder, tmp_path)
 
 
-def test_a_later_run_finds_command_and_port(tmp_path, monkeypatch):
+def test_the_command_and_port_can_be_read_back_from_a_written_unit(tmp_path, monkeypatch):
     odd = r'100% $HOME "it" \ here'
     monkeypatch.setattr("product.command_line", lambda process: ("/opt/quorate", odd, process))
     systemd_units.write_units(tmp_path, tmp_path / "site.env", 8123)

@@ -30,7 +30,7 @@ def is_listening(port):
 
 
 @pytest.mark.parametrize("event", ["the setup is killed", "the web process hangs"])
-def test_the_port_is_free_afterwards(event, tmp_path, monkeypatch):
+def test_the_trial_port_is_released_if_setup_is_killed_or_the_web_process_hangs(event, tmp_path, monkeypatch):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]

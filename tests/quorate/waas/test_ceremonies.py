@@ -40,7 +40,9 @@ def call_concurrently(world: WalletTestEnvironment, path: str, body: Any, times:
         return list(pool.map(call, range(times)))
 
 
-def test_R24_refreshes_at_once_are_one(wallet_env: WalletTestEnvironment) -> None:
+def test_R24_concurrent_refresh_requests_create_one_pending_share_set(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     assert {reply.status for reply in call_concurrently(wallet_env, f"{wallet_id}/refresh", {})} == {422}
     wallet_env.join()
@@ -50,7 +52,7 @@ def test_R24_refreshes_at_once_are_one(wallet_env: WalletTestEnvironment) -> Non
     assert share_set_states(wallet_id) == ["active", "pending"]
 
 
-def test_swaps_at_once_are_one(wallet_env: WalletTestEnvironment) -> None:
+def test_concurrent_activations_activate_a_share_set_once(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     room = wallet_env.opened(f"{wallet_id}/refresh")
     wallet_env.finish()
@@ -61,7 +63,9 @@ def test_swaps_at_once_are_one(wallet_env: WalletTestEnvironment) -> None:
     assert OutboxEvent.objects.filter(type="quorate.wallet.share_set_activated").count() == 2
 
 
-def test_the_signer_hears_of_a_swap_until_it_has_said_so(wallet_env: WalletTestEnvironment) -> None:
+def test_an_activation_is_sent_to_the_signer_until_it_acknowledges_it(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     room = wallet_env.opened(f"{wallet_id}/refresh")
     wallet_env.finish()
@@ -76,7 +80,7 @@ def test_the_signer_hears_of_a_swap_until_it_has_said_so(wallet_env: WalletTestE
     assert not ShareSet.objects.exclude(activation_token="").exists()
 
 
-def test_one_application_does_not_take_the_whole_signer(
+def test_ceremonies_above_the_limit_per_wallet_or_environment_get_429(
     wallet_env: WalletTestEnvironment, settings: Any
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"WALLET_CEREMONIES": 2, "ENVIRONMENT_CEREMONIES": 3}
@@ -103,7 +107,7 @@ def test_a_finished_ceremony_shows_its_certificate(wallet_env: WalletTestEnviron
     assert Certificate.parse(b64decode(shown["certificate"])).hash().hex() == shown["certificateHash"]
 
 
-def test_another_change_of_shares_waits(wallet_env: WalletTestEnvironment) -> None:
+def test_a_reshare_is_refused_while_a_refresh_is_pending(wallet_env: WalletTestEnvironment) -> None:
     other, wallet_id = wallet_env.wallet(), wallet_env.wallet()
     room = wallet_env.opened(f"{wallet_id}/refresh")
     ids = [*ShareSet.objects.get(pk=active_share_set(wallet_id)).client_ids, *wallet_env.client_ids()]
@@ -119,7 +123,9 @@ def test_another_change_of_shares_waits(wallet_env: WalletTestEnvironment) -> No
     )
 
 
-def test_what_nobody_finishes_or_takes_into_use_is_given_up(wallet_env: WalletTestEnvironment) -> None:
+def test_unfinished_and_unactivated_share_sets_are_abandoned_when_they_expire(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     first = wallet_env.opened(f"{wallet_id}/refresh")
     past = timezone.now() - timedelta(seconds=1)
@@ -169,7 +175,9 @@ def test_an_idempotency_key_does_not_return_a_signature_of_another_format(
     assert status_and_code(reply) == (422, "idempotency_mismatch")
 
 
-def test_rooms_that_were_made_before(wallet_env: WalletTestEnvironment) -> None:
+def test_a_precreated_room_is_usable_once_and_only_if_it_fits_the_ceremony(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     rooms = wallet_env.call(f"{wallet_id}/createRooms", {"roomType": "threshold", "roomCount": 2}).json[
         "roomIds"
@@ -196,7 +204,9 @@ def test_rooms_that_were_made_before(wallet_env: WalletTestEnvironment) -> None:
     assert status_and_code(wallet_env.call(path, body, X_Idempotency_Key="two")) == (422, "room_unusable")
 
 
-def test_a_certificate_of_other_parties_or_another_room(wallet_env: WalletTestEnvironment) -> None:
+def test_a_signer_report_with_a_malformed_or_foreign_certificate_is_refused(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     """The coordinator validates the wallet signer's reports like any other input."""
     wallet_id = wallet_env.wallet()
     room = wallet_env.opened(f"{wallet_id}/refresh")
@@ -216,7 +226,9 @@ def test_a_certificate_of_other_parties_or_another_room(wallet_env: WalletTestEn
     assert "the ceremony does not exist" in error["message"]
 
 
-def test_an_export_marks_the_wallet_for_ever(wallet_env: WalletTestEnvironment) -> None:
+def test_a_wallet_stays_marked_as_exported_even_if_the_export_fails(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     """R19."""
     wallet_id = wallet_env.wallet()
     (recipient,) = ShareSet.objects.get(pk=active_share_set(wallet_id)).client_ids
@@ -227,7 +239,7 @@ def test_an_export_marks_the_wallet_for_ever(wallet_env: WalletTestEnvironment) 
     assert OutboxEvent.objects.filter(type="quorate.wallet.exported").exists()
 
 
-def test_settings_are_kept_and_shown(wallet_env: WalletTestEnvironment) -> None:
+def test_wallet_settings_are_stored_and_returned_with_the_wallet(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     path, denied = f"{wallet_id}/settings", {"hasDeniedDelegatedAccess": True}
     changed = wallet_env.call(path, denied | {"shareSetId": active_share_set(wallet_id)}, method="PUT")
@@ -245,7 +257,9 @@ def test_settings_are_kept_and_shown(wallet_env: WalletTestEnvironment) -> None:
     )
 
 
-def test_wallets_are_shown_as_the_vendors_clients_read_them(wallet_env: WalletTestEnvironment) -> None:
+def test_wallets_are_listed_in_the_format_that_the_dynamic_sdk_expects(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     """Its wallet SDK takes the name for whose wallet it is, and the path for JSON."""
     user = Wallet.objects.get(pk=wallet_env.wallet(chain="SVM")).user
     for chain, address_type, imported in (("BTC", "native_segwit", False), ("EVM", "", True)):
@@ -276,7 +290,9 @@ def test_wallets_are_shown_as_the_vendors_clients_read_them(wallet_env: WalletTe
     )
 
 
-def test_stored_ciphertexts_come_back(wallet_env: WalletTestEnvironment) -> None:
+def test_an_encrypted_backup_can_be_recovered_until_its_share_set_is_replaced(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     user = wallet_env.token(lifetime_s=30)
     asked = wallet_env.call("keyShares/backup/token", method="GET", Authorization=f"Bearer {user}")
@@ -305,7 +321,9 @@ def test_stored_ciphertexts_come_back(wallet_env: WalletTestEnvironment) -> None
     )
 
 
-def test_A01_nobody_gets_the_ciphertexts_of_others(wallet_env: WalletTestEnvironment) -> None:
+def test_A01_a_user_cannot_recover_the_encrypted_backups_of_another_user(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     mine, theirs = wallet_env.wallet(), wallet_env.wallet(subject="mallory")
     body = {"encryptedAccountCredentials": ["sealed"], "passwordEncrypted": True, "encryptionVersion": "v3"}
     (stored,) = wallet_env.call(f"{mine}/keyShares/backup", body).json["keyShareIds"]
@@ -321,7 +339,9 @@ def test_A01_nobody_gets_the_ciphertexts_of_others(wallet_env: WalletTestEnviron
     assert "sealed" not in str(share)
 
 
-def test_a_user_cannot_fill_the_site_with_backups(wallet_env: WalletTestEnvironment) -> None:
+def test_only_referenced_backups_and_the_newest_100_others_are_kept(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     """What a living share set's backups name stays; else the newest hundred."""
     wallet_id = wallet_env.wallet()
     store, locations = f"{wallet_id}/keyShares/backup", f"{wallet_id}/keyShares/backup/locations"

@@ -25,7 +25,7 @@ def preflight(path: str, method: str = "POST", names: str = SENT) -> ApiReply:
 
 
 @pytest.mark.parametrize("path", ["sdk/x/waas/create", "sdk/x/nothing", ""])
-def test_a_page_may_send_what_the_vendors_client_sends(path: str) -> None:
+def test_a_preflight_allows_the_headers_of_the_dynamic_sdk_on_any_path(path: str) -> None:
     """Also to a path that does not exist, or it never hears that it does not."""
     reply = preflight(path)
     assert (reply.status, reply.headers["access-control-allow-origin"]) == (204, "*")
@@ -35,12 +35,14 @@ def test_a_page_may_send_what_the_vendors_client_sends(path: str) -> None:
     assert "access-control-allow-credentials" not in reply.headers
 
 
-def test_what_is_no_list_of_names_is_not_repeated() -> None:
+def test_a_malformed_header_list_is_not_echoed_in_the_preflight_response() -> None:
     for names in ("a\tb", "x" * 5000, "a;b"):
         assert "access-control-allow-headers" not in preflight("sdk/x/waas/create", names=names).headers
 
 
-def test_every_answer_may_be_read(wallet_env: WalletTestEnvironment) -> None:
+def test_wallet_api_errors_allow_any_origin_but_v2_responses_do_not(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet = wallet_env.call("create", {"chain": "ABC"})
     unknown = send(SignedApiRequest("GET", "/api/v0/sdk/x/nothing", "", b"", {}))
     too_large = wallet_env.call("create", b" " * 300_000)

@@ -63,11 +63,13 @@ def endpoints() -> Iterator[str]:
                 yield f"{method} {path.removeprefix(PREFIX)}"
 
 
-def test_no_call_is_without_an_entry() -> None:
+def test_the_permission_matrix_lists_every_endpoint() -> None:
     assert sorted(endpoints()) == sorted(CALLS)
 
 
-def test_every_call_with_every_kind_of_token(wallet_env: WalletTestEnvironment) -> None:
+def test_every_endpoint_refuses_missing_expired_and_wrongly_scoped_tokens(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     other = WalletTestEnvironment.make()
     wallet_id = wallet_env.wallet()
     room_id = wallet_env.opened(f"{wallet_id}/refresh")["roomId"]

@@ -30,12 +30,12 @@ from wire.codec.canonical_json import canonical_bytes
 pytestmark = pytest.mark.django_db(transaction=True)
 
 
-def test_no_token_no_answer(wallet_env: WalletTestEnvironment) -> None:
+def test_a_missing_or_malformed_token_returns_401(wallet_env: WalletTestEnvironment) -> None:
     for header in ("", "Basic YWxpY2U6", "Bearer", "Bearer x", "Bearer a.b.c", "Bearer e30.e30.e30"):
         assert status_and_code(wallet_env.call(f"{NOBODY}/refresh", Authorization=header)) == (401, "")
 
 
-def test_expired_and_forged_tokens(wallet_env: WalletTestEnvironment) -> None:
+def test_expired_and_forged_tokens_return_401(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     expired = wallet_env.token(lifetime_s=-1)
     assert status_and_code(wallet_env.call(f"{wallet_id}/refresh", Authorization=f"Bearer {expired}")) == (
@@ -52,7 +52,9 @@ def test_expired_and_forged_tokens(wallet_env: WalletTestEnvironment) -> None:
         )
 
 
-def test_no_token_tells_which_environments_and_issuers_there_are(wallet_env: WalletTestEnvironment) -> None:
+def test_a_401_does_not_reveal_which_environments_and_issuers_exist(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     claims = jwt.decode(wallet_env.token(), options={"verify_signature": False})
     answers = []
     for changes in ({"environment_id": NOBODY}, {"iss": "nobody"}, {}):
@@ -62,7 +64,9 @@ def test_no_token_tells_which_environments_and_issuers_there_are(wallet_env: Wal
     assert len({answer.body for answer in answers}) == 1
 
 
-def test_a_stream_ends_with_its_token(wallet_env: WalletTestEnvironment) -> None:
+def test_a_stream_ends_with_an_error_when_its_token_becomes_invalid(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     """Whoever is no user any more does not hear how the ceremony ends."""
     path = f"{wallet_env.wallet()}/refresh"
     wallet_env.opened(path)
@@ -84,7 +88,9 @@ def test_a_stream_ends_with_its_token(wallet_env: WalletTestEnvironment) -> None
     assert nothing == ""
 
 
-def test_A01_wallets_of_others_and_of_nobody_are_alike(wallet_env: WalletTestEnvironment) -> None:
+def test_A01_a_wallet_of_another_user_returns_the_same_404_as_an_unknown_wallet(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     foreign = wallet_env.call(f"{wallet_id}/refresh", subject="mallory")
     unknown = wallet_env.call(f"{NOBODY}/refresh", subject="mallory")
@@ -93,7 +99,7 @@ def test_A01_wallets_of_others_and_of_nobody_are_alike(wallet_env: WalletTestEnv
     assert current_rows().filter(act="wallet.denied", actor="wallet_user:mallory").exists()
 
 
-def test_another_environment(wallet_env: WalletTestEnvironment) -> None:
+def test_a_token_or_wallet_of_another_environment_returns_404(wallet_env: WalletTestEnvironment) -> None:
     other = WalletTestEnvironment.make()
     wallet_id = other.wallet()
     token = f"Bearer {wallet_env.token()}"
@@ -104,7 +110,7 @@ def test_another_environment(wallet_env: WalletTestEnvironment) -> None:
     assert status_and_code(wallet_env.call(f"{wallet_id}/refresh")) == (404, "wallet_not_found")
 
 
-def test_R32_a_signer_hears_of_its_own_applications_only(wallet_env: WalletTestEnvironment) -> None:
+def test_R32_a_signer_receives_work_only_for_its_own_environments(wallet_env: WalletTestEnvironment) -> None:
     other = WalletTestEnvironment.make()
     for each in (wallet_env, other):
         each.wallet()
@@ -128,7 +134,9 @@ def test_R32_a_signer_hears_of_its_own_applications_only(wallet_env: WalletTestE
     assert wallet_env.sync()["activations"] == told["activations"]
 
 
-def test_a_signers_call_has_one_reading(wallet_env: WalletTestEnvironment) -> None:
+def test_a_signer_sync_with_an_unknown_or_malformed_field_is_refused(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     body: dict[str, Any] = {"software": "0.1.1", "wait_ms": 0, "running": [], "activated": [], "reports": []}
     for wrong, field in (({"more": 1}, "more"), ({"activated": ["x"]}, "activated[0]")):
         status, answer = asyncio.run(
@@ -163,7 +171,7 @@ def test_A01_ceremonies_of_others_are_neither_shown_nor_cancelled(wallet_env: Wa
     assert wallet_env.call(path, method="GET").json["state"] == "failed"
 
 
-def test_malformed_ids(wallet_env: WalletTestEnvironment) -> None:
+def test_malformed_ids_return_400(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     headers = {"Authorization": f"Bearer {wallet_env.token()}"}
     for bad in ("x", NOBODY.upper(), NOBODY.replace("-", ""), f"{NOBODY}0", "%F0%9F%98%80"):
@@ -173,18 +181,18 @@ def test_malformed_ids(wallet_env: WalletTestEnvironment) -> None:
         assert status_and_code(send(call)) == (400, "")
 
 
-def test_hostile_bodies(wallet_env: WalletTestEnvironment) -> None:
+def test_malformed_json_bodies_return_400(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     twice = b'{"shareSetId":"a","shareSetId":"b"}'
     for body in (b"{", b"[]", b'"x"', b'{"shareSetId":1}', twice, b"\xff", b"null", b"[" * 100_000):
         assert status_and_code(wallet_env.call(f"{wallet_id}/refresh", body)) == (400, "")
 
 
-def test_an_oversized_body(wallet_env: WalletTestEnvironment) -> None:
+def test_an_oversized_body_returns_400(wallet_env: WalletTestEnvironment) -> None:
     assert status_and_code(wallet_env.call(f"{NOBODY}/refresh", b" " * (256 * 1024 + 1))) == (400, "")
 
 
-def test_unknown_and_superseded_share_sets(wallet_env: WalletTestEnvironment) -> None:
+def test_an_unknown_share_set_returns_404_and_an_inactive_one_422(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     old = active_share_set(wallet_id)
     path = f"{wallet_id}/refresh"
@@ -208,7 +216,7 @@ def test_unknown_and_superseded_share_sets(wallet_env: WalletTestEnvironment) ->
     assert active_share_set(wallet_id) == pending
 
 
-def test_what_is_not_built_says_so(wallet_env: WalletTestEnvironment) -> None:
+def test_unimplemented_endpoints_return_501(wallet_env: WalletTestEnvironment) -> None:
     for method, path in (
         ("POST", f"{NOBODY}/transactions/broadcast"),
         ("POST", f"{NOBODY}/aleo/signRequest"),
@@ -218,7 +226,7 @@ def test_what_is_not_built_says_so(wallet_env: WalletTestEnvironment) -> None:
         assert status_and_code(wallet_env.call(path, method=method)) == (501, "")
 
 
-def test_addresses_of_nobody(wallet_env: WalletTestEnvironment) -> None:
+def test_an_unknown_wallet_address_returns_404(wallet_env: WalletTestEnvironment) -> None:
     for address in ("0x0", "%00", "%F0%9F%98%80", "x" * 1000):
         assert status_and_code(wallet_env.call(f"byWalletAddress/{address}", method="GET")) == (
             404,
@@ -226,12 +234,14 @@ def test_addresses_of_nobody(wallet_env: WalletTestEnvironment) -> None:
         )
 
 
-def test_paths_and_methods_that_are_none(wallet_env: WalletTestEnvironment) -> None:
+def test_an_unknown_path_returns_404_and_a_wrong_method_405(wallet_env: WalletTestEnvironment) -> None:
     assert status_and_code(wallet_env.call(f"{NOBODY}/nothing")) == (404, "path_not_found")
     assert status_and_code(wallet_env.call(f"{NOBODY}/refresh", method="GET")) == (405, "")
 
 
-def test_R32_the_service_alone_never_suffices(wallet_env: WalletTestEnvironment) -> None:
+def test_R32_a_threshold_that_the_service_could_meet_alone_is_refused(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     body: dict[str, Any] = {"chain": "EVM", "clientKeygenIds": wallet_env.client_ids(2)}
     for numbers in (
         {"threshold": 1},
@@ -244,7 +254,9 @@ def test_R32_the_service_alone_never_suffices(wallet_env: WalletTestEnvironment)
     assert not ShareSet.objects.exists()
 
 
-def test_R32_backups_need_a_password(wallet_env: WalletTestEnvironment) -> None:
+def test_R32_backups_must_be_password_encrypted_unless_the_environment_is_custodial(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     location = {"location": "external", "externalKeyShareId": "drawer"}
     path = f"{wallet_id}/keyShares/backup/locations"
@@ -256,7 +268,7 @@ def test_R32_backups_need_a_password(wallet_env: WalletTestEnvironment) -> None:
     assert custodial.call(path, {"locations": [location]}).status == 200
 
 
-def test_rooms_that_cannot_be(wallet_env: WalletTestEnvironment) -> None:
+def test_room_parameters_out_of_range_return_400(wallet_env: WalletTestEnvironment) -> None:
     for numbers in ({"threshold": 10**6}, {"threshold": 0}, {"threshold": -1}, {"roomCount": 21}):
         assert status_and_code(wallet_env.call("createRooms", {"roomType": "threshold"} | numbers)) == (
             400,
@@ -266,12 +278,12 @@ def test_rooms_that_cannot_be(wallet_env: WalletTestEnvironment) -> None:
     assert status_and_code(wallet_env.call("createRooms", full)) == (400, "")
 
 
-def test_unsupported_chains(wallet_env: WalletTestEnvironment) -> None:
+def test_an_unsupported_chain_returns_422(wallet_env: WalletTestEnvironment) -> None:
     body = {"chain": "ALEO", "clientKeygenIds": wallet_env.client_ids()}
     assert status_and_code(wallet_env.call("create", body)) == (422, "unsupported_waas_chain")
 
 
-def test_a_failed_ceremony_leaves_the_active_set(wallet_env: WalletTestEnvironment) -> None:
+def test_a_failed_ceremony_leaves_the_active_share_set_unchanged(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     first = wallet_env.opened(f"{wallet_id}/refresh")
     ceremony = Ceremony.objects.get(room_id=first["roomId"])
@@ -284,7 +296,7 @@ def test_a_failed_ceremony_leaves_the_active_set(wallet_env: WalletTestEnvironme
     assert wallet_env.opened(f"{wallet_id}/refresh")["roomId"] != first["roomId"]
 
 
-def test_the_test_issuer_is_for_embedded_coordinators(
+def test_the_test_issuer_is_refused_outside_an_embedded_coordinator(
     wallet_env: WalletTestEnvironment, settings: Any
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"WALLET_TEST_ISSUER_KEY": None}

@@ -12,7 +12,9 @@ pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 BASE58 = re.compile(r"[1-9A-HJ-NP-Za-km-z]{1,100}")
 
 
-def test_the_answer_has_the_five_fields(wallet_env: WalletTestEnvironment) -> None:
+def test_a_refresh_returns_the_room_wallet_share_set_and_server_keygen_ids(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     answer = wallet_env.opened(f"{wallet_id}/refresh", {"shareSetId": active_share_set(wallet_id)})
     assert {"roomId", "serverKeygenIds", "newServerKeygenIds", "walletId", "shareSetId"} <= set(answer)
@@ -23,7 +25,9 @@ def test_the_answer_has_the_five_fields(wallet_env: WalletTestEnvironment) -> No
     assert all(BASE58.fullmatch(each) for each in answer["serverKeygenIds"])
 
 
-def test_the_swap(wallet_env: WalletTestEnvironment) -> None:
+def test_reporting_backup_locations_activates_a_share_set_only_after_its_ceremony(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     old = active_share_set(wallet_id)
     answer = wallet_env.opened(f"{wallet_id}/refresh")

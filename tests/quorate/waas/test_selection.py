@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 FIRST = UUID(int=0)
 
 
-def test_an_id_leads_to_the_wallet_that_has_it(wallet_env: WalletTestEnvironment) -> None:
+def test_a_wallet_id_selects_that_wallet_among_several_of_its_user(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     user = Wallet.objects.get(pk=wallet_id).user
     Wallet.objects.create(pk=FIRST, user=user, chain="EVM", address="0x0")
@@ -28,7 +28,7 @@ def test_an_id_leads_to_the_wallet_that_has_it(wallet_env: WalletTestEnvironment
     assert status_and_code(wallet_env.call(f"{NOBODY}/refresh")) == (404, "wallet_not_found")
 
 
-def test_a_room_leads_to_its_ceremony(wallet_env: WalletTestEnvironment) -> None:
+def test_a_ceremony_is_found_by_its_room_id(wallet_env: WalletTestEnvironment) -> None:
     rooms = [wallet_env.opened(f"{wallet_env.wallet()}/refresh")["roomId"] for _ in range(2)]
     shown = [wallet_env.call(f"ceremonies/{each}", method="GET").json["roomId"] for each in rooms]
     assert shown == rooms
@@ -38,7 +38,9 @@ def test_a_room_leads_to_its_ceremony(wallet_env: WalletTestEnvironment) -> None
     )
 
 
-def test_a_call_that_names_no_set_means_the_one_in_use(wallet_env: WalletTestEnvironment) -> None:
+def test_a_request_without_a_share_set_id_uses_the_active_share_set(
+    wallet_env: WalletTestEnvironment,
+) -> None:
     wallet_id = wallet_env.wallet()
     given_up = ShareSet.objects.get(pk=active_share_set(wallet_id))
     given_up.pk, given_up.state, given_up.certificate_hash = FIRST, ShareSetState.ABANDONED, "00" * 32
@@ -49,7 +51,7 @@ def test_a_call_that_names_no_set_means_the_one_in_use(wallet_env: WalletTestEnv
     assert WalletOrder.parse(asked["order"].encode()).share_set == in_use.certificate_hash
 
 
-def test_a_wallet_without_a_set_in_use_says_so(wallet_env: WalletTestEnvironment) -> None:
+def test_a_wallet_without_an_active_share_set_returns_422(wallet_env: WalletTestEnvironment) -> None:
     asked = {"chain": "EVM", "clientKeygenIds": wallet_env.client_ids()}
     room = wallet_env.opened("create", asked, X_Idempotency_Key="one")
     for path in ("refresh", "createRooms"):

@@ -34,7 +34,7 @@ def receiver() -> Iterator[Receiver]:
 
 @pytest.fixture(autouse=True)
 def _capture_all_logs(caplog: pytest.LogCaptureFixture) -> None:
-    # Tests check every log record for secrets (W12).
+    # Tests check every log record for secrets.
     caplog.set_level(logging.DEBUG)
 
 

@@ -20,7 +20,7 @@ URL = "https://hooks.example.com/quorate"
 BODY = {"url": URL, "subscribed_events": [VAULT_CREATED]}
 
 
-def test_an_endpoint_and_its_extra_fields(tenant: Tenant) -> None:
+def test_a_new_endpoint_is_active_and_reads_back_with_its_default_fields(tenant: Tenant) -> None:
     made = tenant.client.post("/webhooks/endpoints", BODY)
     assert made.status == 201
     assert (made.json["status"], made.json["description"]) == ("STATUS_ACTIVE", "")
@@ -29,8 +29,8 @@ def test_an_endpoint_and_its_extra_fields(tenant: Tenant) -> None:
     assert (read.status, read.json) == (200, made.json)
 
 
-def test_no_stored_answer_holds_a_secret(tenant: Tenant) -> None:
-    """W12: POST responses are stored for retries, so only GET returns secrets. No table contains them."""
+def test_no_stored_response_or_endpoint_row_contains_the_secret(tenant: Tenant) -> None:
+    """POST responses are stored for retries, so only GET returns secrets. No table contains them."""
     endpoint_id = tenant.endpoint()
     tenant.client.post(f"/webhooks/endpoints/{endpoint_id}/rotate_secret")
     secret = tenant.client.get(f"/webhooks/endpoints/{endpoint_id}/secret").json["secret"]
@@ -40,7 +40,7 @@ def test_no_stored_answer_holds_a_secret(tenant: Tenant) -> None:
     assert not [row for row in WebhookEndpoint.objects.values() if secret[6:] in str(row)]
 
 
-def test_the_secret_needs_the_right_to_edit(tenant: Tenant) -> None:
+def test_a_read_only_api_key_cannot_read_the_endpoint_secret(tenant: Tenant) -> None:
     key = vaults.generate_api_key(
         actor=ACTOR, organisation=tenant.organisation, name="reader", scopes=("webhook.read",)
     )
@@ -73,35 +73,37 @@ BAD_CHANGES: list[tuple[str, dict[str, Any], str]] = [
 ]
 
 
-def test_bad_input_names_the_field(tenant: Tenant) -> None:
+def test_an_invalid_endpoint_is_refused_with_its_field_name(tenant: Tenant) -> None:
     for change, code, field in BAD_ENDPOINTS:
         reply = tenant.client.post("/webhooks/endpoints", BODY | change)
         assert reply.error == (400, code, field), change
     assert not WebhookEndpoint.objects.exists()
 
 
-def test_bad_changes_name_the_field(tenant: Tenant) -> None:
+def test_an_invalid_endpoint_update_is_refused_with_its_field_name(tenant: Tenant) -> None:
     endpoint_id = tenant.endpoint()
     for path, body, field in BAD_CHANGES:
         send = tenant.client.put if not path else tenant.client.post
         assert send(f"/webhooks/endpoints/{endpoint_id}{path}", body).error == (400, 2006, field), body
 
 
-def test_an_unknown_status_has_the_code_of_the_vendor(tenant: Tenant) -> None:
+def test_an_unknown_status_is_refused_with_cobo_error_code_2029(tenant: Tenant) -> None:
     path = f"/webhooks/endpoints/{tenant.endpoint()}"
     assert tenant.client.put(path, {"status": "STATUS_PENDING_ACTIVE"}).error == (400, 2029, "status")
     for listed in ("/webhooks/endpoints", f"{path}/events"):
         assert tenant.client.get(listed, "status=x").error == (400, 2029, "status")
 
 
-def test_null_changes_nothing(tenant: Tenant) -> None:
+def test_a_null_field_in_an_update_keeps_the_stored_value(tenant: Tenant) -> None:
     path = f"/webhooks/endpoints/{tenant.endpoint()}"
     nothing = {"description": None, "status": None, "subscribed_events": None}
     assert tenant.client.put(path, nothing).json["description"] == "for tests"
     assert tenant.client.put(path, {"description": ""}).json["description"] == ""
 
 
-def test_at_most_so_many_active_endpoints(tenant: Tenant, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_creating_or_enabling_an_endpoint_above_the_active_limit_is_refused(
+    tenant: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(services, "MAX_ENDPOINTS", 2)
     first, _ = tenant.endpoint(), tenant.endpoint()
     assert tenant.client.post("/webhooks/endpoints", BODY).error == (400, 2029, "")
@@ -111,7 +113,9 @@ def test_at_most_so_many_active_endpoints(tenant: Tenant, monkeypatch: pytest.Mo
     assert tenant.client.put(path, {"status": "STATUS_ACTIVE"}).error == (400, 2029, "")
 
 
-def test_lists_and_filters(tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endpoints_and_events_are_filtered_and_listed_newest_first(
+    tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
     endpoint = add_endpoint(tenant, receiver.url)
     other = add_endpoint(tenant, receiver.url, "mpc_vaults.updated")
     get = tenant.client.get
@@ -142,7 +146,7 @@ def test_lists_and_filters(tenant: Tenant, receiver: Receiver, monkeypatch: pyte
     assert get(path).json["pagination"]["total_count"] == 2
 
 
-def test_definitions(tenant: Tenant) -> None:
+def test_event_definitions_include_native_types_only_on_request(tenant: Tenant) -> None:
     def types(query: str) -> list[str]:
         return [row["event_type"] for row in tenant.client.get("/webhooks/events/definitions", query).json]
 
@@ -150,7 +154,7 @@ def test_definitions(tenant: Tenant) -> None:
     assert types("native=true") == list(EVENT_TYPES)
 
 
-def test_test_events_of_every_type(tenant: Tenant) -> None:
+def test_a_test_event_can_be_triggered_for_every_event_type(tenant: Tenant) -> None:
     body: dict[str, Any] = {"event_type": VAULT_CREATED}
     assert tenant.client.post("/webhooks/events/trigger", body).error == (400, 2029, "")
     endpoint = add_endpoint(tenant, URL, *EVENT_TYPES)
@@ -163,7 +167,7 @@ def test_test_events_of_every_type(tenant: Tenant) -> None:
         assert data["data_type"] != "Other"
 
 
-def test_bad_test_events(tenant: Tenant) -> None:
+def test_a_test_event_with_an_unknown_type_or_invalid_data_is_refused(tenant: Tenant) -> None:
     tenant.endpoint()
     post = tenant.client.post
     assert post("/webhooks/events/trigger", {"event_type": "x"}).error == (400, 2006, "event_type")
@@ -172,7 +176,7 @@ def test_bad_test_events(tenant: Tenant) -> None:
         assert post("/webhooks/events/trigger", body).error == (400, 2006, "override_data")
 
 
-def test_callbacks_do_not_exist(tenant: Tenant) -> None:
+def test_the_callback_list_is_empty_and_a_callback_retry_returns_404(tenant: Tenant) -> None:
     empty = {"data": [], "pagination": {"before": "", "after": "", "total_count": 0}}
     assert tenant.client.get("/developers/callback_messages").json == empty
     assert tenant.client.post("/developers/callback_messages/x/retry").error == (404, 2021, "")

@@ -74,7 +74,7 @@ def test_every_delivery_carries_all_signatures(
     assert delivery_states(endpoint) == [("Success", 1)]
 
 
-def test_w05_a_receiver_refuses_what_is_old_or_changed(
+def test_an_old_or_altered_delivery_fails_signature_verification(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     """A recorded delivery is of no use after five minutes, nor under another time; its id tells a repeat."""
@@ -94,7 +94,7 @@ def test_w05_a_receiver_refuses_what_is_old_or_changed(
         webhook.verify(request.body + b" ", request.headers)
 
 
-def test_w06_both_signatures_while_secrets_overlap(
+def test_deliveries_are_signed_with_both_secrets_until_the_overlap_ends(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     before = secret_of(tenant, endpoint)
@@ -119,7 +119,7 @@ def test_w06_both_signatures_while_secrets_overlap(
         verify_v1a(request, before["public_key"])
 
 
-def test_secrets_of_the_sites_next_key_are_valid_before_it_is(
+def test_deliveries_also_verify_with_secrets_derived_from_the_next_response_key(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint, settings: LazySettings
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"NEXT_RESPONSE_SIGNING_KEY": b"\x22" * 32}
@@ -142,7 +142,7 @@ def test_two_endpoints_never_share_a_secret(tenant: Tenant, receiver: Receiver) 
     assert signing.derive_secrets(first, 1).public_key != signing.derive_secrets(first, 2).public_key
 
 
-def test_w07_order_can_be_told_when_the_first_comes_last(
+def test_sequence_numbers_give_the_event_order_when_a_retry_arrives_late(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     """The first event fails once and the second overtakes it: its sequence says which is newer."""
@@ -164,7 +164,7 @@ def test_w07_order_can_be_told_when_the_first_comes_last(
     assert first["sequence"] < overtaking["sequence"]
 
 
-def test_w07_versions_rise_with_each_change_of_a_request(
+def test_versions_rise_with_each_change_of_a_request(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     types = [f"wallets.mpc.tss_request.{what}" for what in ("created", "updated", "failed")]
@@ -178,7 +178,7 @@ def test_w07_versions_rise_with_each_change_of_a_request(
     assert [payload["data"]["state"] for payload in payloads] == ["AwaitingApproval", "Cancelled"]
 
 
-def test_w09_what_is_rolled_back_is_never_sent(
+def test_a_rolled_back_event_is_never_delivered(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     with transaction.atomic():
@@ -190,7 +190,7 @@ def test_w09_what_is_rolled_back_is_never_sent(
     assert [json.loads(request.body)["data"]["name"] for request in receiver.received] == ["vault 2"]
 
 
-def test_same_id_and_body_but_a_fresh_time_at_every_try(
+def test_a_retry_has_the_same_id_and_body_and_a_new_timestamp(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     replies = [ReceiverReply(503), ReceiverReply(302), ReceiverReply(200)]
@@ -208,7 +208,7 @@ def test_same_id_and_body_but_a_fresh_time_at_every_try(
     assert logged == [(False, 503), (False, 302), (True, 200)]
 
 
-def test_schedule_runs_over_days_and_ends(
+def test_retries_follow_the_backoff_schedule_and_then_the_delivery_fails(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     """docs/api/webhooks.md, "Retries": eleven tries, each wait within its jitter."""
@@ -248,7 +248,9 @@ def test_retry_after_is_honoured() -> None:
         assert least <= (due - now).total_seconds() <= most, header
 
 
-def test_retry_after_of_a_real_answer(tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint) -> None:
+def test_a_429_response_with_retry_after_delays_the_next_attempt(
+    tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
+) -> None:
     receiver.answer = lambda request: ReceiverReply(429, {"Retry-After": "120"})
     emit(tenant)
     before = timezone.now()
@@ -258,7 +260,7 @@ def test_retry_after_of_a_real_answer(tenant: Tenant, receiver: Receiver, endpoi
     assert due >= before + timedelta(seconds=120)
 
 
-def test_one_connection_for_many_deliveries(
+def test_many_deliveries_reuse_one_connection_and_arrive_in_order(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     for number in range(120):
@@ -270,7 +272,7 @@ def test_one_connection_for_many_deliveries(
     assert delivery_states(endpoint) == [("Success", 1)] * 120
 
 
-def test_a_connection_that_was_closed_while_idle_costs_no_try(
+def test_a_connection_that_the_receiver_closed_causes_no_failed_attempt(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     receiver.answer = lambda request: ReceiverReply(200, {"Connection": "close"})
@@ -281,7 +283,7 @@ def test_a_connection_that_was_closed_while_idle_costs_no_try(
     assert delivery_states(endpoint) == [("Success", 1)] * 3
 
 
-def test_only_subscribers_of_the_same_organisation_hear_of_it(
+def test_an_event_is_queued_only_for_active_endpoints_that_subscribe_to_it(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     other = add_endpoint(tenant, receiver.url, "mpc_vaults.updated")
@@ -292,7 +294,7 @@ def test_only_subscribers_of_the_same_organisation_hear_of_it(
     assert delivery_states(other) == delivery_states(inactive) == []
 
 
-def test_w10_resend_one_under_the_same_id(
+def test_a_resent_event_keeps_its_webhook_id(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
     event = emit(tenant)
@@ -309,7 +311,9 @@ def test_w10_resend_one_under_the_same_id(
     assert str(event.event_id) in row.detail
 
 
-def test_w10_replay_of_an_outage(tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint) -> None:
+def test_a_replay_resends_only_failed_and_missed_events_by_default(
+    tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
+) -> None:
     """Failed ones, and those that came while the endpoint was inactive; not what had arrived."""
     arrived = emit(tenant, 0)
     deliver(endpoint)
@@ -333,10 +337,10 @@ def test_w10_replay_of_an_outage(tenant: Tenant, receiver: Receiver, endpoint: W
     assert current_rows().filter(act="webhook_endpoint.resent").count() == 3
 
 
-def test_the_lease_keeps_a_second_worker_away_and_fences_the_first(
+def test_a_lease_excludes_a_second_worker_and_a_worker_that_lost_it_writes_nothing(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint
 ) -> None:
-    """T01, T03: one worker at a time; who slept past its lease writes nothing down."""
+    """One worker at a time; who slept past its lease writes nothing down."""
     emit(tenant)
 
     def taken_over(request: ReceivedWebhook) -> ReceiverReply:
@@ -351,7 +355,7 @@ def test_the_lease_keeps_a_second_worker_away_and_fences_the_first(
     assert not Attempt.objects.exists()
 
 
-def test_t02_the_sweeper_rings_for_what_was_lost(
+def test_the_sweeper_enqueues_a_delivery_whose_task_was_lost(
     tenant: Tenant, receiver: Receiver, endpoint: WebhookEndpoint, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rung: list[tuple[str, ...]] = []

@@ -1,4 +1,4 @@
-"""W08: an endpoint that is gone or keeps failing is disabled, and its owners are notified by other means."""
+"""An endpoint that is gone or keeps failing is disabled, and its owners are notified by other means."""
 
 import json
 from datetime import timedelta
@@ -40,7 +40,7 @@ def assert_owners_notified(mails: list[Any], endpoint: WebhookEndpoint, reason: 
     assert OutboxEvent.objects.get(type=DISABLED).data["endpoint_id"] == str(endpoint.pk)
 
 
-def test_w08_410_disables_at_once(
+def test_410_response_disables_the_endpoint_immediately(
     tenant: Tenant, receiver: Receiver, admins: None, mailoutbox: list[Any]
 ) -> None:
     endpoint, other = add_endpoint(tenant, receiver.url), add_endpoint(tenant, receiver.url, DISABLED)
@@ -64,7 +64,7 @@ def test_w08_410_disables_at_once(
     assert (reply.json["status"], reply.json["disabled_reason"]) == ("STATUS_ACTIVE", "")
 
 
-def test_w08_failing_for_days_disables(
+def test_an_endpoint_is_disabled_after_failing_for_the_configured_period(
     tenant: Tenant, receiver: Receiver, admins: None, mailoutbox: list[Any]
 ) -> None:
     endpoint = add_endpoint(tenant, receiver.url)
@@ -84,7 +84,7 @@ def test_w08_failing_for_days_disables(
     assert_owners_notified(mailoutbox, endpoint, "all deliveries have failed since")
 
 
-def test_what_fails_while_the_endpoint_becomes_inactive_is_given_up(
+def test_a_delivery_that_fails_during_deactivation_ends_without_notifying_the_owners(
     tenant: Tenant, receiver: Receiver, mailoutbox: list[Any]
 ) -> None:
     endpoint = add_endpoint(tenant, receiver.url)
@@ -103,7 +103,9 @@ def test_what_fails_while_the_endpoint_becomes_inactive_is_given_up(
     assert (endpoint.disabled_reason, mailoutbox) == ("", [])
 
 
-def test_w08_one_success_ends_the_failure(tenant: Tenant, receiver: Receiver) -> None:
+def test_a_successful_delivery_clears_the_failing_state_of_the_endpoint(
+    tenant: Tenant, receiver: Receiver
+) -> None:
     endpoint = add_endpoint(tenant, receiver.url)
     WebhookEndpoint.objects.update(failing_since=timezone.now() - timedelta(days=30))
     emit(tenant)
@@ -112,7 +114,7 @@ def test_w08_one_success_ends_the_failure(tenant: Tenant, receiver: Receiver) ->
     assert (endpoint.status, endpoint.failing_since) == ("STATUS_ACTIVE", None)
 
 
-def test_nobody_listens_at_the_address(tenant: Tenant) -> None:
+def test_a_refused_connection_is_logged_and_scheduled_for_retry(tenant: Tenant) -> None:
     gone = Receiver()
     gone.close()
     endpoint = add_endpoint(tenant, gone.url)

@@ -24,7 +24,7 @@ def postgres() -> None:
 
 
 @pytest.mark.usefixtures("postgres")
-def test_a_lower_number_that_commits_later_is_not_passed() -> None:
+def test_an_event_with_a_lower_sequence_that_commits_later_is_not_skipped() -> None:
     first = emit_event().sequence
     horizon = event_feed.CommitHorizon()
     with open_transaction() as slow:
@@ -39,7 +39,7 @@ def test_a_lower_number_that_commits_later_is_not_passed() -> None:
 
 
 @pytest.mark.usefixtures("postgres")
-def test_a_rolled_back_number_holds_nobody_up() -> None:
+def test_a_rolled_back_event_does_not_block_the_feed() -> None:
     horizon = event_feed.CommitHorizon()
     with open_transaction(commit=False) as slow:
         later = emit_event().sequence
@@ -50,7 +50,7 @@ def test_a_rolled_back_number_holds_nobody_up() -> None:
 
 
 @pytest.mark.usefixtures("postgres")
-def test_new_transactions_do_not_hold_back_what_older_ones_have_finished() -> None:
+def test_the_feed_advances_past_finished_transactions_while_newer_ones_are_open() -> None:
     """The horizon advances even on a busy coordinator, where some transaction is always open."""
     horizon = event_feed.CommitHorizon()
     with open_transaction() as first:
@@ -64,7 +64,7 @@ def test_new_transactions_do_not_hold_back_what_older_ones_have_finished() -> No
 
 
 @pytest.mark.usefixtures("postgres")
-def test_a_transaction_that_only_reads_holds_nobody_up() -> None:
+def test_a_read_only_transaction_does_not_block_the_feed() -> None:
     number = emit_event().sequence
     read, end = threading.Event(), threading.Event()
 
@@ -81,7 +81,7 @@ def test_a_transaction_that_only_reads_holds_nobody_up() -> None:
     thread.join(PATIENCE)
 
 
-def test_many_writers_at_once_nothing_lost_nothing_doubled() -> None:
+def test_events_of_concurrent_writers_are_each_read_once_and_in_order() -> None:
     """Eight writers with transactions of random length, of which some roll back; one reader beside them."""
     writers, each = 8, 20
     committed: list[int] = []
@@ -130,7 +130,7 @@ def test_many_writers_at_once_nothing_lost_nothing_doubled() -> None:
     assert len(committed) > writers * each // 2
 
 
-def test_a_read_passes_a_bounded_number_of_rows(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_read_scans_a_bounded_window_of_events(monkeypatch: pytest.MonkeyPatch) -> None:
     """Another organisation's many events cost a few cheap steps, and what is behind them is found."""
     monkeypatch.setattr(event_feed, "_WINDOW", 10)
     other = str(uuid.uuid4())
@@ -160,7 +160,9 @@ def test_a_read_passes_a_bounded_number_of_rows(monkeypatch: pytest.MonkeyPatch)
         (("quorate.group", "quorate.nod.*"), []),
     ],
 )
-def test_types(types: tuple[str, ...], found: list[str]) -> None:
+def test_the_feed_is_filtered_by_event_type_and_organisation(
+    types: tuple[str, ...], found: list[str]
+) -> None:
     for type in ("quorate.group.created", "quorate.node.online", "mpc_vaults.created"):
         emit_event(type)
     emit_event("quorate.group.created", str(uuid.uuid4()))

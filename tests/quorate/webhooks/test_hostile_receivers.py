@@ -1,4 +1,4 @@
-"""W03, W04, W11, W12: receivers that redirect, respond slowly, present a false identity, or echo secrets."""
+"""Receivers that redirect, respond slowly, present a false identity, or echo secrets."""
 
 import contextlib
 import gzip
@@ -22,7 +22,7 @@ from tests.quorate.webhooks.receiver import RawSocketServer, Receiver, ReceiverR
 from tests.vaults.conftest import Tenant
 
 
-def test_w03_redirects_are_failures_and_not_followed(tenant: Tenant, receiver: Receiver) -> None:
+def test_redirects_are_failures_and_not_followed(tenant: Tenant, receiver: Receiver) -> None:
     inner = Receiver()
     statuses = [301, 302, 303, 307, 308]
     left = list(statuses)
@@ -42,7 +42,7 @@ def test_w03_redirects_are_failures_and_not_followed(tenant: Tenant, receiver: R
         inner.close()
 
 
-def test_w03_proxies_of_the_environment_are_ignored(
+def test_proxies_of_the_environment_are_ignored(
     tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     proxy = Receiver()
@@ -76,7 +76,7 @@ def _endless(connection: socket.socket) -> None:
 
 
 @pytest.mark.parametrize("kind", ["silence", "header", "headers", "body", "endless", "length", "garbage"])
-def test_w04_nothing_holds_a_delivery_for_longer_than_its_time(kind: str) -> None:
+def test_a_slow_oversized_or_invalid_response_fails_within_the_deadline(kind: str) -> None:
     """Dribbled headers and bodies, silence, a body without end: the whole exchange has one deadline."""
     rude: RawSocketServer
     long = b"y" * 100_000
@@ -106,7 +106,7 @@ def test_w04_nothing_holds_a_delivery_for_longer_than_its_time(kind: str) -> Non
     assert answer.milliseconds < 20_000
 
 
-def test_w04_a_gzip_bomb_is_not_unpacked(tenant: Tenant, receiver: Receiver) -> None:
+def test_a_gzip_bomb_is_not_unpacked(tenant: Tenant, receiver: Receiver) -> None:
     bomb = gzip.compress(b"\0" * 50_000_000)
     assert len(bomb) < http_client.MAX_RESPONSE
     receiver.answer = lambda request: ReceiverReply(200, {"Content-Encoding": "gzip"}, bomb)
@@ -133,7 +133,7 @@ class JoinableThreads(ThreadPoolExecutor):
         return self.work[-1]
 
 
-def test_w04_slow_endpoints_do_not_delay_the_others(
+def test_slow_endpoints_do_not_delay_the_others(
     tenant: Tenant, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Twenty endpoints answer nothing until the fast one has got all of its events."""
@@ -192,7 +192,7 @@ def _tls_receiver(certificate: trustme.LeafCert) -> Iterator[tuple[Receiver, htt
         receiver.close()
 
 
-def test_w11_a_good_certificate() -> None:
+def test_deliveries_succeed_over_one_tls_connection_with_a_valid_certificate() -> None:
     with _tls_receiver(AUTHORITY.issue_cert("127.0.0.1")) as (receiver, client):
         for _ in range(3):
             assert client.post(b"{}", {}).status == 200
@@ -208,7 +208,9 @@ def test_w11_a_good_certificate() -> None:
     ],
     ids=["expired", "wrong host", "unknown authority"],
 )
-def test_w11_a_bad_certificate_gets_nothing(certificate: trustme.LeafCert, why: str) -> None:
+def test_nothing_is_sent_to_a_receiver_with_an_invalid_certificate(
+    certificate: trustme.LeafCert, why: str
+) -> None:
     with _tls_receiver(certificate) as (receiver, client):
         answer = client.post(b"{}", {})
         assert answer.status is None
@@ -217,7 +219,7 @@ def test_w11_a_bad_certificate_gets_nothing(certificate: trustme.LeafCert, why: 
         assert receiver.received == []
 
 
-def test_w11_no_plaintext_where_tls_is_asked_for() -> None:
+def test_an_https_url_never_falls_back_to_plain_http() -> None:
     receiver = Receiver()
     try:
         target = ssrf.parse_target(receiver.url.replace("http://", "https://"))
@@ -228,7 +230,7 @@ def test_w11_no_plaintext_where_tls_is_asked_for() -> None:
         receiver.close()
 
 
-def test_w12_secrets_stand_nowhere(
+def test_secrets_and_url_tokens_are_kept_out_of_the_logs(
     tenant: Tenant, receiver: Receiver, caplog: pytest.LogCaptureFixture
 ) -> None:
     """An error page that echoes its secret, and a token in the address: neither is kept or logged."""

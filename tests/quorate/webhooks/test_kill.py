@@ -1,4 +1,4 @@
-"""T01, W09: although workers are killed at random, every committed event is delivered, and no other.
+"""Although workers are killed at random, every committed event is delivered, and no other.
 
 Real worker processes on Postgres and Redis deliver to a real receiver while changes are committed and rolled
 back. Each SIGKILL comes during a delivery, after the receiver has read the request and before it responds.
@@ -125,7 +125,7 @@ def redis_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 @pytest.mark.story
 @pytest.mark.parametrize("kills", [50])
-def test_t01_w09_no_event_is_lost_or_invented_by_kills(
+def test_no_event_is_lost_or_invented_by_kills(
     tenant: Tenant, receiver: Receiver, redis_url: str, kills: int
 ) -> None:
     seed = random.randrange(2**32)

@@ -20,7 +20,7 @@ def attempt_counts() -> dict[str, float]:
     return {each.labels["result"]: each.value for each in samples if "result" in each.labels}
 
 
-def test_attempts_of_the_last_hour_up_to_a_bound(
+def test_the_metric_counts_a_bounded_number_of_attempts_from_the_last_hour(
     tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert attempt_counts() == {"success": 0, "failure": 0}

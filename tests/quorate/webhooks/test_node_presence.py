@@ -27,7 +27,7 @@ def sweep_twice() -> None:
     node_presence.announce_changes()
 
 
-def test_online_offline_and_back(tenant: Tenant) -> None:
+def test_each_change_between_online_and_offline_emits_one_event(tenant: Tenant) -> None:
     sweep_twice()
     assert presence_events() == []
     node_id = tenant.node_ids[0]
@@ -38,7 +38,7 @@ def test_online_offline_and_back(tenant: Tenant) -> None:
         assert presence_events() == [(what, node_id) for what in seen]
 
 
-def test_who_was_faster_has_announced_it(tenant: Tenant) -> None:
+def test_only_the_first_of_two_equal_presence_updates_reports_a_change(tenant: Tenant) -> None:
     node_id = tenant.node_ids[0]
     assert node_presence._update_presence(node_id, True)
     assert not node_presence._update_presence(node_id, True)
@@ -47,7 +47,9 @@ def test_who_was_faster_has_announced_it(tenant: Tenant) -> None:
     assert not NodePresence.objects.get().online
 
 
-def test_the_services_signer_concerns_those_who_use_it(tenant: Tenant, service_node: Node) -> None:
+def test_a_service_signer_presence_event_goes_to_the_organisation_that_uses_it(
+    tenant: Tenant, service_node: Node
+) -> None:
     Node.objects.filter(pk=service_node.pk).update(last_seen_at=timezone.now())
     sweep_twice()
     (event,) = OutboxEvent.objects.filter(type="quorate.node.online")

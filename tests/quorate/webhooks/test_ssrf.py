@@ -1,4 +1,4 @@
-"""W01, W02, SSRF protection: forbidden destinations are rejected, however their address is written."""
+"""SSRF protection: forbidden destinations are rejected, however their address is written."""
 
 import socket
 from typing import Any
@@ -95,7 +95,7 @@ def production(settings: Any) -> None:
 
 
 @pytest.mark.parametrize("url", FORBIDDEN + MISSHAPEN)
-def test_w01_refused_when_the_endpoint_is_made(production: None, url: str) -> None:
+def test_url_validation_refuses_forbidden_and_malformed_urls(production: None, url: str) -> None:
     with pytest.raises(ssrf.ForbiddenUrlError):
         ssrf.validate_url(url)
 
@@ -112,7 +112,7 @@ def test_w01_refused_when_the_endpoint_is_made(production: None, url: str) -> No
         ("https://8.8.8.8:9443/", "port 9443,"),
     ],
 )
-def test_w01_what_nothing_else_is_wrong_with(production: None, url: str, why: str) -> None:
+def test_a_url_with_a_single_defect_is_refused_with_that_reason(production: None, url: str, why: str) -> None:
     with pytest.raises(ssrf.ForbiddenUrlError, match=why):
         ssrf.validate_url(url)
 
@@ -128,14 +128,12 @@ def test_public_addresses_are_allowed(production: None, url: str) -> None:
 
 
 @pytest.mark.parametrize("url", [url for url in FORBIDDEN if "localhost" not in url])
-def test_w01_refused_when_it_is_sent(production: None, url: str) -> None:
+def test_a_forbidden_address_is_refused_again_at_delivery(production: None, url: str) -> None:
     with pytest.raises(ssrf.ForbiddenUrlError):
         ssrf.resolve(ssrf.parse_target(url))
 
 
-def test_w01_plain_http_goes_nowhere_but_to_this_machine(
-    production: None, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_plain_http_to_a_public_address_is_refused(production: None, monkeypatch: pytest.MonkeyPatch) -> None:
     """On any port, and wherever a name leads when it is sent."""
 
     def found(host: str, port: int, **_: Any) -> list[Any]:
@@ -148,7 +146,7 @@ def test_w01_plain_http_goes_nowhere_but_to_this_machine(
             ssrf.resolve(ssrf.parse_target(url))
 
 
-def test_w01_the_api_names_the_field(production: None, tenant: Tenant) -> None:
+def test_the_api_refuses_a_forbidden_url_and_names_the_field(production: None, tenant: Tenant) -> None:
     for url in (
         "https://169.254.169.254/",
         "https://2130706433/",
@@ -160,7 +158,7 @@ def test_w01_the_api_names_the_field(production: None, tenant: Tenant) -> None:
     assert not WebhookEndpoint.objects.exists()
 
 
-def test_listed_networks_are_allowed_and_redis_in_them_is_not(settings: Any) -> None:
+def test_allowlisted_networks_are_accepted_except_on_ports_such_as_redis_and_ssh(settings: Any) -> None:
     settings.QUORATE = django_settings.QUORATE | {"WEBHOOK_NETWORKS": ("10.1.0.0/16", "127.0.0.0/8")}
     ssrf.validate_url("https://10.1.2.3:9443/")
     ssrf.validate_url("http://127.0.0.1:3000/")
@@ -174,7 +172,7 @@ def test_listed_networks_are_allowed_and_redis_in_them_is_not(settings: Any) -> 
     "second",
     ["10.0.0.5", "127.0.0.1", "169.254.169.254", "::ffff:127.0.0.1"],
 )
-def test_w02_a_name_that_leads_elsewhere_by_now(
+def test_a_host_that_now_resolves_to_a_private_address_gets_no_delivery(
     production: None, tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch, second: str
 ) -> None:
     """Public when the endpoint was made, private when it is sent: one bad address is enough."""
@@ -200,7 +198,7 @@ def test_w02_a_name_that_leads_elsewhere_by_now(
     assert "not public" in Attempt.objects.get().failure_reason
 
 
-def test_w02_the_connection_goes_to_the_vetted_address(
+def test_the_connection_goes_to_the_vetted_address(
     tenant: Tenant, receiver: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The name is asked for once and the Host header still says it."""

@@ -78,7 +78,7 @@ def test_r30_a_backup_has_no_session_and_none_of_its_secrets(keyed: World) -> No
     assert keyed.store("a").sessions.not_closed() == []
 
 
-def test_n07_yesterdays_backup_is_quarantined_after_a_refresh_and_healed_by_the_next(keyed: World) -> None:
+def test_a_node_restored_from_before_a_refresh_is_quarantined_until_the_next_refresh(keyed: World) -> None:
     path = back_up(keyed)
     keyed.run(keyed.ask.refresh())
     restore_from(keyed, "a", path)
@@ -97,7 +97,7 @@ def test_n07_yesterdays_backup_is_quarantined_after_a_refresh_and_healed_by_the_
     assert keyed.store("a").shares.quarantine(VAULT) is None
 
 
-def test_d05_a_flipped_byte_anywhere_is_found_before_the_password_is_asked_for(keyed: World) -> None:
+def test_a_flipped_byte_anywhere_is_found_before_the_password_is_asked_for(keyed: World) -> None:
     path = back_up(keyed)
     data = path.read_bytes()
     codes = set()
@@ -110,7 +110,7 @@ def test_d05_a_flipped_byte_anywhere_is_found_before_the_password_is_asked_for(k
     assert codes == {"not_a_backup", "backup_damaged"}
 
 
-def test_n15_each_fault_of_a_backup_has_its_own_code(keyed: World, tmp_path: Path) -> None:
+def test_each_fault_of_a_backup_has_its_own_code(keyed: World, tmp_path: Path) -> None:
     path = back_up(keyed)
     data = path.read_bytes()
     assert error_code(path, parse_password("another password")) == "wrong_backup_password"
@@ -122,7 +122,7 @@ def test_n15_each_fault_of_a_backup_has_its_own_code(keyed: World, tmp_path: Pat
         file_format.read(tmp_path / "absent")
 
 
-def test_n15_a_label_taken_from_another_backup_does_not_open(keyed: World) -> None:
+def test_a_label_taken_from_another_backup_does_not_open(keyed: World) -> None:
     """Whoever can only write to the file cannot make it another vault's, epoch's or node's."""
     ours, theirs = back_up(keyed, "a"), back_up(keyed, "b")
     (_, line, sealed), other = ours.read_bytes().splitlines(), theirs.read_bytes().splitlines()[1]
@@ -142,7 +142,7 @@ def test_a_backup_is_private_and_never_overwritten(world: World) -> None:
     assert [each.name for each in world.folder.glob("*.partial")] == []
 
 
-def test_n14_a_full_disk_leaves_no_half_backup(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_leaves_no_half_backup(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     def full(descriptor: int) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
@@ -154,7 +154,7 @@ def test_n14_a_full_disk_leaves_no_half_backup(world: World, monkeypatch: pytest
     assert backup_records.load_backup_status(world.store("a")) == {"backup": None, "drill": None}
 
 
-def test_a_drill_starts_a_copy_wipes_it_and_is_noted(keyed: World) -> None:
+def test_a_restore_test_is_recorded_and_leaves_shares_and_files_unchanged(keyed: World) -> None:
     path, node = back_up(keyed), keyed.nodes["a"]
     shares, files = node.store.shares.all(), sorted(keyed.state("a").iterdir())
     label = backup_restore.run_restore_test(node, file_format.read(path), PASSWORD)
@@ -165,14 +165,14 @@ def test_a_drill_starts_a_copy_wipes_it_and_is_noted(keyed: World) -> None:
     assert noted["drill"]["time"] >= noted["backup"]["time"] == label.made_at
 
 
-def test_d06_no_drill_is_noted_without_the_password(world: World) -> None:
+def test_a_restore_test_with_a_wrong_password_fails_and_is_not_recorded(world: World) -> None:
     path, node = back_up(world), world.nodes["a"]
     with pytest.raises(NodeError, match="the password is wrong for"):
         backup_restore.run_restore_test(node, file_format.read(path), parse_password("forgotten for ever"))
     assert backup_records.load_backup_status(node.store)["drill"] is None
 
 
-def test_a_backup_from_before_a_refresh_is_called_superseded(keyed: World) -> None:
+def test_a_backup_from_before_a_refresh_fails_the_restore_test_as_superseded(keyed: World) -> None:
     path, foreign = back_up(keyed, "a"), back_up(keyed, "b")
     keyed.run(keyed.ask.refresh())
     node = keyed.nodes["a"]
@@ -184,14 +184,14 @@ def test_a_backup_from_before_a_refresh_is_called_superseded(keyed: World) -> No
     assert caught.value.code == "foreign_backup"
 
 
-def test_what_somebody_wrote_into_the_database_does_not_become_the_nodes_word(world: World) -> None:
+def test_a_backup_fails_if_a_pin_was_edited_in_the_database(world: World) -> None:
     world.store("a").database.execute("UPDATE pins SET kind = 'service'")
     with pytest.raises(NodeError) as caught:
         back_up(world)
     assert caught.value.code == "pin_tampered"
 
 
-def test_an_old_backup_fits_newer_software_and_a_newer_one_says_so(world: World) -> None:
+def test_an_older_backup_is_restored_and_a_newer_one_is_refused(world: World) -> None:
     saved, store = backup_contents(back_up(world)), open_store(world.folder / "restored")
     newer = replace(saved, tables={**saved.tables, "invented_later": []})
     with pytest.raises(NodeError, match="invented_later") as caught:

@@ -180,7 +180,7 @@ def test_the_next_backup_deletes_the_file_of_a_killed_backup_but_not_of_a_runnin
     assert sorted(tmp_path.glob(".*.partial")) == [running, other]
 
 
-def test_the_node_can_write_during_a_snapshot_which_does_not_see_it(signer, monkeypatch):
+def test_a_write_during_a_snapshot_succeeds_and_is_not_in_the_snapshot(signer, monkeypatch):
     read_rows = tables.read_rows
 
     def add_a_wallet_first(database):
@@ -194,7 +194,7 @@ def test_the_node_can_write_during_a_snapshot_which_does_not_see_it(signer, monk
         assert len(list(wallet_keys(node).usable())) == 8
 
 
-def test_the_rotation_notices_a_new_wallet_and_damage_in_the_last_part(signer, tmp_path, monkeypatch):
+def test_a_new_wallet_or_a_damaged_last_part_triggers_a_new_backup(signer, tmp_path, monkeypatch):
     folder, node, names = tmp_path / "backups", unlock_node(signer), iter(range(9))
     folder.mkdir()
     prefix = node.identity.node_id[:13]
@@ -217,7 +217,7 @@ def test_a_wallet_is_found_without_reading_the_others(signer):
             assert f"local_keys_by_{column}" in str(store.database.rows(sql))
 
 
-def test_a_backup_of_a_newer_format_says_so(signer):
+def test_a_backup_of_a_newer_format_is_refused_with_an_upgrade_hint(signer):
     path = back_up(signer)
     path.write_bytes(path.read_bytes().replace(b"quorate-backup/2", b"quorate-backup/3"))
     with pytest.raises(NodeError, match="upgrade quorate-signer"):

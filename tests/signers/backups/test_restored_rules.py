@@ -67,7 +67,7 @@ def test_the_rules_resume_after_the_longest_request_lifetime(keyed, monkeypatch)
         assert transfers.verdict(present_later(transfers, PAYMENT, delay)) == verdict
 
 
-def test_a_service_signer_is_exempt(make_world):
+def test_a_restore_does_not_suspend_the_rules_of_a_service_signer(make_world):
     world = make_world("a", "s", kinds={"s": "service"})
     for name, restored in (("a", True), ("s", False)):
         assert is_restored(restore_from(world, name, back_up(world, name)).store, now_ms()) == restored

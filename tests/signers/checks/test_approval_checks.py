@@ -44,7 +44,7 @@ def use_method(vault: VaultHistory, method: str) -> None:
         ("node", "passkey", ["Refresh"], False, set()),
     ],
 )
-def test_r10_r30_r33_the_ways_in_which_a_holder_may_approve(
+def test_r10_r30_r33_approval_methods_follow_from_the_card_the_rule_and_the_quarantine(
     vault: VaultHistory, action: str, method: str, passkey_alone: list[str], quarantined: bool, ways: set[str]
 ) -> None:
     if method != "node":
@@ -83,7 +83,9 @@ def test_r35_an_approval_returns_to_the_holder_if_the_rule_has_become_stricter(
     assert requests.decision_origin(refresh.intent.digest().hex(), vault.id("a")) == RULE
 
 
-def test_r35_that_holds_for_rules_of_version_1_too(vault: VaultHistory) -> None:
+def test_r35_a_rules_approval_is_refused_once_a_version_1_rule_has_become_stricter(
+    vault: VaultHistory,
+) -> None:
     start_refresh(vault, vault.refresh(), RULE, rules("auto", version=1))
     assert (
         refusal_code(

@@ -104,7 +104,7 @@ def test_r35_the_receiver_of_an_operation_is_the_vault_or_a_recipient_of_the_rul
     assert (decide(savings(function, 1001), LISTED) == "auto") == (function in ("withdraw", "redeem"))
 
 
-def test_r35_what_an_operation_leaves_open_fits_no_limit():
+def test_r35_an_operation_with_an_unknown_asset_amount_or_safe_matches_no_limit():
     no_asset = replace(BOOK, contracts=(replace(BOOK.contracts[1], asset=""),))
     assert "set the `asset` of contract" in decide(savings("deposit"), LISTED, no_asset)
     assert "100,000,000 base units of the contract's underlying" in describe(savings("deposit"), no_asset)[0]
@@ -182,7 +182,7 @@ def test_r35_calls_allow_no_payments_unless_the_rule_names_recipients():
     assert "payments to operations" in decide(supply(receiver=ACCOUNT), rule | {"to": ["payroll"]})
 
 
-def test_r35_the_value_and_the_fee_of_a_call_count():
+def test_r35_the_value_and_fee_of_a_call_count_towards_the_rules_limits():
     rule = with_entry(payable=True, suffix=True)
     assert decide(supply(value=ETH, suffix=b"tag"), rule) == "auto"
     assert "paying 2.004 ETH" in decide(supply(value=2 * ETH), rule)
@@ -319,7 +319,7 @@ def test_r35_nested_calls_must_be_listed_too():
     assert multicall(encode(entry["function"], [good])).startswith("no_rule")
 
 
-def test_r35_an_entry_overrides_the_built_in_reading_of_its_function():
+def test_r35_a_calls_entry_overrides_the_built_in_decoding_of_its_function():
     arguments = {"assets": "at most 5000000", "receiver": "vault"}
     entry = {
         "contract": "Savings",
@@ -570,7 +570,7 @@ def test_r35_a_login_rule_signs_logins_to_its_domains():
         (transaction(PAYEE), "anything other than logins"),
     ],
 )
-def test_r35_a_login_rule_signs_nothing_else(content, reason):
+def test_r35_a_login_rule_refuses_anything_but_a_login_to_its_domains(content, reason):
     assert reason in decide(content, LOGINS)
     assert verdict(batch_of(login(), content), LOGINS, book=BOOK).startswith("no_rule")
 

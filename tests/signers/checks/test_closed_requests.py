@@ -61,7 +61,7 @@ def test_r13_a_cancellation_ends_a_running_signature(keyed: World) -> None:
     assert request.ceremony.reason == "already_ended"
 
 
-def test_r10_approve_by_id_is_for_the_request_that_was_shown(keyed: World) -> None:
+def test_r10_approve_by_id_cannot_approve_another_request_that_reuses_the_id(keyed: World) -> None:
     shown = text_to_sign(keyed)
     keyed.sync("a")
     request_id = shown.intent.request_id
@@ -95,7 +95,7 @@ def test_r10_documents_that_the_intent_does_not_name_are_not_shown(keyed: World)
     assert keyed.command("a", "show", change.digest).output.startswith("This request cannot be displayed")
 
 
-def test_a_store_of_an_older_release_keeps_its_ids_and_ends(tmp_path) -> None:
+def test_migrating_an_older_store_keeps_request_ids_and_final_states(tmp_path) -> None:
     with closing(open_database(tmp_path)) as database:
         migrate(database, STEPS[:10])
         rows = [("d1", "1", "", "Cancelled"), ("d2", "2", "", "Failed"), ("d3", "3", "already_ended", "open")]

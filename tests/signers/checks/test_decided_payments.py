@@ -81,7 +81,7 @@ def test_a_rule_s_earlier_approval_is_not_used_after_the_holder_approved_the_sam
     assert request_status.waits_for_holder(world.store("a"), stored_record(world, by_rule))
 
 
-def test_a_rule_for_any_requester_is_unchanged_but_its_holder_is_told(keyed, monkeypatch):
+def test_a_rule_for_any_requester_approves_a_double_payment_but_notifies_the_holder(keyed, monkeypatch):
     transfers = Transfers(keyed, AUTO.replace('requesters = ["', 'requesters = ["*", "'))
     phone = NotificationInbox(keyed, monkeypatch)
     keyed.approve(transfers.present(PAYMENT), "a")
@@ -89,7 +89,7 @@ def test_a_rule_for_any_requester_is_unchanged_but_its_holder_is_told(keyed, mon
     assert ["POSSIBLE DOUBLE PAYMENT" in text for text in phone.news()] == [True]
 
 
-def test_two_ids_for_equal_payments_bring_no_notice(transfers, monkeypatch):
+def test_equal_payments_with_different_external_ids_cause_no_notification(transfers, monkeypatch):
     phone = NotificationInbox(transfers.world, monkeypatch)
     assert transfers.verdict(transfers.present(PAYMENT, transfers.create())) == "auto"
     assert transfers.verdict(transfers.present(NEXT_NONCE, transfers.create(external_id="inv-18"))) == "auto"
@@ -122,7 +122,7 @@ def test_a_payment_that_was_rejected_without_its_id_is_not_paid_by_rule(transfer
 
 
 @pytest.mark.parametrize("decision", ["approve", "reject"])
-def test_a_copy_that_another_key_signed_has_no_id_of_its_own(transfers, decision):
+def test_a_payment_already_decided_under_another_api_key_goes_to_the_holder(transfers, decision):
     world = transfers.world
     copy = client_signed_request(world, SECOND, ApiClient(2), external_id="inv-99")
     world.approve(copy, "a") if decision == "approve" else reject(world, copy)
@@ -158,7 +158,7 @@ def test_a_rejected_allowance_is_remembered_too(keyed):
     )
 
 
-def test_a_rejected_digest_says_nothing_about_other_digests(keyed):
+def test_a_rejected_digest_causes_a_warning_only_for_the_same_digest(keyed):
     first, same, other = (
         keyed.ask.sign(SignBatch("ed25519", "none", (BatchItem(bytes([n]) * 32),))) for n in (1, 1, 2)
     )
@@ -227,7 +227,9 @@ def test_a_veto_survives_compaction_and_a_restore(transfers, monkeypatch, with_i
 
 
 @pytest.mark.parametrize("after_a_rollback", [False, True])
-def test_the_decisions_of_an_older_release_get_their_facts(transfers, monkeypatch, after_a_rollback):
+def test_decisions_of_an_older_release_still_stop_automatic_approval_of_the_same_payment(
+    transfers, monkeypatch, after_a_rollback
+):
     world = transfers.world
     world.approve(transfers.present(PAYMENT), "a")
     twice = replace(PAYMENT, value=2 * PAYMENT.value)

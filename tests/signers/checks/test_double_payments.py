@@ -29,7 +29,7 @@ def is_warned(world: World, request: Request) -> bool:
     return found
 
 
-def test_an_equal_payment_that_is_still_approved(keyed: World) -> None:
+def test_a_payment_equal_to_one_that_is_still_approved_gets_a_warning(keyed: World) -> None:
     first = request_payment(keyed, 1)
     keyed.approve(first, "a")
     first.state = "Cancelled"
@@ -45,7 +45,7 @@ def test_an_equal_payment_that_is_still_approved(keyed: World) -> None:
 
 
 @pytest.mark.paired
-def test_an_equal_payment_whose_signature_the_coordinator_may_have_kept(keyed: World, monkeypatch) -> None:
+def test_a_payment_equal_to_one_signed_in_the_last_week_gets_a_warning(keyed: World, monkeypatch) -> None:
     first = request_payment(keyed, 1)
     sign(keyed, first, "a", "b")
     assert first.state == SUCCEEDED
@@ -72,7 +72,7 @@ def write_rule(world: World, action: str) -> None:
     (world.state("a") / "policy.toml").write_text(f"version = 2\n[[rule]]\n{rule}")
 
 
-def test_a_code_does_not_approve_a_double_payment(keyed: World, monkeypatch) -> None:
+def test_a_confirmation_code_cannot_approve_a_double_payment(keyed: World, monkeypatch) -> None:
     node, device, phone = keyed.nodes["a"], Authenticator(), NotificationInbox(keyed, monkeypatch)
     node.add_passkey(device.credential("blue key"))
     first, second = request_payment(keyed, 1), request_payment(keyed, 2)
@@ -88,7 +88,9 @@ def test_a_code_does_not_approve_a_double_payment(keyed: World, monkeypatch) -> 
 
 
 @pytest.mark.parametrize("action", ["auto", "passkey"])
-def test_the_holder_hears_of_a_double_payment_that_a_rule_approved(keyed: World, monkeypatch, action) -> None:
+def test_the_holder_is_notified_of_a_double_payment_that_a_rule_approved(
+    keyed: World, monkeypatch, action
+) -> None:
     device, phone = Authenticator(), NotificationInbox(keyed, monkeypatch)
     keyed.nodes["a"].add_passkey(device.credential("blue key"))
     write_rule(keyed, action)

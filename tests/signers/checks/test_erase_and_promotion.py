@@ -37,7 +37,9 @@ def test_an_approver_of_an_erase_ignores_an_earlier_promotion(vault: VaultHistor
     assert main_after(vault, "x", promotion) == SIGNING
 
 
-def test_a_group_can_be_promoted_after_an_erase_that_came_to_nothing(vault: VaultHistory) -> None:
+def test_a_promotion_is_accepted_only_if_it_is_later_than_an_approved_erase_of_its_group(
+    vault: VaultHistory,
+) -> None:
     erase = vault.erase(SIGNING)
     approve_on_node(vault, "a", erase)
     approved_at = vault.members["a"].store.requests.decisions(erase.intent.digest().hex())[0].time

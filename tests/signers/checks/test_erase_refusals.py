@@ -46,7 +46,7 @@ def test_r16_an_erase_retires_the_certified_set_of_its_target_and_nothing_else(v
     )
 
 
-def test_r16_the_coordinator_cannot_hide_that_the_last_recovery_group_goes(vault):
+def test_r16_an_erase_that_falsely_claims_a_remaining_recovery_group_is_refused(vault):
     older = vault.sets[SPARE].certificate.hash()
     vault.run(vault.refresh(SPARE), "fg")
     other = vault.run(vault.share_to("recovery-2", "xy", 2, "recovery"), "ab").certificate.hash()

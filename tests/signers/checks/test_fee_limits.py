@@ -50,7 +50,7 @@ def test_r35_unattended_payment_rules_have_a_default_fee_limit(rule):
     assert "a fee of up to 0.030000001 ETH in one transaction: the limit is 0.03 ETH" in said
 
 
-def test_r35_fee_limits_each_transaction_of_a_request():
+def test_r35_the_fee_limit_applies_to_each_transaction_of_a_request():
     rule, cent = PAYROLL | {"fee": {"ETH": "0.01"}}, ETH // 100
     assert verdict(evm_batch(transaction_with_fee(cent), transaction_with_fee(cent, nonce=8)), rule) == "auto"
     above = evm_batch(transaction_with_fee(GWEI), transaction_with_fee(cent + GWEI, nonce=8))
@@ -107,7 +107,7 @@ def test_a_rule_for_higher_fees_is_not_hidden_by_the_default():
         abi_call("setApprovalForAll(address,bool)", 9, 1),
     ],
 )
-def test_r35_per_day_counts_allowances(allowance):
+def test_r35_allowances_count_towards_the_daily_limit(allowance):
     rule = PAYROLL | {"per_day": {"USDC": "50000", "ETH": "1"}}
     earlier = intent("Sign", sign=evm_batch(transaction(USDC, allowance, nonce=1)))
     day = RuleInput(earlier, BOOK, MIDNIGHT - HOUR).payments
@@ -117,7 +117,7 @@ def test_r35_per_day_counts_allowances(allowance):
 
 @pytest.mark.paired
 @pytest.mark.parametrize(("first", "second"), [("passkey", "ask"), ("ask", "node")])
-def test_r35_per_day_holds_for_approvals_that_were_collected_first(keyed, first, second):
+def test_r35_the_daily_limit_also_applies_to_approvals_collected_in_advance(keyed, first, second):
     device, rule = Authenticator(), '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\n'
     node, limits = keyed.nodes["a"], 'to = ["*"]\nmost = { ETH = "1" }\nper_day = { ETH = "1" }\n'
     node.add_passkey(device.credential("blue key"))

@@ -75,7 +75,7 @@ def test_r35_fill_gaps_approves_nothing_but_empty_transactions(keyed):
 
 
 @pytest.mark.paired
-def test_r35_fillers_burn_no_more_than_per_day(keyed):
+def test_r35_gap_filler_fees_cannot_exceed_the_daily_limit(keyed):
     # Each filler may cost 0.00084 ETH.
     transfers = Transfers(keyed, FILLING.replace('"9"', '"0.001"'))
     both = [transfers.present(replace(transfers.empty, nonce=nonce)) for nonce in (7, 8)]
@@ -148,7 +148,7 @@ def test_r35_the_last_check_stops_a_race_between_a_filler_and_a_payment(keyed, o
         ({"types": ["Refresh"], "fill_gaps": True}, 3, 'whose `types` include "Sign"'),
     ],
 )
-def test_fill_gaps_is_validated(entries, version, message):
+def test_an_invalid_fill_gaps_rule_is_refused(entries, version, message):
     with pytest.raises(NodeError, match=message):
         rules(entries, version=version)
 

@@ -38,7 +38,7 @@ def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> Non
     assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "unknown_policy"
 
 
-def test_r12_policies_follow_one_another_in_order(vault: VaultHistory) -> None:
+def test_r12_policy_changes_are_accepted_only_in_order(vault: VaultHistory) -> None:
     for lifetime in (3_600_000, 7_200_000, 2 * 3_600_000 + 1):
         record_governance_change(vault, vault.decide(vault.change_policy(request_lifetime=lifetime), *"ab"))
     refresh = vault.refresh()
@@ -59,33 +59,35 @@ def test_r12_an_unknown_policy_is_refused(vault: VaultHistory) -> None:
     ("names", "why"),
     [("a", "one approval"), ("ax", "a stranger's"), ("de", "another group's"), ("", "none")],
 )
-def test_r12_a_policy_that_main_has_not_approved(vault: VaultHistory, names: str, why: str) -> None:
+def test_r12_a_policy_change_without_enough_main_group_approvals_is_refused(
+    vault: VaultHistory, names: str, why: str
+) -> None:
     record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=3), *names))
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree", why
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
-def test_r12_a_rejection_approves_nothing(vault: VaultHistory) -> None:
+def test_r12_a_rejection_does_not_count_as_an_approval_of_a_policy_change(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     record_governance_change(vault, vault.decide(vault.decide(proposal, "a"), "b", decision=REJECT))
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
-def test_r12_approvals_of_another_change(vault: VaultHistory) -> None:
+def test_r12_a_policy_change_with_the_approvals_of_another_change_is_refused(vault: VaultHistory) -> None:
     approved = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     other = replace(vault.change_policy(required_approvals=4), decisions=approved.decisions)
     record_governance_change(vault, other)
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
-def test_r12_approvals_after_the_expiry(vault: VaultHistory) -> None:
+def test_r12_a_policy_change_approved_after_its_expiry_is_refused(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     short = proposal.but(expires=proposal.intent.not_before + 500)
     record_governance_change(vault, vault.decide(short, *"ab"))
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
 
 
-def test_r12_a_new_policy_names_the_one_before(vault: VaultHistory) -> None:
+def test_r12_a_new_policy_with_a_wrong_predecessor_vault_or_hash_is_refused(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     assert proposal.new_policy is not None
     orphan = replace(proposal.new_policy, predecessor=b"")
@@ -102,7 +104,7 @@ def test_r12_a_new_policy_names_the_one_before(vault: VaultHistory) -> None:
 
 
 @pytest.mark.parametrize("field", ["intent", "manifest", "source_manifest", "policy", "new_policy"])
-def test_r12_a_governance_change_with_a_text_that_is_not_its_own(vault: VaultHistory, field: str) -> None:
+def test_r12_a_governance_change_with_a_replaced_document_is_refused(vault: VaultHistory, field: str) -> None:
     record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=3), *"ab"))
     text: dict[str, Any] = {field: "{}"}
     damaged = replace(vault.decrees[0], **text)
@@ -112,7 +114,7 @@ def test_r12_a_governance_change_with_a_text_that_is_not_its_own(vault: VaultHis
     )
 
 
-def test_r12_a_policy_that_a_roster_of_strangers_approved(vault: VaultHistory) -> None:
+def test_r12_a_policy_change_approved_by_an_uncertified_roster_is_refused(vault: VaultHistory) -> None:
     """The set is the certified one of Main, the roster beside it names x and y as its holders."""
     strangers = vault.manifest(MAIN, "xy", 2, "main", 1)
     proposal = vault.change_policy(required_approvals=2, erase_grace=0)
@@ -130,7 +132,7 @@ def promote_signing_group(vault: VaultHistory) -> None:
     record_governance_change(vault, vault.decide(vault.change_role(SIGNING, old_main="signing"), *"abde"))
 
 
-def test_r16_the_promoted_group_is_main(vault: VaultHistory) -> None:
+def test_r16_after_a_promotion_only_the_promoted_group_acts_as_main(vault: VaultHistory) -> None:
     promote_signing_group(vault)
     before = vault.share_to("signing-2", "xy", 2)
     assert refusal_code(RefusalError, lambda: vault.judge("x", before)) == "source_not_main"
@@ -143,7 +145,7 @@ def test_r16_the_promoted_group_is_main(vault: VaultHistory) -> None:
     assert vault.judge("d", now).voter
 
 
-def test_r16_both_groups_approve(vault: VaultHistory) -> None:
+def test_r16_a_role_change_needs_enough_approvals_from_both_groups(vault: VaultHistory) -> None:
     for names in ("ab", "de", "ade", "abd"):
         vault.decrees = [vault.decree(vault.decide(vault.change_role(SIGNING), *names))]
         assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree", names
@@ -156,7 +158,7 @@ def test_r16_a_lost_main_group_is_replaced_by_the_recovery_group(vault: VaultHis
     assert vault.anchor("d").main_group_id == SIGNING
 
 
-def test_r16_a_recovery_group_that_became_main_recovers_nothing(vault: VaultHistory) -> None:
+def test_r16_a_recovery_group_that_became_main_cannot_start_a_recovery(vault: VaultHistory) -> None:
     record_governance_change(vault, vault.decide(vault.change_role(SPARE), *"abfg"))
     recovery = vault.recover_into("main-2", "fgx", 2)
     assert refusal_code(RefusalError, lambda: vault.judge("f", recovery)) == "source_not_recovery"
@@ -173,7 +175,7 @@ def test_r16_the_next_set_may_carry_the_new_role(vault: VaultHistory) -> None:
     assert vault.judge("a", old.with_manifest(replace(old.manifest, role="signing"))).voter
 
 
-def test_r16_each_governance_change_counts_once(vault: VaultHistory) -> None:
+def test_r16_a_replayed_governance_change_is_not_applied_again(vault: VaultHistory) -> None:
     """Signing becomes Main and Main becomes Main again; the first decree alone does not come back."""
     promote_signing_group(vault)
     back = vault.change_role(MAIN, source=SIGNING)
@@ -224,7 +226,7 @@ def test_a_pinned_anchor_may_be_newer_than_the_governance_changes(vault: VaultHi
     assert vault.anchor("y").main_group_id == SIGNING
 
 
-def test_r16_a_governance_change_of_another_vault(vault: VaultHistory) -> None:
+def test_r16_a_governance_change_of_another_vault_is_refused(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab").but(vault_id="vault-2")
     record_governance_change(vault, proposal)
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "bad_decree"
@@ -233,7 +235,7 @@ def test_r16_a_governance_change_of_another_vault(vault: VaultHistory) -> None:
 # what a hostile coordinator makes of old signatures
 
 
-def test_r13_a_vote_that_was_taken_back_does_not_count(vault: VaultHistory) -> None:
+def test_r13_a_withdrawn_approval_does_not_count_for_a_governance_change(vault: VaultHistory) -> None:
     """Node a approved, then withdrew; the coordinator shows the approval all the same."""
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     record_governance_change(vault, proposal)
@@ -243,7 +245,9 @@ def test_r13_a_vote_that_was_taken_back_does_not_count(vault: VaultHistory) -> N
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
-def test_r13_a_vote_that_a_passkey_took_back_does_not_count(vault: VaultHistory) -> None:
+def test_r13_an_approval_withdrawn_by_passkey_does_not_count_for_a_governance_change(
+    vault: VaultHistory,
+) -> None:
     """Node a knows that b's holder withdrew by passkey; the coordinator shows the approval all the same."""
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     record_governance_change(vault, proposal)
@@ -255,7 +259,7 @@ def test_r13_a_vote_that_a_passkey_took_back_does_not_count(vault: VaultHistory)
     assert vault.anchor("a").policy_hash != vault.policy.hash()
 
 
-def test_r9_a_governance_change_counts_whoever_gave_every_signature_that_its_card_asks_for(
+def test_r9_an_approver_counts_only_with_every_signature_that_its_card_requires(
     vault: VaultHistory,
 ) -> None:
     """Holder b has to use a passkey as well; what does not count stands before what does."""
@@ -279,7 +283,9 @@ def test_r9_a_governance_change_counts_whoever_gave_every_signature_that_its_car
 
 
 @pytest.mark.parametrize("source", [MAIN, SPARE])
-def test_r16_the_promoted_group_does_not_vote_for_main(vault: VaultHistory, source: str) -> None:
+def test_r16_the_promoted_groups_approvals_do_not_replace_those_of_the_source_group(
+    vault: VaultHistory, source: str
+) -> None:
     """Holders of the promoted group, named as eligible, are no holders of the group that decides."""
     proposal = vault.change_role(SIGNING, source=source).but(eligible=vault.ids("de"))
     record_governance_change(vault, vault.decide(proposal, *"de"))
@@ -287,7 +293,7 @@ def test_r16_the_promoted_group_does_not_vote_for_main(vault: VaultHistory, sour
     assert vault.anchor("a").main_group_id == MAIN
 
 
-def test_r12_former_holders_decide_nothing(vault: VaultHistory) -> None:
+def test_r12_a_policy_change_approved_by_former_holders_is_refused(vault: VaultHistory) -> None:
     """Nodes b and c were replaced and hold nothing; together they were enough once."""
     former = vault.change_policy(required_approvals=2, erase_grace=0)
     vault.run(vault.reshare("axy", 2, replaces={"b": "x", "c": "y"}), "ab")
@@ -306,7 +312,7 @@ def refusal_reason(vault: VaultHistory, name: str, proposal: Proposal) -> str:
     return caught.value.message.partition(":")[0]
 
 
-def test_r12_another_group_does_not_decide_the_policy(vault: VaultHistory) -> None:
+def test_r12_a_policy_change_approved_by_a_non_main_group_is_refused(vault: VaultHistory) -> None:
     """Both holders of the signing group approve, as its own certificate allows."""
     held = vault.sets[SIGNING]
     proposal = replace(
@@ -337,7 +343,7 @@ def test_r16_former_holders_do_not_become_the_main_group(vault: VaultHistory) ->
     assert vault.anchor("x").main_group_id == MAIN
 
 
-def test_r26_a_recovery_takes_the_place_of_the_present_main_group_only(vault: VaultHistory) -> None:
+def test_r26_a_recovery_of_a_former_main_group_does_not_replace_the_current_one(vault: VaultHistory) -> None:
     """Its holders had not heard that Signing is Main by now."""
     promote_signing_group(vault)
     vault.judge("d", vault.refresh(SIGNING))
@@ -348,14 +354,14 @@ def test_r26_a_recovery_takes_the_place_of_the_present_main_group_only(vault: Va
     assert vault.anchor("d").main_group_id == SIGNING
 
 
-def test_r12_a_node_counts_the_approvals_that_it_knows(vault: VaultHistory) -> None:
+def test_r12_an_approval_that_the_node_has_already_stored_still_counts(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     vault.members["a"].store.requests.add_decision(proposal.decisions[0], OPERATOR)
     record_governance_change(vault, proposal)
     assert vault.judge("a", vault.refresh()).voter
 
 
-def test_r16_an_old_change_of_main_does_not_come_back(vault: VaultHistory) -> None:
+def test_r16_a_role_change_older_than_the_pinned_anchor_is_not_applied_again(vault: VaultHistory) -> None:
     """Signing becomes Main, then Main is Main again. Nodes y and x pin what holds after the one and the
     other, and are shown everything, or the first alone, again and again."""
     promote_signing_group(vault)
@@ -377,7 +383,7 @@ def pin_anchor_from(vault: VaultHistory, giver: str, name: str) -> None:
     vault.give_anchor(giver, name)
 
 
-def test_r28_nothing_is_made_from_a_set_that_was_retired(vault: VaultHistory) -> None:
+def test_r28_a_retired_share_set_is_refused_as_source_and_as_target(vault: VaultHistory) -> None:
     """Node c was lost and the key recovered into another group. While the old shares wait to be erased, a
     Refresh of the old group, which a rule may approve, would give c a share that nothing retires."""
     recovery = vault.recover_into("main-2", "abx", 2)

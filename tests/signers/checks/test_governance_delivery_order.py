@@ -57,7 +57,9 @@ def test_changes_by_former_holders_need_the_proof_that_the_new_holders_act_under
     assert vault.anchor("d").policy_hash == vault.policy.hash()
 
 
-def test_a_higher_threshold_needs_that_proof_too(vault: VaultHistory) -> None:
+def test_a_change_from_before_a_threshold_increase_is_accepted_only_with_later_proof(
+    vault: VaultHistory,
+) -> None:
     change = change_policy(vault)
     reshare = run(vault, vault.reshare("abc", 3), "ab")
     assert refusal_code(RefusalError, lambda: deliver(vault, change)) == "bad_decree"
@@ -123,7 +125,9 @@ def test_a_promotion_is_accepted_if_a_group_has_other_holders_and_its_new_role(
     assert vault.anchor("f").main_group_id == SIGNING
 
 
-def test_a_holder_who_withdrew_follows_once_the_others_have_moved_on(vault: VaultHistory) -> None:
+def test_a_holder_who_withdrew_accepts_a_policy_change_once_a_later_change_builds_on_it(
+    vault: VaultHistory,
+) -> None:
     proposal = vault.change_policy(erase_grace=1)
     approve_on_node(vault, "a", proposal)
     withdraw(vault, "a", proposal)
@@ -194,7 +198,7 @@ def test_an_approver_of_an_erase_of_the_new_main_group_can_accept_the_recovery(v
     assert vault.anchor("a").main_group_id == "new-main"
 
 
-def test_the_command_accepts_only_a_change_that_the_node_lacks(keyed) -> None:
+def test_changes_accept_takes_only_a_governance_change_that_is_not_yet_applied(keyed) -> None:
     change, refresh = withdrawable_change(keyed, required_approvals=3), keyed.ask.refresh()
     keyed.approve(change, "a", "b")
     keyed.nodes["a"].withdraw(stored_record(keyed, change), "it was reported as failed")
@@ -209,7 +213,7 @@ def test_the_command_accepts_only_a_change_that_the_node_lacks(keyed) -> None:
     assert "already_applied" in keyed.command("a", "changes", "accept", change.digest.upper(), "--yes").output
 
 
-def test_the_command_accepts_a_stored_recovery(make_world) -> None:
+def test_changes_accept_records_the_acceptance_of_a_stored_recovery(make_world) -> None:
     world = make_world(*"abfgx")
     world.keygen("ab")
     world.run(world.ask.share_to("spare", "fg", role="recovery"))
@@ -240,7 +244,7 @@ def test_a_recovery_into_a_new_group_confirms_a_change_and_replaces_the_old_sets
     assert anchors.is_retired(VAULT, MAIN, 2)
 
 
-def test_a_confirmed_change_still_needs_its_approvals_and_other_requests_hide_no_proof(
+def test_a_confirmed_change_needs_its_approvals_and_unrelated_requests_are_ignored(
     vault: VaultHistory,
 ) -> None:
     change = change_policy(vault)
@@ -266,7 +270,7 @@ def test_the_promoted_group_s_approvers_do_not_count_towards_a_higher_threshold(
     assert refusal_code(RefusalError, lambda: deliver(vault, promotion)) == "bad_decree"
 
 
-def test_a_rival_set_of_the_known_epoch_decides_nothing(vault: VaultHistory) -> None:
+def test_a_promotion_approved_by_a_conflicting_set_of_the_known_epoch_is_refused(vault: VaultHistory) -> None:
     old_set = vault.sets[MAIN]
     run(vault, vault.refresh().with_manifest(vault.manifest(MAIN, "abc", 2, "signing", 2)), "ab")
     vault.sets[MAIN] = old_set

@@ -135,7 +135,7 @@ def test_r36_a_node_does_not_join_a_group_with_the_same_id_in_another_vault(worl
     assert world.store("a").anchors.groups(HOSTILE) == [HOSTILE_MAIN]
 
 
-def test_r36_a_certificate_alone_binds_a_group_id(world):
+def test_r36_a_stored_certificate_blocks_reuse_of_its_group_id_in_another_vault(world):
     world.keygen("xy")
     node, certificate = world.nodes["a"], world.mailbox.groups[GROUP].certificate
     node.store.anchors.trust(certificate, HOSTILE, node.data_key, group_id=GROUP)

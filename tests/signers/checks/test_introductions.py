@@ -50,7 +50,7 @@ def is_accepted(*words: SignedIntroduction, source: Manifest = MAIN, revoked: tu
     return NEW.node_id in found
 
 
-def test_r5_as_many_holders_as_can_sign_introduce_a_node() -> None:
+def test_r5_a_node_introduced_by_t_holders_is_accepted() -> None:
     assert is_accepted(make_introduction("alice"), make_introduction("bob"))
 
 
@@ -75,17 +75,19 @@ def test_r5_as_many_holders_as_can_sign_introduce_a_node() -> None:
         ),
     ],
 )
-def test_r5_no_other_word_counts(other: list[SignedIntroduction]) -> None:
+def test_r5_a_node_with_fewer_than_t_valid_introductions_is_not_accepted(
+    other: list[SignedIntroduction],
+) -> None:
     assert not is_accepted(make_introduction("alice"), *other)
 
 
-def test_r6_the_word_of_a_replaced_holder_counts_no_more() -> None:
+def test_r6_an_introduction_by_a_replaced_holder_does_not_count() -> None:
     assert not is_accepted(
         make_introduction("alice"), make_introduction("bob"), revoked=(card("bob").node_id,)
     )
 
 
-def test_r1_the_services_own_nodes_introduce_nobody() -> None:
+def test_r1_an_introduction_by_a_service_signer_does_not_count() -> None:
     holders = (MAIN.holders[0], replace(MAIN.holders[1], kind="service"), MAIN.holders[2])
     source = replace(MAIN, holders=holders)
     target = replace(MAIN, holders=(*MAIN.holders[:2], NEW))
@@ -112,7 +114,9 @@ def deliver_introductions(vault: VaultHistory, name: str, proposal: Proposal, *b
 
 
 @pytest.mark.slow
-def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: VaultHistory) -> None:
+def test_r5_a_node_accepts_introductions_in_place_of_pins_only_if_its_rules_allow_it(
+    vault: VaultHistory,
+) -> None:
     proposal = vault.share_to("signing-2", "cx", 2)
     remove_pins(vault, "c", "x")
     remove_pins(vault, "x", *"abc")
@@ -149,7 +153,7 @@ def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: Va
 
 
 @pytest.mark.slow
-def test_r5_a_node_introduces_only_whom_its_operator_has_pinned(vault: VaultHistory) -> None:
+def test_r5_a_node_introduces_only_the_nodes_that_it_has_pinned(vault: VaultHistory) -> None:
     proposal = vault.share_to("signing-2", "xy", 2)
     digest = proposal.intent.digest().hex()
     remove_pins(vault, "a", "y")
@@ -172,7 +176,7 @@ def test_r5_a_node_introduces_only_whom_its_operator_has_pinned(vault: VaultHist
 
 
 @pytest.mark.slow
-def test_r6_a_node_that_is_to_be_replaced_has_no_say_in_who_comes(vault: VaultHistory) -> None:
+def test_r6_an_introduction_by_the_node_being_replaced_does_not_count(vault: VaultHistory) -> None:
     kept = vault.reshare("abx", 2)
     lost = kept.but(replaces=vault.replaced({"c": "x"}))
     remove_pins(vault, "b", "x")
@@ -183,7 +187,7 @@ def test_r6_a_node_that_is_to_be_replaced_has_no_say_in_who_comes(vault: VaultHi
 
 
 @pytest.mark.slow
-def test_the_rules_that_join_writes_have_a_line_for_it(tmp_path: Path) -> None:
+def test_uncommenting_the_line_in_the_example_rules_enables_introductions(tmp_path: Path) -> None:
     run_ok(tmp_path / "n", "init")
     rules = Path(local_policy.__file__).with_name("policy.example.toml").read_text()
     (tmp_path / "n" / "policy.toml").write_text(rules)

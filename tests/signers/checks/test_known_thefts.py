@@ -73,13 +73,15 @@ def unanimous_refusal(world: World, batch: SignBatch) -> tuple[str, str]:
     ],
     ids=["foreign code", "a module"],
 )
-def test_a_safe_is_not_given_away(keyed: World, theft: dict[str, Any], why: str) -> None:
+def test_typed_data_that_could_take_over_a_safe_is_refused(
+    keyed: World, theft: dict[str, Any], why: str
+) -> None:
     code, message = unanimous_refusal(keyed, typed_data_batch(theft))
     assert code == "gives_account_away"
     assert f"{why} and all its assets" in message
 
 
-def test_nor_by_a_transaction_that_hands_it_in(keyed: World) -> None:
+def test_an_exec_transaction_call_that_could_take_over_a_safe_is_refused(keyed: World) -> None:
     fields = (0, b"\xde\xad\xbe\xef", 1, 0, 0, 0, 0, 0, b"signatures")
     execute = "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)"
     message = transaction(bytes.fromhex(OWNER_TEXT[2:]), abi_call(execute, int(THIEF, 16), *fields))
@@ -87,13 +89,13 @@ def test_nor_by_a_transaction_that_hands_it_in(keyed: World) -> None:
     assert unanimous_refusal(keyed, SignBatch("ecdsa", "keccak256", (item,)))[0] == "gives_account_away"
 
 
-def test_only_a_rule_for_what_nobody_can_judge_signs_it() -> None:
+def test_a_rule_that_allows_blind_signing_matches_a_safe_takeover() -> None:
     rule = {"types": ["Sign"], "vaults": ["*"], "action": "ask", "bare_digests": True}
     rules = parse_policy({"version": 2, "rule": [rule]}, "https://quorate.example")
     assert rules.rule_for(RuleInput(intent("Sign", sign=typed_data_batch(THEFT)))).bare_digests
 
 
-def test_what_is_shown_is_what_is_signed(keyed: World) -> None:
+def test_signing_items_that_do_not_match_the_displayed_payload_are_refused(keyed: World) -> None:
     """The harmless one beside the digest of the other."""
     shown = typed_data_batch(SHOWN)
     code, message = unanimous_refusal(keyed, replace(shown, items=typed_data_batch(THEFT).items))
@@ -101,7 +103,7 @@ def test_what_is_shown_is_what_is_signed(keyed: World) -> None:
 
 
 @pytest.mark.parametrize("hash", ["keccak256", "none"])
-def test_a_hidden_digest_is_no_payment(keyed: World, hash: str) -> None:
+def test_a_typed_data_digest_without_its_payload_is_refused_as_blind_signing(keyed: World, hash: str) -> None:
     (item,) = typed_data_batch(THEFT).items
     hidden = item if hash == "keccak256" else replace(item, message=hash_message("keccak256", item.message))
     code, message = unanimous_refusal(keyed, SignBatch("ecdsa", hash, (hidden,)))
@@ -109,7 +111,7 @@ def test_a_hidden_digest_is_no_payment(keyed: World, hash: str) -> None:
     assert "the request needs blind signing" in message
 
 
-def test_nor_one_in_the_name_of_a_safe(keyed: World) -> None:
+def test_a_safe_message_that_may_be_a_digest_is_refused(keyed: World) -> None:
     """What a contract signs as its own (ERC-1271) is the digest of something else."""
     code, message = unanimous_refusal(keyed, typed_data_batch(safe_message(b"d" * 32)))
     assert code == "gives_account_away"
@@ -123,7 +125,7 @@ def test_nor_one_in_the_name_of_a_safe(keyed: World) -> None:
     } == {ASK}
 
 
-def test_bitcoins_go_to_whom_people_see_and_have_no_false_amount(keyed: World) -> None:
+def test_a_psbt_with_a_swapped_recipient_or_a_false_input_amount_is_refused(keyed: World) -> None:
     request = keyed.ask.sign(typed_data_batch(SHOWN))
     root = request.intent.expected[0].extended()
 
@@ -183,7 +185,7 @@ STRANGERS = {
 
 
 @pytest.mark.parametrize(("document", "said"), STRANGERS.values(), ids=STRANGERS)
-def test_a_stranger_is_named_whatever_the_site_says(
+def test_every_node_shows_an_unknown_beneficiary_and_asks_its_holder(
     keyed: World, document: dict[str, Any], said: str
 ) -> None:
     request = request_signature(keyed, typed_data_batch(document))
@@ -195,7 +197,7 @@ def test_a_stranger_is_named_whatever_the_site_says(
 
 
 @pytest.mark.parametrize("document", [document for document, _ in STRANGERS.values()], ids=STRANGERS)
-def test_a_rule_that_asks_nobody_lets_no_stranger_take_anything(
+def test_a_version_1_auto_rule_refuses_typed_data_for_an_unknown_beneficiary(
     keyed: World, document: dict[str, Any]
 ) -> None:
     rule = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"\n'
@@ -217,7 +219,7 @@ action = "auto"
 
 
 @pytest.mark.slow
-def test_a_rule_pays_payroll_and_nobody_else(world: World) -> None:
+def test_a_rule_for_one_recipient_approves_payments_only_to_that_recipient(world: World) -> None:
     """Whom the vault's book calls so."""
     world.ask.policy = vault_policy(book=WITH_SAFE)
     world.run(world.open_request(policy=world.ask.policy))

@@ -77,7 +77,7 @@ def test_a_rule_may_name_its_organisations(world: World) -> None:
     assert verdict(world) == ("ask", "")
 
 
-def test_the_first_rule_that_fits_decides(world: World) -> None:
+def test_the_first_matching_rule_decides(world: World) -> None:
     text = (
         ASK_POLICY.replace('["*"]', f'["{VAULT}"]')
         + "minimum_threshold = 3\n"
@@ -98,7 +98,7 @@ def test_r11_auto_is_refused_for_everything_but_a_refresh_and_signing(type: str)
 
 
 @pytest.mark.parametrize("type", ["Refresh", "Sign"])
-def test_r11_what_gives_no_shares_may_be_automatic(type: str) -> None:
+def test_r11_refresh_and_sign_rules_may_be_automatic(type: str) -> None:
     rule = RULE | {"types": [type], "action": "auto"}
     assert local_policy.parse_policy({"version": 1, "rule": [rule]}, REMOTE).rules[0].action == "auto"
 
@@ -111,7 +111,7 @@ def test_r11_the_demo_works_on_loopback_only(url: str) -> None:
 
 
 @pytest.mark.parametrize("url", [LOOPBACK, "http://localhost:8000", "http://[::1]:8000"])
-def test_r11_the_demo_lifts_the_ban_on_loopback(url: str) -> None:
+def test_r11_demo_mode_allows_otherwise_forbidden_auto_rules_on_loopback(url: str) -> None:
     rules = local_policy.parse_policy({"version": 1, "demo": True, "rule": [RULE | {"action": "auto"}]}, url)
     assert rules.demo
     assert rules.rules[0].action == "auto"
@@ -123,7 +123,7 @@ def test_r11_a_demo_policy_moved_to_a_remote_coordinator_allows_nothing(world: W
     assert verdict(world) == ("refused", "no_rule")
 
 
-def test_r11_the_demo_announces_itself(world: World, caplog: pytest.LogCaptureFixture) -> None:
+def test_r11_demo_mode_logs_one_warning(world: World, caplog: pytest.LogCaptureFixture) -> None:
     (world.state("a") / "policy.toml").write_text(DEMO_POLICY)
     world.sync("a")
     world.sync("a")
@@ -172,13 +172,15 @@ def test_r11_the_demo_announces_itself(world: World, caplog: pytest.LogCaptureFi
         ),
     ],
 )
-def test_a_bad_file_names_the_entry(document: dict[str, Any], named: str) -> None:
+def test_an_invalid_rules_file_is_refused_with_the_name_of_the_entry(
+    document: dict[str, Any], named: str
+) -> None:
     code, message = code_and_message(document)
     assert code == "bad_policy"
     assert named in message
 
 
-def test_r5_others_introduce_nodes_only_where_the_operator_lets_them() -> None:
+def test_r5_introductions_are_allowed_only_for_the_vaults_that_the_rules_list() -> None:
     for named, lets in (([], False), ([OTHER], True), (["*"], True), ([OTHER.replace("7", "8")], False)):
         rules = local_policy.parse_policy({"version": 2, "introductions": named, "rule": [PAY]}, REMOTE)
         assert rules.allows_introductions(OTHER) is lets
@@ -257,7 +259,7 @@ def test_keys_and_schemes_that_a_rule_does_not_name_are_not_signed_with() -> Non
         f"\ufeff{OTHER}",
     ],
 )
-def test_an_id_is_one_id_however_it_is_typed(text: str) -> None:
+def test_different_spellings_of_an_id_in_a_rule_are_normalized(text: str) -> None:
     rule = RULE | {"vaults": [text], "organisations": [text]}
     (read,) = local_policy.parse_policy({"version": 1, "rule": [rule]}, REMOTE).rules
     assert (read.vaults, read.organisations) == ((OTHER,), (OTHER,))
@@ -265,7 +267,7 @@ def test_an_id_is_one_id_however_it_is_typed(text: str) -> None:
 
 @pytest.mark.parametrize("entry", ["vaults", "organisations"])
 @pytest.mark.parametrize("text", ["Treasury", OTHER[:-1], f"{OTHER}0", "all"])
-def test_a_name_is_no_id(entry: str, text: str) -> None:
+def test_a_rule_with_an_invalid_vault_or_organisation_id_is_refused(entry: str, text: str) -> None:
     """Else the rule would fit nothing, and the next one decide."""
     code, message = code_and_message({"version": 1, "rule": [RULE | {entry: ["*", text]}]})
     assert code == "bad_policy"
@@ -278,7 +280,7 @@ def idle(*rules: dict[str, Any], organisation: str = "") -> dict[int, str]:
     )
 
 
-def test_rules_that_can_never_fit_are_named() -> None:
+def test_rules_that_can_never_match_are_reported() -> None:
     one = {"vaults": [OTHER]}
     assert idle(RULE | one, RULE) == {}
     assert "earlier rules already match" in idle(RULE, RULE | one)[1]
@@ -302,14 +304,14 @@ def test_rules_that_can_never_fit_are_named() -> None:
         ({}, {"bare_digests": True}),
     ],
 )
-def test_a_narrow_rule_for_signing_stands_before_the_wide_one(
+def test_a_narrow_signing_rule_after_a_wider_one_is_reported_as_unreachable(
     narrow: dict[str, Any], wide: dict[str, Any]
 ) -> None:
     assert idle(SIGN | narrow, SIGN | wide) == {}
     assert idle(SIGN | wide, SIGN | narrow).keys() == {1}
 
 
-def test_rules_that_people_really_have() -> None:
+def test_rules_files_with_uppercase_ids_or_a_byte_order_mark_are_accepted() -> None:
     capitals = require("inputs/policy-vault-id-upper-case.toml")
     with_mark, request = require("inputs/policy-utf8-bom.toml"), require("inputs/request-good.json")
     asked = Intent.parse(canonical_bytes(json.loads(request.read_text())["intent"]))
@@ -364,7 +366,7 @@ def test_a_changed_file_is_read_again_and_refused_requests_are_judged_again(worl
 # R17
 
 
-def test_r17_a_delay_passes_before_anybody_agrees(world: World) -> None:
+def test_r17_a_request_cannot_be_approved_until_the_rules_delay_has_passed(world: World) -> None:
     path = world.state("a") / "policy.toml"
     path.write_text(DEMO_POLICY + "delay = 3600\n")
     assert verdict(world) == ("refused", "delayed")
@@ -386,7 +388,7 @@ def test_r17_a_delay_passes_before_anybody_agrees(world: World) -> None:
     assert node.store.requests.own_decision(record.digest, node.identity.node_id) is not None
 
 
-def test_r17_the_delay_counts_from_the_first_sight(world: World) -> None:
+def test_r17_the_delay_counts_from_when_the_node_first_received_the_request(world: World) -> None:
     path = world.state("a") / "policy.toml"
     path.write_text(ASK_POLICY + "delay = 3600\n")
     assert verdict(world) == ("refused", "delayed")
@@ -401,7 +403,7 @@ def test_r17_the_delay_counts_from_the_first_sight(world: World) -> None:
     assert world.store("a").requests.all()[0].verdict == "ask"
 
 
-def test_r17_what_nobody_could_read_does_not_count(world: World) -> None:
+def test_r17_the_delay_does_not_run_while_the_request_is_hidden_from_the_holder(world: World) -> None:
     """The coordinator asks the node to start a request that it keeps from the operator until the delay has
     passed."""
     path = world.state("a") / "policy.toml"
@@ -427,7 +429,7 @@ def test_r17_what_nobody_could_read_does_not_count(world: World) -> None:
         assert [(each.digest, each.code) for each in store.requests.all()] == [(request.digest, "delayed")]
 
 
-def test_r34_a_rule_that_asks_nobody_signs_no_typed_data() -> None:
+def test_r34_a_version_1_auto_rule_signs_typed_data_only_with_bare_digests() -> None:
     """It was written when there was none, and a permit is worth as much as a payment."""
     payload = SignPayload("evm-typed", encode_document(permit()), (0,))
     signing = intent(

@@ -27,7 +27,7 @@ def lift(world: World, *freezes, **changes):
     return request
 
 
-def test_a_freeze_that_the_approvers_never_saw_stays(keyed: World) -> None:
+def test_a_freeze_that_the_policy_change_does_not_name_stays_active(keyed: World) -> None:
     seen, hidden = frozen_by(keyed, "a"), frozen_by(keyed, "c")
     keyed.nodes["c"].updates.accept_freeze(seen)
     keyed.approve(lift(keyed, seen), "a", "b")
@@ -49,7 +49,7 @@ def test_a_holder_s_earlier_freezes_are_lifted_with_the_named_one_but_no_later_o
     assert [keyed.store(name).freezes.active(VAULT) for name in "abc"] == [[], [], [third]]
 
 
-def test_the_approver_is_told_which_freezes_are_lifted(keyed: World) -> None:
+def test_the_description_lists_the_freezes_that_are_lifted(keyed: World) -> None:
     request = lift(keyed, frozen_by(keyed, "a"), frozen_by(keyed, "c"), required_approvals=3)
     for text in renderings(keyed, request):
         assert "LIFTS A FREEZE: Your node froze" in text
@@ -73,7 +73,9 @@ def test_a_lifted_freeze_cannot_be_replayed_to_a_node_that_missed_it_or_was_rest
 @pytest.mark.parametrize(
     ("version", "named", "by_code"), [(3, False, True), (4, False, False), (4, True, True)]
 )
-def test_version_4_rules_ask_on_the_node_for_the_older_form(keyed: World, version, named, by_code) -> None:
+def test_version_4_rules_need_node_approval_for_a_policy_change_without_named_freezes(
+    keyed: World, version, named, by_code
+) -> None:
     request = (lift if named else change_policy)(keyed, required_approvals=3)
     keyed.sync("a")
     rules = parse_policy(
@@ -83,7 +85,9 @@ def test_version_4_rules_ask_on_the_node_for_the_older_form(keyed: World, versio
     assert checked.by_code == by_code
 
 
-def test_only_a_new_policy_change_has_the_field(keyed: World) -> None:
+def test_the_lifts_field_is_valid_only_in_a_new_format_policy_change_dated_after_the_freeze(
+    keyed: World,
+) -> None:
     change = lift(keyed, frozen_by(keyed, "a")).intent
     assert Intent.parse(change.encode()) == change
     refresh = replace(keyed.ask.refresh().intent, min_software=NAMED_FREEZES_SINCE, lifts=change.lifts)

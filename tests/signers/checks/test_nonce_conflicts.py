@@ -15,7 +15,7 @@ def payment_batch(value: int, nonce: int = 7) -> SignBatch:
     return SignBatch("ecdsa", "keccak256", (BatchItem(transaction(PAYEE, value=value, nonce=nonce)),))
 
 
-def test_a_payment_for_a_nonce_that_was_signed_for_is_said_to_replace_it(keyed: World) -> None:
+def test_a_payment_that_reuses_a_signed_nonce_is_shown_as_a_replacement(keyed: World) -> None:
     """By what the node itself has signed, not by the coordinator's word."""
     first, second = keyed.ask.sign(payment_batch(10**18)), keyed.ask.sign(payment_batch(0))
     other = keyed.ask.sign(payment_batch(10**18, nonce=8))

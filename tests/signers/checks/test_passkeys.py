@@ -62,7 +62,9 @@ def test_r7_a_card_change_is_a_new_version_and_reaches_the_coordinator(
     assert logged_codes(passkey_world) == ["card_changed", "card_changed"]
 
 
-def test_r7_what_a_card_cannot_be(passkey_world: World, device: Authenticator) -> None:
+def test_r7_invalid_card_changes_and_a_fifth_passkey_are_refused(
+    passkey_world: World, device: Authenticator
+) -> None:
     node = passkey_world.nodes["a"]
     text = device.credential("blue key").fingerprint().hex()
     acts: dict[str, Callable[[], object]] = {
@@ -98,7 +100,7 @@ def test_r7_a_card_may_not_be_rolled_back(passkey_world: World) -> None:
     assert stored_record(passkey_world, stale, "a").code == "own_card_mismatch"
 
 
-def test_r7_two_cards_of_one_version_are_no_card(passkey_world: World) -> None:
+def test_r7_two_different_cards_with_the_same_version_are_refused(passkey_world: World) -> None:
     passkey_world.open_request()
     passkey_world.sync()
     unsigned = replace(passkey_world.card("a"), method="both")
@@ -112,7 +114,9 @@ def test_r7_two_cards_of_one_version_are_no_card(passkey_world: World) -> None:
 # counting
 
 
-def test_r9_a_key_is_made_with_both_signatures(passkey_world: World, device: Authenticator) -> None:
+def test_r9_a_keygen_starts_only_after_both_the_node_and_the_passkey_approve(
+    passkey_world: World, device: Authenticator
+) -> None:
     request = passkey_world.open_request()
     passkey_world.approve(request)
     assert not request.ceremonies
@@ -131,9 +135,7 @@ def test_r7_without_the_passkey_no_node_takes_part(passkey_world: World) -> None
         assert stored_record(passkey_world, request, name).code == "missing_approval"
 
 
-def test_p02_p05_p10_p11_forged_votes_are_refused_by_every_node(
-    passkey_world: World, device: Authenticator
-) -> None:
+def test_forged_votes_are_refused_by_every_node(passkey_world: World, device: Authenticator) -> None:
     request, other = passkey_world.open_request(), passkey_world.request()
     passkey_world.approve(request)
     good = vote(passkey_world, request, device)
@@ -158,7 +160,7 @@ def test_p02_p05_p10_p11_forged_votes_are_refused_by_every_node(
             assert start_code(passkey_world, request, decisions, name) == code, (name, code)
 
 
-def test_p09_a_reject_replayed_as_an_approve_is_refused(passkey_world: World, device: Authenticator) -> None:
+def test_a_reject_replayed_as_an_approve_is_refused(passkey_world: World, device: Authenticator) -> None:
     request = passkey_world.open_request()
     passkey_world.approve(request)
     turned = replace(vote(passkey_world, request, device, decision="reject"), decision="approve")
@@ -167,9 +169,7 @@ def test_p09_a_reject_replayed_as_an_approve_is_refused(passkey_world: World, de
 
 
 @pytest.mark.slow
-def test_p11_a_passkey_that_its_holder_took_off_counts_no_more(
-    passkey_world: World, device: Authenticator
-) -> None:
+def test_a_vote_by_a_removed_passkey_is_refused(passkey_world: World, device: Authenticator) -> None:
     """The set in use lists it still; b has seen a's newer card in a request for another group."""
     key_gen = passkey_world.open_request()
     passkey_world.mailbox.vote(key_gen, vote(passkey_world, key_gen, device))
@@ -187,7 +187,9 @@ def test_p11_a_passkey_that_its_holder_took_off_counts_no_more(
         assert start_code(passkey_world, request, decisions, name) == "former_credential", name
 
 
-def test_p11_only_a_later_card_takes_a_passkey_off(passkey_world: World, device: Authenticator) -> None:
+def test_a_passkey_counts_as_removed_only_if_a_newer_card_lacks_it(
+    passkey_world: World, device: Authenticator
+) -> None:
     """The request may list a newer one than this node has seen."""
     request = passkey_world.request()
     cards, good = holder_cards(request.manifest, None), vote(passkey_world, request, device)
@@ -202,7 +204,7 @@ def test_p11_only_a_later_card_takes_a_passkey_off(passkey_world: World, device:
 # following
 
 
-def test_r10_by_default_a_passkey_decides_nothing_alone(passkey_world: World, device: Authenticator) -> None:
+def test_r10_a_passkey_alone_does_not_approve_by_default(passkey_world: World, device: Authenticator) -> None:
     request = passkey_world.open_request()
     passkey_world.sync()
     passkey_world.mailbox.vote(request, vote(passkey_world, request, device))
@@ -213,7 +215,9 @@ def test_r10_by_default_a_passkey_decides_nothing_alone(passkey_world: World, de
     assert request.state == "succeeded"
 
 
-def test_r10_where_the_node_says_so_a_passkey_is_enough(passkey_world: World, device: Authenticator) -> None:
+def test_r10_a_passkey_alone_approves_if_the_node_rules_allow_it(
+    passkey_world: World, device: Authenticator
+) -> None:
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     request = passkey_world.open_request()
     passkey_world.approve(request, "b", "c")
@@ -224,7 +228,7 @@ def test_r10_where_the_node_says_so_a_passkey_is_enough(passkey_world: World, de
     assert request.state == "succeeded"
 
 
-def test_r10_a_pushed_vote_is_verified_and_followed_without_a_sync(passkey_world, device):
+def test_r10_a_valid_pushed_passkey_vote_makes_the_node_approve_without_a_sync(passkey_world, device):
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     request = passkey_world.open_request()
     passkey_world.sync("a")
@@ -236,7 +240,7 @@ def test_r10_a_pushed_vote_is_verified_and_followed_without_a_sync(passkey_world
         assert (event.needs_sync, node.has_more) == (False, False)
 
 
-def test_r10_a_vote_that_waited_for_a_pin_is_followed_without_a_sync(passkey_world, device):
+def test_r10_a_passkey_vote_takes_effect_without_a_sync_once_the_missing_pin_is_added(passkey_world, device):
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     passkey_world.store("a").pins.remove(passkey_world.node_id("b"))
     request = passkey_world.open_request()
@@ -272,7 +276,7 @@ def test_r30_a_passkey_alone_decides_nothing_on_a_quarantined_node(
     assert stored_decision(passkey_world, request) is not None
 
 
-def test_r10_a_passkey_decides_alone_only_where_the_card_asks_for_it(
+def test_r10_a_passkey_alone_approves_only_if_the_cards_method_is_passkey(
     passkey_world: World, device: Authenticator
 ) -> None:
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
@@ -287,7 +291,7 @@ def test_r10_a_passkey_decides_alone_only_where_the_card_asks_for_it(
 
 
 @pytest.mark.parametrize("text", [PASSKEY_ALONE_POLICY, AUTO])
-def test_r10_both_always_waits_for_the_operator(
+def test_r10_method_both_always_waits_for_approval_on_the_node(
     passkey_world: World, device: Authenticator, text: str
 ) -> None:
     passkey_world.nodes["a"].set_method("both")
@@ -305,7 +309,7 @@ def test_r10_both_always_waits_for_the_operator(
 @pytest.mark.parametrize(
     "changes", [{"origin": "https://evil.example"}, {"flags": PRESENT}, {"device": Authenticator()}]
 )
-def test_p11_a_vote_that_does_not_count_is_not_followed(
+def test_an_invalid_passkey_vote_does_not_make_the_node_approve(
     passkey_world: World, device: Authenticator, changes: dict[str, Any]
 ) -> None:
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
@@ -333,7 +337,7 @@ def test_p11_a_vote_that_does_not_count_is_not_followed(
     assert stored_decision(passkey_world, request) is not None
 
 
-def test_a_vote_that_its_node_cannot_follow_any_more_is_answered(
+def test_a_passkey_vote_on_a_request_that_now_fails_the_checks_gets_a_refusal(
     passkey_world: World, device: Authenticator
 ) -> None:
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
@@ -348,7 +352,7 @@ def test_a_vote_that_its_node_cannot_follow_any_more_is_answered(
 
 
 @pytest.mark.slow
-def test_p11_a_passkey_that_was_taken_off_since_its_vote_is_not_followed(
+def test_a_stored_vote_is_ignored_once_its_passkey_has_been_removed(
     passkey_world: World, device: Authenticator
 ) -> None:
     """The vote was good when it came; the node's rules let passkeys decide only after it was lost."""
@@ -385,7 +389,7 @@ def test_votes_that_do_not_count_are_forgotten_with_their_request(passkey_world:
     assert votes.get(request.digest, passkey_world.node_id("a")) is None
 
 
-def test_p05_an_expired_vote_is_not_followed(passkey_world: World, device: Authenticator) -> None:
+def test_an_expired_vote_is_not_followed(passkey_world: World, device: Authenticator) -> None:
     write_policies(passkey_world, PASSKEY_ALONE_POLICY, "a")
     request = passkey_world.open_request(expires=now_ms() + 30_000)
     passkey_world.sync()
@@ -398,7 +402,9 @@ def test_p05_an_expired_vote_is_not_followed(passkey_world: World, device: Authe
     assert (kept_vote.code, stored_decision(passkey_world, request)) == ("expired", None)
 
 
-def test_p02_shown_one_request_and_asked_for_another(passkey_world: World, device: Authenticator) -> None:
+def test_a_passkey_vote_obtained_for_another_request_than_shown_approves_neither(
+    passkey_world: World, device: Authenticator
+) -> None:
     """A lying page has the person sign for B; the words that the node prints are B's, and it asks."""
     shown = passkey_world.open_request(description="Pay the rent")
     meant = passkey_world.open_request(
@@ -416,7 +422,9 @@ def test_p02_shown_one_request_and_asked_for_another(passkey_world: World, devic
     assert "wrong_challenge" in logged_codes(passkey_world)
 
 
-def test_r13_a_rejection_binds_the_holders_node_at_once(passkey_world: World, device: Authenticator) -> None:
+def test_r13_a_passkey_rejection_makes_the_holders_node_reject_at_once(
+    passkey_world: World, device: Authenticator
+) -> None:
     request = passkey_world.open_request()
     passkey_world.approve(request)
     passkey_world.mailbox.vote(
@@ -430,7 +438,9 @@ def test_r13_a_rejection_binds_the_holders_node_at_once(passkey_world: World, de
         passkey_world.nodes["a"].approve(stored_record(passkey_world, request))
 
 
-def test_r13_a_rejection_binds_every_node_that_sees_it(passkey_world: World, device: Authenticator) -> None:
+def test_r13_a_passkey_rejection_blocks_the_start_even_if_an_approval_follows(
+    passkey_world: World, device: Authenticator
+) -> None:
     request = passkey_world.open_request()
     passkey_world.approve(request)
     rejected = vote(passkey_world, request, device, decision="reject", reason="not mine")
@@ -441,7 +451,9 @@ def test_r13_a_rejection_binds_every_node_that_sees_it(passkey_world: World, dev
     assert start_code(passkey_world, request, [*request.shown_decisions(), approved.to_json()]) == "rejected"
 
 
-def test_r13_a_rejection_by_another_passkey_binds_nobody(passkey_world: World, device: Authenticator) -> None:
+def test_r13_a_rejection_by_an_unknown_passkey_is_ignored(
+    passkey_world: World, device: Authenticator
+) -> None:
     request = passkey_world.open_request()
     forged = vote(passkey_world, request, Authenticator(), decision="reject", reason="not mine")
     checks, digest = passkey_world.nodes["b"].checks, request.intent.digest()
@@ -450,7 +462,7 @@ def test_r13_a_rejection_by_another_passkey_binds_nobody(passkey_world: World, d
     assert checks.record_vetoes(request.manifest, None, digest, passkeys=[taken_back, taken_back]) is True
 
 
-def test_r13_p15_a_withdrawal_takes_the_nodes_approval_back(
+def test_r13_a_passkey_withdrawal_withdraws_the_nodes_approval(
     passkey_world: World, device: Authenticator
 ) -> None:
     request = passkey_world.open_request()

@@ -78,7 +78,7 @@ def test_r12_an_earlier_approval_by_a_rule_is_not_used_after_the_change(auto_pay
     assert request.ceremony.reason == "not_automatic"
 
 
-def test_r12_a_stricter_policy_binds_votes_and_requesters_at_once(keyed: World) -> None:
+def test_r12_a_pending_stricter_policy_applies_to_votes_and_requesters_at_once(keyed: World) -> None:
     approve_and_withhold(keyed, change_policy(keyed, required_approvals=3), "a", "b")
     sign(keyed, request := text_to_sign(keyed), "a", "b")
     assert request.ceremony.reason == "pending_change"
@@ -141,7 +141,7 @@ def test_r16_a_group_that_is_retired_during_a_signature_sends_no_share(make_worl
     assert "source_retired" in logged_codes(world)
 
 
-def test_r12_a_shorter_lifetime_binds_at_once(keyed: World, monkeypatch) -> None:
+def test_r12_a_pending_shorter_request_lifetime_applies_at_once(keyed: World, monkeypatch) -> None:
     approve_and_withhold(keyed, change_policy(keyed, request_lifetime=60_000), "a")
     request = text_to_sign(keyed)
     keyed.sync("a")
@@ -174,7 +174,7 @@ def test_r12_only_the_holder_lifts_the_restriction_of_a_failed_change(
     assert stored_decision(auto_paying_world, request) is not None
 
 
-def test_r12_the_holder_hears_of_a_change_that_expires_unverified(keyed: World, monkeypatch) -> None:
+def test_r12_the_holder_is_notified_of_a_change_that_expires_unverified(keyed: World, monkeypatch) -> None:
     approve_and_withhold(keyed, change_policy(keyed, required_approvals=3), "a", "b")
     phone = NotificationInbox(keyed, monkeypatch)
     assert phone.news() == []
@@ -184,7 +184,7 @@ def test_r12_the_holder_hears_of_a_change_that_expires_unverified(keyed: World, 
     assert phone.news() == []
 
 
-def test_r12_only_the_same_change_ends_a_restriction(keyed: World) -> None:
+def test_r12_a_pending_change_is_cleared_only_when_an_identical_change_takes_effect(keyed: World) -> None:
     stricter, failed, retried = (change_policy(keyed, **each) for each in ({"required_approvals": 3}, {}, {}))
     for request in (stricter, failed):
         keyed.approve(request, "a")
@@ -229,7 +229,7 @@ def test_r12_a_change_is_in_force_when_no_signing_quorum_can_avoid_it(with_signi
 
 
 @pytest.mark.slow
-def test_r12_a_group_that_only_other_nodes_know_is_not_overlooked(make_world) -> None:
+def test_r12_a_group_that_only_other_nodes_know_is_reported_as_an_enforcement_gap(make_world) -> None:
     world = make_world(*"abcde")
     world.keygen("abc")
     only_main = world.mailbox.policies(world.mailbox.policy_statements[world.node_id("a")]).groups
@@ -287,7 +287,7 @@ def run_without_last_round(world: World, request: Request, names: str) -> None:
 
 
 @pytest.mark.slow
-def test_r12_a_group_that_is_hidden_from_its_dealers_is_not_overlooked(make_world) -> None:
+def test_r12_a_change_is_not_in_force_until_a_group_hidden_from_its_dealers_confirms_it(make_world) -> None:
     world = make_world(*"abde")
     world.keygen("ab")
     run_without_last_round(world, world.ask.share_to("signing", "de"), "ab")
@@ -301,7 +301,7 @@ def test_r12_a_group_that_is_hidden_from_its_dealers_is_not_overlooked(make_worl
 
 
 @pytest.mark.slow
-def test_r12_former_holders_count_until_they_know_that_they_were_replaced(make_world) -> None:
+def test_r12_a_change_is_not_in_force_until_former_holders_know_that_they_were_replaced(make_world) -> None:
     world = make_world(*"abxy")
     world.keygen("ab")
     run_without_last_round(world, world.ask.reshare("xy"), "ab")

@@ -44,7 +44,7 @@ def test_a_statement_counts_if_its_holder_enforces_the_policy_or_has_left_the_se
     assert find_enforcement_gaps(statement("alice"), [HELD], [ROSTER], [other]) == gaps
 
 
-def test_the_end_of_another_group_does_not_stop_this_one() -> None:
+def test_a_statement_that_another_group_is_retired_does_not_close_an_enforcement_gap() -> None:
     other = statement("bob", **OLD_POLICY, **knows(2, "other", retired=True))
     assert TOO_FEW in find_enforcement_gaps(statement("alice"), [HELD], [ROSTER], [other])
 
@@ -68,6 +68,6 @@ def test_every_known_share_set_needs_a_roster_with_its_holders(known, gaps) -> N
     assert find_enforcement_gaps(statement("alice"), [known], [ROSTER], [statement("bob")]) == gaps
 
 
-def test_the_holders_of_a_former_epoch_must_confirm_too() -> None:
+def test_an_unconfirmed_former_epoch_is_reported_as_an_enforcement_gap() -> None:
     (gap,) = find_enforcement_gaps(statement("alice", **knows(3)), [HELD], [ROSTER], [])
     assert "in its former epoch 2" in gap

@@ -43,7 +43,9 @@ def test_a_policy_must_allow_the_next_policy_change(vault: VaultHistory) -> None
     )
 
 
-def test_a_group_that_decides_needs_as_many_holders_as_the_policy_requires(vault: VaultHistory) -> None:
+def test_a_main_or_recovery_group_with_fewer_holders_than_required_approvals_is_refused(
+    vault: VaultHistory,
+) -> None:
     require_three(vault)
     for name, proposal in (
         ("a", vault.reshare("ab", 2)),
@@ -60,20 +62,20 @@ def test_a_group_that_decides_needs_as_many_holders_as_the_policy_requires(vault
     assert vault.judge("a", vault.share_to("signing-2", "xy", 2)).voter
 
 
-def test_a_first_key_needs_them_too(tmp_path) -> None:
+def test_a_keygen_with_fewer_holders_than_required_approvals_is_refused(tmp_path) -> None:
     vault = VaultHistory(tmp_path, "ab")
     vault.policy = replace(POLICY, required_approvals=3)
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.key_gen("ab"))) == LOCKS
     vault.close()
 
 
-def test_a_pending_policy_counts_too(vault: VaultHistory) -> None:
+def test_a_reshare_to_fewer_holders_than_a_pending_policy_requires_is_refused(vault: VaultHistory) -> None:
     approve_on_node(vault, "a", vault.change_policy(required_approvals=3))
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.reshare("ab", 2))) == LOCKS
     assert vault.judge("b", vault.reshare("ab", 2)).voter
 
 
-def test_a_node_that_main_needs_is_not_replaced_in_another_group_first(vault: VaultHistory) -> None:
+def test_replacing_a_node_in_another_group_is_refused_if_main_needs_its_vote(vault: VaultHistory) -> None:
     vault.run(vault.share_to("signing-2", "acd", 2), "ab")
 
     def replace_node(old: str):
@@ -97,7 +99,7 @@ def test_all_holders_can_change_a_policy_that_requires_more_than_all(vault: Vaul
     assert vault.judge("a", vault.sign()).voter
 
 
-def test_a_first_policy_that_allows_no_change_is_an_alarm(world) -> None:
+def test_a_first_policy_that_allows_no_policy_change_cannot_be_approved_by_code(world) -> None:
     """Earlier releases allowed such a vault, but its holders must know."""
     for creators, by_code in ((POLICY.creators, True), ({"KeyGen": ("robot",)}, False)):
         policy = vault_policy(creators=creators, export_approvals=2 * by_code)

@@ -160,7 +160,7 @@ def test_a_double_payment_needs_an_approval_that_can_still_be_used_or_was_used(s
     assert "took part in signing that request. Both" in warning
 
 
-def test_a_transaction_that_replaces_the_earlier_one_is_no_double_payment(store) -> None:
+def test_a_transaction_that_replaces_the_earlier_one_is_not_a_double_payment(store) -> None:
     approve(store, pay(1), state="Failed")
     faster = transaction(PAYEE, value=ETH, nonce=1).replace(
         (40 * 10**9).to_bytes(5), (50 * 10**9).to_bytes(5)
@@ -169,14 +169,14 @@ def test_a_transaction_that_replaces_the_earlier_one_is_no_double_payment(store)
     assert "reports it as Failed" in find_double_payments(store, pay(2))[0]
 
 
-def test_the_same_bytes_are_no_double_payment_on_a_chain_without_nonces(store) -> None:
+def test_the_same_bytes_are_not_a_double_payment_on_a_chain_without_nonces(store) -> None:
     first, again = (pay(each, sign=SignBatch("ed25519", "none", (BatchItem(TOKENS),))) for each in (1, 2))
     approve(store, first)
     assert store.approved_payments.find_equal(again, now_ms(), 1)
     assert find_double_payments(store, again) == []
 
 
-def test_more_than_three_double_payments_are_counted(store) -> None:
+def test_the_warning_names_three_double_payments_and_counts_the_rest(store) -> None:
     for nonce in range(5):
         approve(store, pay(nonce))
     *named, rest = find_double_payments(store, pay(9))
@@ -230,7 +230,7 @@ def test_a_pending_change_names_exactly_the_changed_entries_that_a_request_uses(
     assert changed_names(store, pay(1, SENDER), FULL_BOOK) == []
 
 
-def test_a_pending_address_book_that_the_node_lacks_may_change_any_name(store) -> None:
+def test_a_missing_pending_address_book_is_reported_as_unreadable_changed_entries(store) -> None:
     change_book(store, FULL_BOOK, attached=False)
     assert changed_names(store, pay(1), BOOK) == ["entries that this node cannot read"]
 
@@ -338,7 +338,7 @@ def test_a_snapshot_has_the_main_group_if_another_group_replaces_one_of_its_hold
     assert main(SIGNING, "d") is main(MAIN, "c") is None
 
 
-def test_a_node_without_an_anchor_has_a_snapshot_of_a_replacement_too(lone, store) -> None:
+def test_a_reshare_snapshot_has_no_main_group_if_the_node_has_no_anchor(lone, store) -> None:
     assert take_snapshot(store, lone.data_key, request("Reshare"), rules()).main is None
 
 
@@ -354,13 +354,13 @@ def test_a_veto_marks_each_payment_and_each_message_whatever_its_fee_and_nonce(s
     assert not any(decided(store, signing(each)) for each in (b"\0\2", b"Another text", usdc_transfer()))
 
 
-def test_a_holder_accepts_one_change_and_no_other(store) -> None:
+def test_accepting_one_governance_change_does_not_accept_another(store) -> None:
     decision_facts.record_acceptance(store, intent("RoleChange").digest().hex())
     accepted = [decision_facts.is_accepted(store, intent(type)) for type in ("RoleChange", "PolicyChange")]
     assert accepted == [True, False]
 
 
-def test_equal_payments_of_two_api_keys_may_be_one_payment(store) -> None:
+def test_equal_payments_from_two_api_keys_are_flagged_as_a_double_payment(store) -> None:
     approve(store, first := pay(1))
     identify(store, first, "inv-16", requester="cd" * 32)
     identify(store, second := pay(2))
@@ -403,7 +403,7 @@ def test_facts_and_indexed_payments_keep_their_first_time_and_expire(store) -> N
         (b"I owe you nothing", 0),
     ],
 )
-def test_payments_calls_and_operations_with_an_amount_have_a_key_and_fees_have_none(message, count) -> None:
+def test_payments_and_calls_get_a_double_payment_key_but_fees_do_not(message, count) -> None:
     asked = pay(1, sign=evm_batch(message))
     assert len(payment_keys(asked, asked.decoded_payloads[0])) == count
 

@@ -86,22 +86,22 @@ def test_r8_a_missing_field_is_refused(world: World, field: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"v":1,"v":1}', '{"a":"\\ud800"}', " {}"])
-def test_15_text_that_is_no_canonical_intent_is_refused(world: World, text: str) -> None:
+def test_an_intent_that_is_not_canonical_json_is_refused(world: World, text: str) -> None:
     assert tampered_text(world, world.request(), "intent", lambda _: text) == "bad_intent"
 
 
-def test_newer_software_is_asked_for(world: World) -> None:
+def test_a_request_with_a_newer_or_malformed_min_software_is_refused(world: World) -> None:
     assert reported_refusal(world, world.request(min_software="99.0.0")) == "software_too_old"
     assert reported_refusal(world, world.request(min_software="soon")) == "bad_intent"
 
 
-def test_unknown_protocol_and_curves(world: World) -> None:
+def test_an_unknown_protocol_or_an_invalid_curve_list_is_refused(world: World) -> None:
     assert reported_refusal(world, world.request(protocol="keygen/2")) == "unknown_protocol"
     assert reported_refusal(world, world.request(curves=())) == "bad_curves"
     assert reported_refusal(world, world.request(curves=("ed25519", "secp256k1"))) == "bad_curves"
 
 
-def test_a_key_of_one_curve(world: World) -> None:
+def test_a_keygen_for_a_single_curve_is_accepted(world: World) -> None:
     request = world.open_request(curves=("ed25519",))
     world.sync("a")
     assert [(each.digest, each.verdict) for each in world.store("a").requests.all()] == [
@@ -109,7 +109,7 @@ def test_a_key_of_one_curve(world: World) -> None:
     ]
 
 
-def test_another_organisation(world: World) -> None:
+def test_a_request_of_another_organisation_is_refused(world: World) -> None:
     request = world.request(manifest=world.manifest(organisation_id="org-2"))
     assert reported_refusal(world, request) == "other_organisation"
 
@@ -117,7 +117,7 @@ def test_another_organisation(world: World) -> None:
 # manifest
 
 
-def test_12_a_manifest_that_the_intent_does_not_name(world: World) -> None:
+def test_a_manifest_that_the_intent_does_not_name_is_refused(world: World) -> None:
     request = world.request()
     other = world.manifest(threshold=3)
     code = tampered_text(world, request, "manifest", lambda _: other.encode().decode())
@@ -133,7 +133,7 @@ def test_12_a_manifest_that_the_intent_does_not_name(world: World) -> None:
     ],
     ids=str,
 )
-def test_a_manifest_that_is_none(world: World, value: Any) -> None:
+def test_a_malformed_manifest_is_refused_and_not_stored(world: World, value: Any) -> None:
     """Whatever the coordinator shows, the node refuses it and goes on."""
     if "signing_key" in str(value):
         value = {"holders": [{"card": {"node_id": world.node_id("b"), **value["holders"][0]["card"]}}]}
@@ -154,7 +154,9 @@ def test_a_manifest_that_is_none(world: World, value: Any) -> None:
         ({"threshold": 3}, "threshold_mismatch"),
     ],
 )
-def test_intent_and_manifest_disagree(world: World, changes: Answers, code: str) -> None:
+def test_a_manifest_that_disagrees_with_the_intent_is_refused(
+    world: World, changes: Answers, code: str
+) -> None:
     other = world.manifest(**changes)
     request = world.request()
     request.manifest = other
@@ -164,7 +166,7 @@ def test_intent_and_manifest_disagree(world: World, changes: Answers, code: str)
     assert reported_refusal(world, request) == code
 
 
-def test_fewer_participants_than_the_intent_says(world: World) -> None:
+def test_a_manifest_with_fewer_participants_than_the_intent_is_refused(world: World) -> None:
     request = world.request()
     request.manifest = world.manifest(["a", "b"])
     target = replace(request.intent.target, manifest_hash=request.manifest.hash())
@@ -172,12 +174,12 @@ def test_fewer_participants_than_the_intent_says(world: World) -> None:
     assert reported_refusal(world, request) == "participants_mismatch"
 
 
-def test_key_gen_is_for_a_main_group_at_epoch_1(world: World) -> None:
+def test_a_keygen_is_refused_unless_it_is_for_a_main_group_at_epoch_1(world: World) -> None:
     assert reported_refusal(world, world.request(manifest=world.manifest(role="recovery"))) == "wrong_role"
     assert reported_refusal(world, world.request(manifest=world.manifest(epoch=2))) == "wrong_epoch"
 
 
-def test_not_a_member(world: World) -> None:
+def test_a_node_refuses_a_request_of_which_it_is_not_a_member(world: World) -> None:
     request = world.mailbox.add(world.request(manifest=world.manifest(["b", "c"])))
 
     def also_to_a(node_id: str, answer: Answers) -> None:
@@ -190,14 +192,14 @@ def test_not_a_member(world: World) -> None:
     assert record.code == "not_a_member"
 
 
-def test_own_card_must_be_the_nodes_own(world: World) -> None:
+def test_a_manifest_with_another_version_of_the_nodes_own_card_is_refused(world: World) -> None:
     other_version = world.nodes["a"].identity.card("api", version=2)
     manifest = world.manifest()
     request = world.request(manifest=replace(manifest, holders=(other_version, *manifest.holders[1:])))
     assert reported_refusal(world, request) == "own_card_mismatch"
 
 
-def test_r7_one_identity_under_two_holders(world: World) -> None:
+def test_r7_a_manifest_that_lists_one_identity_twice_is_refused(world: World) -> None:
     card = world.card("b")
     request = world.request(manifest=replace(world.manifest(), holders=(world.card("a"), card, card)))
     assert reported_refusal(world, request) == "bad_manifest"
@@ -226,7 +228,7 @@ def test_r5_an_unpinned_member_is_refused_with_its_fingerprint(world: World, mak
     assert record.verdict == "ask"
 
 
-def test_what_the_operator_has_put_right_is_no_refusal_any_more(world: World) -> None:
+def test_pinning_the_missing_node_clears_the_refusal(world: World) -> None:
     node, card = world.nodes["a"], world.card("b")
     node.store.pins.remove(card.node_id)
     request = world.open_request()
@@ -245,7 +247,7 @@ def test_what_the_operator_has_put_right_is_no_refusal_any_more(world: World) ->
 
 
 @pytest.mark.parametrize("name", ["a", "b"])
-def test_n01_swapped_keys_under_a_known_id(world: World, make_world: Any, name: str) -> None:
+def test_swapped_keys_under_a_pinned_node_id_are_refused(world: World, make_world: Any, name: str) -> None:
     """The coordinator keeps the id that people know and puts its own keys under it."""
     mallory = make_world("m").card("m")
 
@@ -261,7 +263,7 @@ def test_n01_swapped_keys_under_a_known_id(world: World, make_world: Any, name: 
     assert "pin_mismatch" in codes
 
 
-def test_r4_an_id_alone_may_be_pinned(world: World) -> None:
+def test_r4_a_pin_with_only_the_node_id_is_sufficient(world: World) -> None:
     """It certifies its keys."""
     node, card = world.nodes["a"], world.card("b")
     pin = Pin(card.node_id, b"", b"", card.kind, "b", "telephone", "tester", now_ms())
@@ -271,7 +273,7 @@ def test_r4_an_id_alone_may_be_pinned(world: World) -> None:
     assert [(each.digest, each.verdict) for each in node.store.requests.all()] == [(request.digest, "ask")]
 
 
-def test_r5_a_pin_written_by_somebody_else_is_no_pin(world: World) -> None:
+def test_r5_a_pin_edited_in_the_database_is_refused_as_tampered(world: World) -> None:
     world.store("a").database.execute("UPDATE pins SET label = 'b, really'")
     assert reported_refusal(world, world.request()) == "pin_tampered"
 
@@ -282,7 +284,7 @@ def test_r1_service_members_must_be_fewer_than_the_threshold(make_world: Any) ->
 
 
 @pytest.mark.slow
-def test_r1_fewer_service_members_are_accepted(make_world: Any) -> None:
+def test_r1_a_group_with_fewer_service_signers_than_the_threshold_is_accepted(make_world: Any) -> None:
     world = make_world("a", "b", "s", kinds={"s": "service"})
     request = world.open_request()
     world.approve(request)
@@ -294,7 +296,7 @@ def test_threshold_one_is_refused(world: World) -> None:
     assert reported_refusal(world, world.request(manifest=world.manifest(threshold=1))) == "threshold_too_low"
 
 
-def test_n09_a_threshold_below_the_local_floor(world: World) -> None:
+def test_a_threshold_below_the_local_minimum_is_refused(world: World) -> None:
     policy = world.state("a") / "policy.toml"
     policy.write_text(policy.read_text() + "minimum_threshold = 3\n")
     assert reported_refusal(world, world.request()) == "threshold_below_floor"
@@ -304,7 +306,7 @@ def test_n09_a_threshold_below_the_local_floor(world: World) -> None:
 # vault policy
 
 
-def test_r12_the_vault_policy(world: World) -> None:
+def test_r12_a_vault_policy_that_the_intent_does_not_name_is_refused(world: World) -> None:
     request = world.request()
     other = vault_policy(request_lifetime=2 * DAY)
     assert (
@@ -312,7 +314,7 @@ def test_r12_the_vault_policy(world: World) -> None:
     )
 
 
-def test_r12_other_faults_of_the_vault_policy(world: World) -> None:
+def test_r12_a_request_whose_vault_type_or_lifetime_violates_the_policy_is_refused(world: World) -> None:
     foreign = vault_policy("vault-2")
     assert reported_refusal(world, world.request(policy=foreign)) == "policy_vault_mismatch"
     nothing = vault_policy(creators={}, export_approvals=0)
@@ -321,14 +323,14 @@ def test_r12_other_faults_of_the_vault_policy(world: World) -> None:
     assert reported_refusal(world, world.request(policy=short)) == "lifetime_above_policy"
 
 
-def test_r12_a_policy_that_cannot_be_read(world: World) -> None:
+def test_r12_a_malformed_vault_policy_is_refused(world: World) -> None:
     assert tampered_text(world, world.request(), "policy", lambda _: "{}") == "bad_vault_policy"
 
 
 # time
 
 
-def test_r15_expiry_and_not_before_by_the_nodes_own_clock(world: World) -> None:
+def test_r15_an_expired_or_not_yet_valid_request_is_refused_by_the_nodes_clock(world: World) -> None:
     now = now_ms()
     assert reported_refusal(world, world.request(not_before=now - 2000, expires=now - 1000)) == "expired"
     later = now + 3_600_000
@@ -354,7 +356,7 @@ def test_r15_a_clock_set_back_stops_the_node(world: World) -> None:
     assert caught.value.code == "clock_behind"
 
 
-def test_r15_the_mark_survives_a_restart_and_carries_over_a_small_step(world: World) -> None:
+def test_r15_the_nodes_time_does_not_fall_below_its_high_water_mark_after_a_restart(world: World) -> None:
     ahead = now_ms() + 30_000
     world.store("a").set_setting("time_high_water", str(ahead))
     world.restart("a")
@@ -364,20 +366,20 @@ def test_r15_the_mark_survives_a_restart_and_carries_over_a_small_step(world: Wo
 # state
 
 
-def test_r26_a_group_that_has_a_key_gets_no_other(keyed: World) -> None:
+def test_r26_a_keygen_is_refused_if_the_group_or_vault_already_has_a_key(keyed: World) -> None:
     again = keyed.request()
     assert reported_refusal(keyed, again) == "group_has_key"
     other_group = keyed.request(manifest=keyed.manifest(group_id="group-2"))
     assert reported_refusal(keyed, other_group) == "vault_has_key"
 
 
-def test_r26_an_activated_set_counts_even_without_the_certificate(keyed: World) -> None:
+def test_r26_an_activated_set_without_a_certificate_also_blocks_a_second_keygen(keyed: World) -> None:
     keyed.store("a").database.execute("UPDATE share_sets SET state = 'activated'")
     keyed.store("a").database.execute("DELETE FROM anchors")
     assert reported_refusal(keyed, keyed.request()) == "group_has_key"
 
 
-def test_r13_a_rejection_counts_beside_what_nobody_can_read(world: World) -> None:
+def test_r13_a_rejection_counts_even_next_to_a_malformed_decision(world: World) -> None:
     request, b = world.open_request(), world.nodes["b"].identity
     reject = NodeApproval(
         digest=request.intent.digest(), decision=REJECT, node_id=b.node_id, time=now_ms()
@@ -391,7 +393,7 @@ def test_r13_a_rejection_counts_beside_what_nobody_can_read(world: World) -> Non
     assert [record.code for record in world.store("a").requests.all()] == ["rejected"]
 
 
-def test_r13_what_has_ended_for_good_does_not_begin_anew(world: World) -> None:
+def test_r13_a_finally_closed_request_is_refused_if_it_is_presented_again(world: World) -> None:
     """The coordinator went back to an older dump, and shows as open what it had closed."""
     request = world.open_request()
     world.approve(request, "a")
@@ -421,7 +423,7 @@ def test_r13_what_has_ended_for_good_does_not_begin_anew(world: World) -> None:
     assert [each.code for each in requests.all()] == ["already_ended", ""]
 
 
-def test_r17_whoever_is_only_told_has_nothing_to_approve(keyed: World) -> None:
+def test_r17_a_node_that_is_only_notified_of_a_request_cannot_approve_it(keyed: World) -> None:
     leaves_c_out = keyed.ask.reshare(["a", "b"], eligible=(keyed.node_id("a"), keyed.node_id("b")))
     keyed.sync("c")
     record = keyed.store("c").requests.get(leaves_c_out.digest)
@@ -437,7 +439,9 @@ def test_r17_whoever_is_only_told_has_nothing_to_approve(keyed: World) -> None:
     assert caught.value.code == "no_vote"
 
 
-def test_n06_nobody_fills_a_nodes_disk_with_requests(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stored_open_requests_are_limited_in_number_and_size(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     requests = [world.open_request() for _ in range(3)]
     kept = world.store("a").requests.all
     monkeypatch.setattr(open_request_limits, "_RESERVED_BYTES", 0)

@@ -127,7 +127,7 @@ def test_r21_the_dealers_are_exactly_t_eligible_holders() -> None:
         assert check_result(check_dealers, intent("Reshare"), node_ids(*names), approved) == "bad_dealers"
 
 
-def test_r13_only_vetoes_are_kept_and_a_withdrawal_is_news_once(store) -> None:
+def test_r13_only_vetoes_are_stored_and_a_withdrawal_is_reported_as_new_once(store) -> None:
     asked, cards = pay(1), holder_cards(builders.main_group(), None)
     digest = save(store, asked)
 
@@ -259,7 +259,7 @@ def test_r16_a_recovery_group_s_role_change_keeps_only_the_main_group_of_its_tim
 # Freezes
 
 
-def test_a_freeze_gives_its_reason_and_leaves_repairs_possible() -> None:
+def test_a_freeze_shows_its_reason_and_blocks_signing_but_not_a_refresh() -> None:
     freeze = SignedFreeze(VAULT, card("bob"), NOW, "")
     assert describe_freeze(replace(freeze, reason="theft")) == f"{describe_freeze(freeze)[:-1]}: theft."
     codes = [check_result(check_not_frozen, intent(type), [freeze]) for type in ("Sign", "Refresh")]
@@ -332,7 +332,7 @@ def test_the_checks_that_need_no_share_set_come_first(vault: VaultHistory) -> No
 
 
 @pytest.mark.slow
-def test_a_refused_request_is_due_unless_it_still_has_to_wait(vault: VaultHistory) -> None:
+def test_a_refused_request_is_due_for_a_recheck_unless_its_delay_is_running(vault: VaultHistory) -> None:
     refresh, node = vault.refresh(), vault.members["a"]
     approve_on_node(vault, "a", refresh)
     record = node.store.requests.get(refresh.intent.digest().hex())
@@ -379,7 +379,7 @@ def test_r34_a_psbt_that_mixes_networks_is_refused_before_any_other_document_is_
 # Requesters and nonces
 
 
-def test_a_rule_lists_only_api_keys_and_never_repeats_another_value() -> None:
+def test_a_rules_requesters_are_normalized_and_must_be_api_keys() -> None:
     assert local_rules.rules({"requesters": ["*", f" 0x{'AB' * 32}"]}).rules[0].requesters == ("*", "ab" * 32)
     with pytest.raises(NodeError, match=r"requesters\[0\]: must be"):
         local_rules.rules({"requesters": ["secret"]})
@@ -419,7 +419,7 @@ def test_r35_a_fee_bump_of_an_expired_request_counts_only_if_the_node_signed_tha
     assert load_requester(store, bump).api_key
 
 
-def test_r35_an_external_id_stays_with_the_payments_that_the_node_has_signed(store) -> None:
+def test_r35_a_signed_external_id_cannot_be_reused_for_different_payments(store) -> None:
     identify(store, first := pay(1))
     identify(store, second := pay(2), payments_hash="others")
     identify(store, invalid := pay(3), problem="invalid", payments_hash="third")

@@ -1,4 +1,4 @@
-"""Tests of the request digest: changing any field of any request invalidates all its approvals (P09)."""
+"""Tests of the request digest: changing any field of any request invalidates all its approvals."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -62,7 +62,7 @@ def count_valid_approvals(vault: VaultHistory, proposal: Proposal, text: bytes) 
 
 
 @pytest.mark.parametrize("kind", ["KeyGen", *EVERY])
-def test_p09_every_field_flipped_one_by_one(vault: VaultHistory, kind: str) -> None:
+def test_changing_any_intent_field_invalidates_all_approvals(vault: VaultHistory, kind: str) -> None:
     proposal = approved_proposal(vault, kind)
     text = proposal.intent.encode()
     assert count_valid_approvals(vault, proposal, text) == len(proposal.decisions) > 0
@@ -75,7 +75,7 @@ def test_p09_every_field_flipped_one_by_one(vault: VaultHistory, kind: str) -> N
 
 
 @pytest.mark.parametrize("kind", ["KeyGen", *EVERY])
-def test_p09_every_field_left_out(vault: VaultHistory, kind: str) -> None:
+def test_omitting_any_intent_field_invalidates_all_approvals(vault: VaultHistory, kind: str) -> None:
     proposal = approved_proposal(vault, kind)
     document = parse_json(proposal.intent.encode())
     for name in document:
@@ -88,7 +88,9 @@ def test_p09_every_field_left_out(vault: VaultHistory, kind: str) -> None:
 @pytest.mark.slow
 @settings(max_examples=60)
 @given(data=st.data())
-def test_p09_any_other_value(vault: VaultHistory, data: st.DataObject) -> None:
+def test_a_random_value_in_an_intent_field_invalidates_all_approvals(
+    vault: VaultHistory, data: st.DataObject
+) -> None:
     kind = data.draw(st.sampled_from(EVERY))
     proposal = approved_proposal(vault, kind)
     text = proposal.intent.encode()
@@ -102,7 +104,7 @@ def test_p09_any_other_value(vault: VaultHistory, data: st.DataObject) -> None:
 @pytest.mark.slow
 @settings(max_examples=60)
 @given(data=st.data())
-def test_p09_a_changed_decision(vault: VaultHistory, data: st.DataObject) -> None:
+def test_a_decision_with_a_changed_field_does_not_verify(vault: VaultHistory, data: st.DataObject) -> None:
     """The decision, its holder, its time and its reason are signed as well."""
     approval = vault.decide(vault.refresh(), "a").decisions[0]
     key = vault.members["a"].card.signing_key

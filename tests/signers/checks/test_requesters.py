@@ -150,7 +150,7 @@ def test_made_up_signed_requests_do_not_fill_the_store(vault):
     assert vault.store("a").database.rows("SELECT COUNT(*) FROM signed_requests") == [(1,)]
 
 
-def test_requests_without_a_verified_requester_fit_rules_for_anybody():
+def test_a_request_without_a_verified_requester_matches_only_rules_for_any_requester():
     named = {"requesters": [CLIENT.key]}
     assert verdict(evm_batch(usdc_transfer()), named).startswith("no_rule")
     assert verdict(evm_batch(usdc_transfer()), named, {"action": "ask"}) == "ask"
@@ -172,7 +172,7 @@ def test_requests_without_a_verified_requester_fit_rules_for_anybody():
         ({"action": "passkey", "to": ["payroll", "*"], "most": {"ETH": "1"}}, 'rule[0].to: contains "*"'),
     ],
 )
-def test_version_3_refuses_what_version_2_leaves_open(entries, named):
+def test_version_3_refuses_rules_with_missing_safeguards_that_version_2_accepts(entries, named):
     assert rules(entries, version=2).rules[0].find_missing_safeguards()
     with pytest.raises(NodeError, match=re.escape(named)):
         rules(entries, version=3)
@@ -190,7 +190,7 @@ def test_version_3_refuses_what_version_2_leaves_open(entries, named):
         ),
     ],
 )
-def test_requesters_and_texts_only_are_checked(entries, named):
+def test_invalid_requesters_and_texts_only_entries_are_refused(entries, named):
     with pytest.raises(NodeError, match=re.escape(named)):
         rules(entries, version=3)
 
@@ -220,7 +220,7 @@ def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():
     assert (read.version, read.rules[1].action) == (4, "auto")
 
 
-def test_the_policy_command_says_what_is_left_open(vault):
+def test_the_policy_command_warns_of_missing_safeguards(vault):
     def shown(text):
         (vault.state("a") / "policy.toml").write_text(text)
         return run_ok(vault.state("a"), "policy")

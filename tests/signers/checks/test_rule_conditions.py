@@ -414,7 +414,7 @@ def test_wider_limits_cover_narrower_ones_and_not_the_reverse(wide, narrow) -> N
         (DAYTIME, {"hours": "08:00-08:00"}),
     ],
 )
-def test_limits_cover_no_rule_that_allows_something_else(first, second) -> None:
+def test_a_rule_does_not_cover_another_that_allows_additional_requests(first, second) -> None:
     assert not rule(first, ASK).covers(rule(second, ASK))
 
 
@@ -501,14 +501,14 @@ def test_a_refusal_names_a_gap_filler_only_if_one_was_signed() -> None:
         assert ("gap filler" in explain_refusal([rule(DAILY)], facts(PAY, nonces=nonces)).message) == named
 
 
-def test_limits_on_amounts_delay_nothing_that_they_do_not_count_or_can_never_allow() -> None:
+def test_amount_limits_do_not_defer_texts_or_payments_that_they_can_never_allow() -> None:
     assert rule(MOST).allows_amounts(facts(TEXT))
     assert rule(DAILY).allows_now(facts(TEXT))
     assert rule(MOST).earliest_time(after(spent(ETH))) == MIDNIGHT
     assert rule(DAILY).earliest_time(facts(pay(PAYEE_TEXT, 3 * ETH))) == MIDNIGHT
 
 
-def test_what_has_no_known_amount_counts_as_unlimited_or_not_at_all() -> None:
+def test_an_unknown_amount_counts_as_unlimited_and_an_unknown_asset_is_not_counted() -> None:
     def counted(*effects: Any) -> list[int]:
         return [amount for _, amount in facts(PAY, book=NO_ASSET)._list_spending(effects)]
 
@@ -578,7 +578,7 @@ def test_spending_limits_do_not_apply_to_other_request_types_in_any_version() ->
     assert outcome(refresh, DAYTIME | {"types": ["Sign", "Refresh"]}, version=2) == "auto"
 
 
-def test_an_erase_is_measured_by_the_main_group_s_threshold() -> None:
+def test_the_minimum_threshold_of_an_erase_applies_to_the_main_group() -> None:
     erase = intent("Erase")
     erase = replace(erase, source=replace(erase.source, threshold=3))
     assert outcome(RuleInput(erase), ASK | {"types": ["Erase"], "minimum_threshold": 3}) == "ask"

@@ -107,14 +107,14 @@ def test_r35_memos_and_operations_match_from_version_3_on(name, action):
         assert decide(REQUESTS[name], rules_document(version, rule)) == (action, 0)
 
 
-def test_r35_older_files_still_sign_what_they_signed():
+def test_r35_older_rules_files_still_approve_the_requests_that_they_approved_before():
     for name in ("token", "coin of chain 1"):
         assert decide(REQUESTS[name], rules_document(2, LISTED)) == ("auto", 0)
     assert decide(COSMOS_MEMO, rules_document(2, {})) == ("auto", 0)
     assert decide(MEMO, rules_document(1, {})) == ("auto", 0)
 
 
-def test_r35_rules_without_limits_do_not_sign_more():
+def test_r35_older_rules_without_limits_do_not_match_newly_decoded_forms():
     assert decide(MEMO, rules_document(2, {})) is None
     # Release 0.2.0 saw a DELEGATECALL in this batch.
     assert decide(REQUESTS["Safe 1.5.0"], rules_document(1, {})) is None
@@ -144,7 +144,7 @@ def test_r35_the_rule_that_matched_before_keeps_its_delay_and_threshold():
         match(MEMO, rules_document(2, LISTED, ASK | {"minimum_threshold": 9}))
 
 
-def test_r35_a_passkey_alone_does_not_approve_more():
+def test_r35_passkey_alone_does_not_extend_version_2_recipient_rules_to_memos():
     alone = {"passkey_alone": ["Sign"]}
     assert decide(MEMO, rules_document(2, LISTED | ASK, **alone)) == ("node", 0)
     assert decide(MEMO, rules_document(2, LISTED | ASK, NODE, **alone)) == ("node", 0)
@@ -286,7 +286,7 @@ FILES_OF_VERSION_3 = [
     [("0.2.0", OLD_FILES, OLD_BOOK), ("0.3.0", OLD_FILES + FILES_OF_VERSION_3, BOOK)],
     ids=["0.2.0", "0.3.0"],
 )
-def test_r35_no_file_approves_more_than_in_a_release(release, files, book, tmp_path):
+def test_r35_no_rules_file_approves_more_than_it_did_in_an_earlier_release(release, files, book, tmp_path):
     """If this fails after a change of a decoder, set `since` in the effects of the new form."""
     random = Random(1)
     cases = [(name, each) for name, batch in REQUESTS.items() for each in list_variants(batch, random)]

@@ -1,5 +1,5 @@
 """Tests of the checks before a node's first message: it counts the votes itself and verifies the dealers
-(P03, P08, P10, P15, 47; R13, R21, R30).
+(47; R13, R21, R30).
 """
 
 from dataclasses import replace
@@ -35,7 +35,7 @@ def test_an_approved_request_starts_at_every_participant(vault: VaultHistory) ->
         assert vault.start(name, approved_recovery(vault), "fg").voter
 
 
-def test_r20_a_signature_may_begin_before_its_first_attempt(vault: VaultHistory) -> None:
+def test_r20_only_a_sign_request_may_start_an_early_attempt(vault: VaultHistory) -> None:
     """With what travelled with the approvals; nothing else may."""
     signing = vault.decide(vault.sign(), *"ab")
     assert vault.start("a", signing, "ab", attempt=EARLY).voter
@@ -49,18 +49,20 @@ def test_r20_a_signature_may_begin_before_its_first_attempt(vault: VaultHistory)
 
 
 @pytest.mark.parametrize("name", ["f", "b", "x"])
-def test_p10_every_vote_must_be_won(vault: VaultHistory, name: str) -> None:
+def test_a_start_is_refused_if_the_source_or_target_group_lacks_an_approval(
+    vault: VaultHistory, name: str
+) -> None:
     proposal = without_decisions(vault, approved_recovery(vault), name)
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "missing_approval"
 
 
-def test_p10_any_t_source_holders_are_enough(vault: VaultHistory) -> None:
+def test_approvals_of_any_t_source_holders_allow_the_start(vault: VaultHistory) -> None:
     other = vault.decide(vault.recover({"c": "x"}), *"ghabx")
     assert vault.start("a", other, "gh").voter
     assert vault.start("a", other, "gh", attempt=5).voter
 
 
-def test_p10_a_forged_approval_of_a_source_holder(vault: VaultHistory) -> None:
+def test_a_forged_approval_of_a_source_holder_is_refused(vault: VaultHistory) -> None:
     proposal = without_decisions(vault, approved_recovery(vault), "f")
     forged = NodeApproval(
         digest=proposal.intent.digest(),
@@ -72,26 +74,26 @@ def test_p10_a_forged_approval_of_a_source_holder(vault: VaultHistory) -> None:
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "forged_approval"
 
 
-def test_p10_an_approval_of_the_request_before(vault: VaultHistory) -> None:
+def test_an_approval_of_an_earlier_request_is_refused(vault: VaultHistory) -> None:
     earlier = vault.decide(vault.recover({"c": "x"}), "f").decisions
     proposal = without_decisions(vault, approved_recovery(vault), "f")
     proposal = replace(proposal, decisions=(*proposal.decisions, *earlier))
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "approval_of_other_request"
 
 
-def test_p08_an_approval_of_somebody_without_a_vote(vault: VaultHistory) -> None:
+def test_an_approval_by_a_node_without_a_vote_is_refused(vault: VaultHistory) -> None:
     for name in "dy":
         judge = partial(vault.start, "a", vault.decide(approved_recovery(vault), name), "fg")
         assert refusal_code(RefusalError, judge) == "unknown_approver"
 
 
-def test_p08_a_former_member_has_no_vote(vault: VaultHistory) -> None:
+def test_a_former_member_has_no_vote(vault: VaultHistory) -> None:
     vault.run(vault.recover({"c": "x"}), "fg")
     proposal = vault.decide(vault.refresh(), *"abxc")
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "ab")) == "unknown_approver"
 
 
-def test_p08_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: VaultHistory) -> None:
+def test_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: VaultHistory) -> None:
     """Node d, in both groups, was replaced in Main: its old share of the signing group decides nothing."""
     vault.run(vault.reshare("abd", 2), "ab")
     vault.run(vault.recover({"d": "x"}), "fg")
@@ -100,13 +102,13 @@ def test_p08_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: Vau
     assert refusal_code(RefusalError, lambda: vault.start("e", proposal, "de")) == "missing_approval"
 
 
-def test_p03_one_holder_is_one_vote(vault: VaultHistory) -> None:
+def test_two_approvals_by_one_holder_count_once(vault: VaultHistory) -> None:
     """Approving twice, and once for each of two groups."""
     twice = vault.decide(without_decisions(vault, approved_recovery(vault), "g"), "f")
     assert refusal_code(RefusalError, lambda: vault.start("a", twice, "fg")) == "missing_approval"
 
 
-def test_p03_a_holder_of_both_groups_votes_once_in_each(vault: VaultHistory) -> None:
+def test_a_holder_of_both_groups_votes_once_in_each(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.share_to("signing-2", "ax", 2), *"ax")
     assert refusal_code(RefusalError, lambda: vault.start("x", proposal, "ab")) == "missing_approval"
     proposal = vault.decide(proposal, "b")
@@ -114,7 +116,7 @@ def test_p03_a_holder_of_both_groups_votes_once_in_each(vault: VaultHistory) -> 
 
 
 @pytest.mark.parametrize("offset", [-60_000, 48 * 3600 * 1000])
-def test_p10_an_approval_outside_the_requests_life(vault: VaultHistory, offset: int) -> None:
+def test_an_approval_dated_outside_the_requests_lifetime_is_refused(vault: VaultHistory, offset: int) -> None:
     whole = approved_recovery(vault)
 
     def dated(name: str, decision: str) -> NodeApproval:
@@ -136,7 +138,7 @@ def test_p10_an_approval_outside_the_requests_life(vault: VaultHistory, offset: 
 # rejections and withdrawals
 
 
-def test_r13_a_source_holders_rejection_binds(vault: VaultHistory) -> None:
+def test_r13_a_source_holders_rejection_blocks_the_start_even_if_later_omitted(vault: VaultHistory) -> None:
     rejected = vault.decide(approved_recovery(vault), "h", decision=REJECT)
     assert refusal_code(RefusalError, lambda: vault.start("a", rejected, "fg")) == "rejected"
     # It is remembered, whatever the coordinator shows later.
@@ -144,7 +146,7 @@ def test_r13_a_source_holders_rejection_binds(vault: VaultHistory) -> None:
     assert refusal_code(RefusalError, lambda: vault.start("a", intent_of_it, "fg")) == "rejected"
 
 
-def test_p15_a_withdrawn_approval_does_not_count(vault: VaultHistory) -> None:
+def test_a_withdrawn_approval_does_not_count(vault: VaultHistory) -> None:
     proposal = approved_recovery(vault)
     withdrawn = vault.decide(without_decisions(vault, proposal, "f"), "f", decision=WITHDRAW)
     assert refusal_code(RefusalError, lambda: vault.start("a", withdrawn, "fg")) == "missing_approval"
@@ -156,19 +158,21 @@ def test_p15_a_withdrawn_approval_does_not_count(vault: VaultHistory) -> None:
     assert vault.start("a", third, "gh").voter
 
 
-def test_p15_a_withdrawn_consent_cannot_be_replaced(vault: VaultHistory) -> None:
+def test_a_target_holders_withdrawal_blocks_the_start(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "b", decision=WITHDRAW)
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "missing_approval"
 
 
-def test_p15_the_own_withdrawal_binds_for_ever(vault: VaultHistory) -> None:
+def test_a_nodes_own_withdrawal_blocks_the_start_even_if_later_omitted(vault: VaultHistory) -> None:
     proposal = approved_recovery(vault)
     withdrawn = vault.decide(without_decisions(vault, proposal, "a"), "a", decision=WITHDRAW)
     assert refusal_code(RefusalError, lambda: vault.start("a", withdrawn, "fg")) == "withdrawn"
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "withdrawn"
 
 
-def test_r13_a_withdrawal_that_comes_up_in_round_0_is_news(vault: VaultHistory) -> None:
+def test_r13_a_withdrawal_learned_in_round_0_is_recorded_once_and_blocks_the_start(
+    vault: VaultHistory,
+) -> None:
     proposal = approved_recovery(vault)
     checks, digest = vault.members["a"].checks, proposal.intent.digest()
     rosters = proposal.manifest, proposal.source_manifest
@@ -179,7 +183,7 @@ def test_r13_a_withdrawal_that_comes_up_in_round_0_is_news(vault: VaultHistory) 
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "missing_approval"
 
 
-def test_r13_what_no_holder_has_said_of_this_request_binds_nobody(vault: VaultHistory) -> None:
+def test_r13_vetoes_by_non_holders_or_for_other_requests_are_ignored(vault: VaultHistory) -> None:
     """Round 0 shows decisions that a lying peer may have written."""
     proposal, other = approved_recovery(vault), vault.recover({"c": "x"})
     checks, digest = vault.members["a"].checks, proposal.intent.digest()
@@ -192,7 +196,7 @@ def test_r13_what_no_holder_has_said_of_this_request_binds_nobody(vault: VaultHi
     assert vault.start("a", proposal, "fg").voter
 
 
-def test_r13_decisions_only_grow_stronger(vault: VaultHistory) -> None:
+def test_r13_a_stored_decision_changes_only_from_approve_to_withdraw_to_reject(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"})
     requests = vault.members["a"].store.requests
     approve, withdraw, reject = (
@@ -228,14 +232,14 @@ def test_r21_a_holder_that_is_not_eligible_does_not_deal(vault: VaultHistory) ->
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "gh")) == "bad_dealers"
 
 
-def test_r6_a_node_that_was_replaced_deals_no_more(vault: VaultHistory) -> None:
+def test_r6_a_replaced_node_is_refused_as_a_dealer(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "h")
     vault.members["a"].store.anchors.revoke("vault-1", vault.id("f"))
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "bad_dealers"
     assert vault.start("a", proposal, "gh").voter
 
 
-def test_n06_a_session_that_cannot_be_is_refused(vault: VaultHistory) -> None:
+def test_a_start_order_with_invalid_dealers_or_signers_is_refused(vault: VaultHistory) -> None:
     """Who deals or signs is the coordinator's word."""
     checks = vault.members["a"].checks
     for proposal, make, cases in (
@@ -250,13 +254,13 @@ def test_n06_a_session_that_cannot_be_is_refused(vault: VaultHistory) -> None:
     assert refusal_code(RefusalError, lambda: checks.signing_context(checked, others)) == "not_a_participant"
 
 
-def test_37_the_dealers_of_a_refresh_are_members(vault: VaultHistory) -> None:
+def test_a_refresh_with_dealers_from_another_group_is_refused(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.refresh(), *"abc")
     assert vault.start("c", proposal, "ab").voter
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "bad_dealers"
 
 
-def test_nobody_deals_in_a_key_gen(tmp_path: Path) -> None:
+def test_a_keygen_start_that_names_dealers_is_refused(tmp_path: Path) -> None:
     other = VaultHistory(tmp_path / "other", "abc")
     try:
         proposal = other.decide(other.key_gen("abc"), *"abc")
@@ -266,22 +270,22 @@ def test_nobody_deals_in_a_key_gen(tmp_path: Path) -> None:
         other.close()
 
 
-def test_a_decree_runs_no_ceremony(vault: VaultHistory) -> None:
+def test_a_start_order_for_a_policy_change_is_refused(vault: VaultHistory) -> None:
     proposal = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "ab")) == "no_ceremony"
 
 
-def test_who_neither_deals_nor_receives_stays_out(vault: VaultHistory) -> None:
+def test_a_node_that_neither_deals_nor_receives_refuses_to_start(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "h")
     assert refusal_code(RefusalError, lambda: vault.start("h", proposal, "fg")) == "not_a_participant"
 
 
-def test_r13_a_node_that_was_only_told_takes_no_part(vault: VaultHistory) -> None:
+def test_r13_a_node_that_was_only_notified_refuses_to_start(vault: VaultHistory) -> None:
     proposal = vault.decide(approved_recovery(vault), "c")
     assert refusal_code(RefusalError, lambda: vault.start("c", proposal, "fg")) == "not_approved_here"
 
 
-def test_47_a_set_superseded_between_approval_and_start(vault: VaultHistory) -> None:
+def test_a_start_is_refused_if_a_set_was_superseded_after_the_approval(vault: VaultHistory) -> None:
     proposal = approved_recovery(vault)
     vault.run(vault.refresh(SPARE), "fg")
     assert refusal_code(RefusalError, lambda: vault.start("f", proposal, "fg")) == "source_superseded"
@@ -289,7 +293,7 @@ def test_47_a_set_superseded_between_approval_and_start(vault: VaultHistory) -> 
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "fg")) == "target_superseded"
 
 
-def test_12_a_start_with_other_documents(vault: VaultHistory) -> None:
+def test_a_start_with_other_manifests_than_approved_is_refused(vault: VaultHistory) -> None:
     proposal = approved_recovery(vault)
     lowered = replace(proposal.manifest, threshold=3).encode().decode()
     assert (
@@ -310,7 +314,7 @@ def quarantine_node(vault: VaultHistory, name: str) -> None:
     vault.members[name].store.shares.set_quarantine(missing)
 
 
-def test_r30_a_quarantined_node_deals_no_more(vault: VaultHistory) -> None:
+def test_r30_a_quarantined_node_may_receive_a_share_but_not_deal(vault: VaultHistory) -> None:
     quarantine_node(vault, "a")
     refresh = vault.decide(vault.refresh(), *"abc")
     assert refusal_code(RefusalError, lambda: vault.start("a", refresh, "ab")) == "quarantined"
@@ -318,7 +322,7 @@ def test_r30_a_quarantined_node_deals_no_more(vault: VaultHistory) -> None:
     assert vault.start("a", refresh, "bc").voter
 
 
-def test_r30_a_quarantined_node_has_no_say_where_it_only_deals(vault: VaultHistory) -> None:
+def test_r30_a_quarantined_node_refuses_a_request_in_which_it_would_only_deal(vault: VaultHistory) -> None:
     quarantine_node(vault, "a")
     assert (
         refusal_code(RefusalError, lambda: vault.judge("a", vault.share_to("signing-2", "xy", 2)))

@@ -44,7 +44,7 @@ from wire.votes.approval import APPROVE, NodeApproval
 TO_PAYROLL = {"to": ["payroll"], "most": {"USDC": "12500", "ETH": "0.01"}}
 
 
-def test_r35_a_rule_pays_whom_and_how_much_it_names() -> None:
+def test_r35_a_rule_approves_only_its_listed_recipients_up_to_its_limits() -> None:
     assert verdict(evm_batch(usdc_transfer()), TO_PAYROLL) == "auto"
     above = verdict(evm_batch(usdc_transfer(12_500_000_001)), TO_PAYROLL)
     assert above == (
@@ -69,7 +69,7 @@ def test_r35_a_rule_pays_whom_and_how_much_it_names() -> None:
     assert "0.004 ETH" in verdict(evm_batch(usdc_transfer()), TO_PAYROLL | {"most": {"USDC": "12500"}})
 
 
-def test_r35_a_payee_on_solana_is_paid_into_the_account_that_it_has_for_a_token() -> None:
+def test_r35_a_solana_token_payment_matches_only_the_recipients_own_token_account() -> None:
     book = AddressBook((NamedRecipient("payroll", "Solana", TWO),), (NamedToken("Solana", FOUR, "USDC", 6),))
     limits = {"to": ["payroll"], "most": {"USDC": "12500", "SOL": "0.01"}}
     theirs = TOKENS.replace(b"\5" * 32, derive_token_account(b"\2" * 32, b"\4" * 32))
@@ -111,13 +111,13 @@ def test_r35_every_paying_safe_must_be_in_the_address_book() -> None:
         b"\xff",
     ],
 )
-def test_r34_limits_fit_nothing_but_payments_of_known_money(message: bytes) -> None:
+def test_r34_a_rule_with_limits_matches_only_payments_of_known_assets(message: bytes) -> None:
     limits = {"to": ["*"], "most": {"USDC": "1000000", "ETH": "1000000"}}
     assert verdict(evm_batch(message), limits).startswith("no_rule")
     assert verdict(evm_batch(message), limits, {"action": "ask"}) == "ask"
 
 
-def test_r34_no_automatic_rule_of_version_2_signs_what_is_not_read() -> None:
+def test_r34_no_automatic_rule_of_version_2_signs_an_undecodable_message() -> None:
     unread = evm_batch(b"\xff", hash="sha256")
     assert "cannot be decoded completely" in verdict(unread, {})
     assert "cannot be decoded completely" in verdict(evm_batch(b"d" * 32), {"bare_digests": True})
@@ -127,7 +127,7 @@ def test_r34_no_automatic_rule_of_version_2_signs_what_is_not_read() -> None:
     assert rules({}, version=1).rule_for(RuleInput(asked)).action == "auto"
 
 
-def test_the_first_rule_that_fits_decides_also_on_amounts() -> None:
+def test_the_first_rule_whose_limit_covers_the_amount_decides() -> None:
     small, large = TO_PAYROLL | {"most": {"USDC": "5", "ETH": "0.01"}}, TO_PAYROLL | {"action": "ask"}
     assert verdict(evm_batch(usdc_transfer(5_000_000)), small, large) == "auto"
     assert verdict(evm_batch(usdc_transfer(5_000_001)), small, large) == "ask"
@@ -145,7 +145,7 @@ def test_the_first_rule_that_fits_decides_also_on_amounts() -> None:
         ("12:00-12:00", (0, 12, 23.99), (), ""),
     ],
 )
-def test_r35_hours_say_when_they_begin_again(
+def test_r35_a_request_outside_a_rules_hours_is_deferred_with_the_time_of_the_next_check(
     hours: str, open: tuple[float, ...], closed: tuple[float, ...], again: str
 ) -> None:
     rule = TO_PAYROLL | {"hours": hours}
@@ -156,13 +156,13 @@ def test_r35_hours_say_when_they_begin_again(
         assert position or f"will check it again automatically at {again}" in said
 
 
-def test_hours_alone_are_for_texts_too() -> None:
+def test_a_rule_with_only_hours_also_applies_to_text_messages() -> None:
     hello = evm_batch(b"\x19Ethereum Signed Message:\n5hello")
     assert verdict(hello, {"hours": "08:00-18:00"}, at=9 * HOUR) == "auto"
     assert verdict(hello, {"hours": "08:00-18:00"}).startswith("not_now")
 
 
-def test_r35_what_was_approved_within_the_hours_may_be_signed_after_them(vault: VaultHistory) -> None:
+def test_r35_a_request_approved_within_a_rules_hours_stays_valid_after_them(vault: VaultHistory) -> None:
     now, proposal, a = now_ms(), vault.sign(), vault.members["a"]
     begin, end = (time.strftime("%H:%M", time.gmtime(now // 1000 - 3600 * ago)) for ago in (3, 1))
     policy = rules({"hours": f"{begin}-{end}", "action": "ask"})
@@ -182,7 +182,7 @@ def payment(amount: int, at: int, *unique: str) -> SignedPayment:
     return SignedPayment(MIDNIGHT + at, frozenset(unique), ((asset, amount),))
 
 
-def test_r35_a_day_is_the_24_hours_before() -> None:
+def test_r35_the_daily_limit_applies_to_the_preceding_24_hours() -> None:
     rule = {"per_day": {"ETH": "10"}}
     pay = evm_batch(transaction(PAYEE, value=3 * ETH))
     day = [payment(4 * ETH, -20 * HOUR, "a"), payment(3 * ETH, -10 * HOUR, "b")]
@@ -198,7 +198,7 @@ def test_r35_a_day_is_the_24_hours_before() -> None:
     assert "the highest limit is 10 ETH" in verdict(evm_batch(transaction(PAYEE, value=11 * ETH)), rule)
 
 
-def test_r35_payments_that_replace_each_other_count_once_the_largest() -> None:
+def test_r35_only_the_largest_of_payments_that_replace_each_other_is_counted() -> None:
     rule = {"per_day": {"ETH": "10.01"}}
     pay = evm_batch(transaction(PAYEE, value=5 * ETH))
     (unique,) = conflict_keys(intent("Sign", sign=pay))
@@ -227,7 +227,7 @@ def test_r35_payments_that_replace_each_other_count_once_the_largest() -> None:
         ),
     ],
 )
-def test_limits_are_written_in_one_way(entry: dict[str, Any], named: str) -> None:
+def test_a_malformed_limit_is_refused_with_the_name_of_its_entry(entry: dict[str, Any], named: str) -> None:
     with pytest.raises(NodeError) as caught:
         rules(entry)
     assert named in caught.value.message
@@ -239,7 +239,7 @@ def test_limits_need_version_2() -> None:
     assert rules({"most": {"ETH": "5.00"}}).rules == rules({"most": {"ETH": "5"}}).rules
 
 
-def test_rules_behind_wider_limits_never_fit() -> None:
+def test_a_rule_after_one_with_wider_limits_is_reported_as_unreachable() -> None:
     ask = {"action": "ask"}
 
     def idle(*entries: dict[str, Any]) -> set[int]:
@@ -258,7 +258,7 @@ def test_rules_behind_wider_limits_never_fit() -> None:
     assert idle({"to": ["*"]} | ask, ask) == set()
 
 
-def test_rules_for_what_no_book_has_never_fit() -> None:
+def test_a_rule_with_unknown_recipients_or_no_fee_coin_is_reported_as_never_matching() -> None:
     def unknown(**entries: Any) -> str:
         return rules(entries).rules[0].explain_never_matches([AddressBook(), BOOK])
 
@@ -278,7 +278,7 @@ def world_with_daily_limit(keyed: World) -> World:
 
 
 @pytest.mark.paired
-def test_r35_a_node_counts_what_it_signed_and_looks_again_when_the_day_is_over(
+def test_r35_a_payment_above_the_daily_limit_is_signed_once_earlier_payments_are_a_day_old(
     world_with_daily_limit: World,
 ) -> None:
     first = pay(world_with_daily_limit, 6, nonce=1)
@@ -306,7 +306,9 @@ def test_r35_a_node_counts_what_it_signed_and_looks_again_when_the_day_is_over(
 
 
 @pytest.mark.paired
-def test_r35_two_at_once_do_not_both_get_the_last_of_a_day(world_with_daily_limit: World) -> None:
+def test_r35_two_concurrent_payments_cannot_together_exceed_the_daily_limit(
+    world_with_daily_limit: World,
+) -> None:
     both = [pay(world_with_daily_limit, 6, nonce) for nonce in (1, 2)]
     assert [verdict_code(world_with_daily_limit, each) for each in both] == ["", ""]
     for each in both:
@@ -319,7 +321,7 @@ def test_r35_two_at_once_do_not_both_get_the_last_of_a_day(world_with_daily_limi
 
 
 @pytest.mark.paired
-def test_r35_what_a_rule_approved_and_cannot_sign_any_more_is_the_operators(
+def test_r35_an_auto_approved_payment_that_now_exceeds_the_limit_goes_to_the_holder(
     world_with_daily_limit: World,
 ) -> None:
     above = DAILY.partition("[[rule]]")[2].replace("auto", "ask").replace("per_day", "#")

@@ -96,7 +96,7 @@ def test_r35_a_symbol_means_the_token_in_the_policy_that_the_intent_names(transf
     assert "is not the vault policy that the intent names" in verified((1).to_bytes(20), forged).problem
 
 
-def test_r35_a_signed_eth_selects_the_test_coin_on_its_own_chain(transfers):
+def test_r35_an_eth_transfer_on_a_testnet_counts_against_the_test_coins_limit(transfers):
     limits = '{ testETH = "9" }\nfee = { testETH = "0.01" }'
     for name, text in (("b", AUTO.replace('{ ETH = "9" }', limits)), ("a", AUTO)):
         (transfers.world.state(name) / "policy.toml").write_text(text.replace("version = 3", "version = 4"))
@@ -107,7 +107,7 @@ def test_r35_a_signed_eth_selects_the_test_coin_on_its_own_chain(transfers):
     assert mismatch(transfers.present(PAYMENT, call)) == "chain_id"
 
 
-def test_r35_a_replacement_does_only_what_its_last_request_says(transfers):
+def test_r35_a_replacement_must_match_the_last_request_that_the_client_signed(transfers):
     created, speed_up, cancel = transfers.create(), transfers.replace("speed_up"), transfers.replace("cancel")
     assert mismatch(transfers.present(PAYMENT, created, cancel)) == "sign"
     assert mismatch(transfers.present(replace(transfers.empty, to=PAYEE), created, cancel)) == "sign"

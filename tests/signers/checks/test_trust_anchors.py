@@ -27,7 +27,7 @@ def clear_tables(vault: VaultHistory, name: str, *tables: str) -> None:
         vault.members[name].store.database.execute(f"DELETE FROM {table}")  # noqa: S608
 
 
-def test_r6_whoever_made_the_key_has_its_anchor(vault: VaultHistory) -> None:
+def test_r6_all_keygen_participants_store_the_same_trust_anchor(vault: VaultHistory) -> None:
     anchor = vault.anchor("a")
     statement = vault.sets[MAIN].certificate.statement
     assert anchor == vault.anchor("b") == vault.anchor("c")
@@ -56,7 +56,7 @@ def proposals(vault: VaultHistory) -> dict[str, Proposal]:
     }
 
 
-def test_r6_the_refusal_tells_what_to_do(vault: VaultHistory) -> None:
+def test_r6_the_refusal_for_a_missing_anchor_names_the_anchor_join_command(vault: VaultHistory) -> None:
     clear_tables(vault, "x", "anchors")
     with pytest.raises(NodeError, match=r"anchor join vault-1.*fingerprint"):
         vault.judge("x", vault.recover({"c": "x"}))
@@ -79,7 +79,7 @@ def test_r6_an_anchor_is_never_pinned_over_another(vault: VaultHistory) -> None:
 @pytest.mark.parametrize(
     "column", ["anchor = REPLACE(anchor, 'main-1', 'main-2')", "pinned_by = 'me'", "checked_how = 'x'"]
 )
-def test_r6_an_anchor_written_by_somebody_else_is_no_anchor(vault: VaultHistory, column: str) -> None:
+def test_r6_an_anchor_edited_in_the_database_is_refused_as_tampered(vault: VaultHistory, column: str) -> None:
     vault.members["x"].store.database.execute(f"UPDATE anchors SET {column}")  # noqa: S608
     assert (
         refusal_code(RefusalError, lambda: vault.judge("x", vault.recover({"c": "x"}))) == "anchor_tampered"
@@ -91,7 +91,7 @@ def test_r6_a_certificate_written_by_somebody_else_is_not_trusted(vault: VaultHi
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "anchor_tampered"
 
 
-def test_r6_the_words_follow_every_field(vault: VaultHistory) -> None:
+def test_r6_the_anchor_fingerprint_changes_with_every_field(vault: VaultHistory) -> None:
     anchor = vault.anchor("a")
     others = [
         replace(anchor, organisation_id="org-2"),
@@ -107,7 +107,9 @@ def test_r6_the_words_follow_every_field(vault: VaultHistory) -> None:
 
 
 @pytest.mark.parametrize("change", [lambda text: text + b" ", lambda text: text.replace(b'"v":1', b'"v":2')])
-def test_r8_an_anchor_has_one_text(vault: VaultHistory, change: Callable[[bytes], bytes]) -> None:
+def test_r8_a_noncanonical_anchor_or_an_unknown_version_is_refused(
+    vault: VaultHistory, change: Callable[[bytes], bytes]
+) -> None:
     with pytest.raises((CanonicalError, WireError)):
         TrustAnchor.parse(change(vault.anchor("a").encode()))
 
@@ -116,7 +118,7 @@ def test_r8_an_anchor_has_one_text(vault: VaultHistory, change: Callable[[bytes]
 
 
 @pytest.mark.parametrize("field", ["root_key", "chain_code"])
-def test_r3_a_request_for_other_keys_than_the_anchors(vault: VaultHistory, field: str) -> None:
+def test_r3_a_request_whose_keys_differ_from_the_anchor_is_refused(vault: VaultHistory, field: str) -> None:
     proposal = vault.refresh()
     first = proposal.intent.expected[0]
     zeros: dict[str, Any] = {field: bytes(len(getattr(first, field)))}
@@ -125,7 +127,7 @@ def test_r3_a_request_for_other_keys_than_the_anchors(vault: VaultHistory, field
     assert refusal_code(RefusalError, lambda: vault.judge("a", foreign)) == "key_mismatch"
 
 
-def test_r6_an_anchor_of_another_organisation(vault: VaultHistory) -> None:
+def test_r6_a_request_whose_organisation_differs_from_the_anchor_is_refused(vault: VaultHistory) -> None:
     proposal = vault.refresh()
     manifest = replace(proposal.manifest, organisation_id="org-2")
     source = replace(vault.sets[MAIN].manifest, organisation_id="org-2")
@@ -139,7 +141,7 @@ def test_r6_an_anchor_of_another_organisation(vault: VaultHistory) -> None:
 # chain
 
 
-def test_r6_without_the_certificates_nothing_is_proved(vault: VaultHistory) -> None:
+def test_r6_a_source_set_without_its_full_certificate_chain_is_refused(vault: VaultHistory) -> None:
     recovery = vault.recover({"c": "x"})
     assert (
         refusal_code(RefusalError, lambda: vault.judge("x", recovery, certificates=()))
@@ -157,7 +159,7 @@ def test_r6_without_the_certificates_nothing_is_proved(vault: VaultHistory) -> N
     )
 
 
-def test_r6_what_was_proved_once_need_not_be_shown_again(vault: VaultHistory) -> None:
+def test_r6_verified_certificates_are_stored_and_need_not_be_presented_again(vault: VaultHistory) -> None:
     recovery = vault.recover({"c": "x"})
     vault.judge("x", recovery)
     assert vault.judge("x", recovery, certificates=()).voter
@@ -168,7 +170,7 @@ def test_r6_what_was_proved_once_need_not_be_shown_again(vault: VaultHistory) ->
     assert vault.judge("x", vault.recover({"c": "x"}), certificates=(later.encode(),)).voter
 
 
-def test_r6_the_set_that_the_target_holds_is_proved_too(vault: VaultHistory) -> None:
+def test_r6_a_target_set_without_its_certificate_is_refused(vault: VaultHistory) -> None:
     vault.run(vault.refresh(), "ab", unseen="b")
     recovery = vault.recover({"c": "x"})
     without = tuple(each.encode() for each in vault.certificates[:-1])
@@ -181,12 +183,12 @@ def test_r6_the_set_that_the_target_holds_is_proved_too(vault: VaultHistory) -> 
 
 
 @pytest.mark.parametrize("garbage", [b"", b"\x01", bytes(100)])
-def test_r6_certificates_that_do_not_parse_are_passed_over(vault: VaultHistory, garbage: bytes) -> None:
+def test_r6_unparsable_certificates_are_ignored(vault: VaultHistory, garbage: bytes) -> None:
     shown = (garbage, *(each.encode() for each in vault.certificates))
     assert vault.judge("x", vault.recover({"c": "x"}), certificates=shown).voter
 
 
-def test_r6_a_forged_certificate_proves_nothing(vault: VaultHistory) -> None:
+def test_r6_a_source_set_with_a_forged_certificate_is_refused(vault: VaultHistory) -> None:
     recovery = vault.recover({"c": "x"})
     source = vault.sets[SPARE].certificate
     for forged in (
@@ -199,7 +201,7 @@ def test_r6_a_forged_certificate_proves_nothing(vault: VaultHistory) -> None:
         assert refusal_code(RefusalError, judge) == "source_not_certified"
 
 
-def test_r6_another_vaults_chain_does_not_reach_this_anchor(vault: VaultHistory, tmp_path: Any) -> None:
+def test_r6_a_certificate_chain_of_another_vault_is_refused(vault: VaultHistory, tmp_path: Any) -> None:
     other = VaultHistory(tmp_path / "other", "abcfgh")
     try:
         other.run(other.key_gen("abc"))
@@ -234,7 +236,7 @@ def test_r6_another_vaults_chain_does_not_reach_this_anchor(vault: VaultHistory,
 
 
 @pytest.mark.parametrize("field", ["role", "threshold", "epoch"])
-def test_the_source_is_what_its_certificate_says(vault: VaultHistory, field: str) -> None:
+def test_a_source_that_differs_from_its_certificate_is_refused(vault: VaultHistory, field: str) -> None:
     values: dict[str, Any] = {"role": "recovery", "threshold": 3, "epoch": 2}
     proposal = vault.refresh()
     source = replace(vault.sets[MAIN].manifest, **{field: values[field]})
@@ -244,7 +246,7 @@ def test_the_source_is_what_its_certificate_says(vault: VaultHistory, field: str
     assert refusal_code(RefusalError, lambda: vault.judge("a", lie)) == "source_mismatch"
 
 
-def test_the_source_roster_is_the_certified_one(vault: VaultHistory) -> None:
+def test_a_source_roster_other_than_the_certified_one_is_refused(vault: VaultHistory) -> None:
     """A coordinator that shows its own node as a source holder could vote and deal for it."""
     proposal = vault.share_to("signing-2", "xy", 2)
     holders = (*vault.sets[MAIN].manifest.holders[:2], vault.members["d"].card)
@@ -255,7 +257,7 @@ def test_the_source_roster_is_the_certified_one(vault: VaultHistory) -> None:
     assert refusal_code(RefusalError, lambda: vault.judge("x", lie)) == "source_mismatch"
 
 
-def test_r5_the_source_holders_are_those_who_signed_the_certificate(vault: VaultHistory) -> None:
+def test_r5_source_holders_who_did_not_sign_the_certificate_are_refused(vault: VaultHistory) -> None:
     """Holders who lie together can certify a roster that names others."""
     held = vault.sets[SIGNING]
     others = replace(held.manifest, holders=(held.manifest.holders[0], vault.members["x"].card))
@@ -266,7 +268,7 @@ def test_r5_the_source_holders_are_those_who_signed_the_certificate(vault: Vault
     )
 
 
-def test_r5_who_gets_no_share_needs_no_pin(vault: VaultHistory) -> None:
+def test_r5_a_refresh_needs_pinned_holders_but_a_signature_does_not(vault: VaultHistory) -> None:
     """The certified set fixes who signs and decides."""
     clear_tables(vault, "a", "pins")
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh())) == "unpinned_node"
@@ -276,7 +278,7 @@ def test_r5_who_gets_no_share_needs_no_pin(vault: VaultHistory) -> None:
 # superseded sets
 
 
-def test_47_a_source_that_a_later_set_took_the_place_of(vault: VaultHistory) -> None:
+def test_a_superseded_source_set_is_refused(vault: VaultHistory) -> None:
     old = vault.share_to("signing-2", "xy", 2)
     vault.run(vault.refresh(), "ab")
     assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "source_superseded"
@@ -287,13 +289,13 @@ def test_47_a_source_that_a_later_set_took_the_place_of(vault: VaultHistory) -> 
     assert refusal_code(RefusalError, lambda: vault.judge("x", old)) == "source_superseded"
 
 
-def test_47_a_target_that_a_later_set_took_the_place_of(vault: VaultHistory) -> None:
+def test_a_superseded_target_set_is_refused(vault: VaultHistory) -> None:
     old = vault.recover({"c": "x"})
     vault.run(vault.refresh(), "ab")
     assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "target_superseded"
 
 
-def test_47_two_sets_of_one_epoch_do_not_both_deal(vault: VaultHistory) -> None:
+def test_a_second_source_set_for_a_known_epoch_is_refused(vault: VaultHistory) -> None:
     """Whoever certified the other one has lied; this node keeps to the set that it knows."""
     named, anchors = vault.sets[MAIN].reference(), vault.members["a"].store.anchors
     check_newest(anchors, "vault-1", named, 1, "source")
@@ -304,13 +306,13 @@ def test_47_two_sets_of_one_epoch_do_not_both_deal(vault: VaultHistory) -> None:
     )
 
 
-def test_47_a_group_that_holds_shares_is_not_made_again(vault: VaultHistory) -> None:
+def test_creating_a_group_that_already_holds_shares_is_refused(vault: VaultHistory) -> None:
     again = vault.share_to(SIGNING, "de", 2).intent
     proposal = vault.share_to(SIGNING, "de", 2).but(target=replace(again.target, certificate_hash=b""))
     assert refusal_code(RefusalError, lambda: vault.judge("d", proposal)) == "target_superseded"
 
 
-def test_the_target_set_is_the_target_groups(vault: VaultHistory) -> None:
+def test_a_target_certificate_of_another_group_is_refused(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"})
     other = replace(proposal.intent.target, certificate_hash=vault.sets[SIGNING].certificate.hash())
     assert (
@@ -318,7 +320,7 @@ def test_the_target_set_is_the_target_groups(vault: VaultHistory) -> None:
     )
 
 
-def test_n24_a_node_that_was_left_out_cannot_rejoin_silently(vault: VaultHistory) -> None:
+def test_a_node_that_was_left_out_cannot_rejoin_silently(vault: VaultHistory) -> None:
     """Node c was away while the members changed and shares were refreshed."""
     vault.run(vault.reshare("abx", 2), "ab", unseen="c")
     vault.run(vault.refresh(), "ab")
@@ -331,7 +333,9 @@ def test_n24_a_node_that_was_left_out_cannot_rejoin_silently(vault: VaultHistory
     assert vault.judge("c", vault.reshare("abc", 2)).voter
 
 
-def test_r17_an_old_main_holder_is_told_of_a_recovery(vault: VaultHistory) -> None:
+def test_r17_a_replaced_main_holder_accepts_a_recovery_as_a_notice_without_a_vote(
+    vault: VaultHistory,
+) -> None:
     recovery = vault.recover({"c": "x"})
     told = vault.judge("c", recovery)
     assert not told.voter
@@ -344,6 +348,6 @@ def test_r17_an_old_main_holder_is_told_of_a_recovery(vault: VaultHistory) -> No
     assert refusal_code(RefusalError, lambda: vault.judge("c", shares)) == "not_a_member"
 
 
-def test_r17_a_holder_is_told_of_a_change_of_members_that_leaves_it_out(vault: VaultHistory) -> None:
+def test_r17_a_removed_holder_votes_on_the_reshare_only_if_it_is_eligible(vault: VaultHistory) -> None:
     assert not vault.judge("c", vault.reshare("abx", 2).but(eligible=vault.ids("ab"))).voter
     assert vault.judge("c", vault.reshare("abx", 2)).voter

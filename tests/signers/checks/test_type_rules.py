@@ -1,4 +1,4 @@
-"""Tests of what each request type may change, and of the refusal of everything else (P08, N01, N09, 37, 44,
+"""Tests of what each request type may change, and of the refusal of everything else (37, 44,
 46; R1, R6, R11, R16, R21, R26, R29).
 """
 
@@ -50,7 +50,7 @@ def test_r16_only_main_gives_shares_to_other_groups(vault: VaultHistory) -> None
     assert proposal_refusal(vault, "x", other) == "source_not_main"
 
 
-def test_r16_a_main_group_is_not_made_from_a_main_group(vault: VaultHistory) -> None:
+def test_r16_creating_a_second_main_group_from_the_main_group_is_refused(vault: VaultHistory) -> None:
     proposal = vault.share_to("main-2", "xy", 2, "main")
     assert proposal_refusal(vault, "x", proposal) == "wrong_role"
 
@@ -62,21 +62,23 @@ def test_r16_a_recovery_starts_from_a_recovery_group(vault: VaultHistory, source
     )
 
 
-def test_r16_a_recovery_makes_a_main_group(vault: VaultHistory) -> None:
+def test_r16_a_recovery_into_a_non_main_group_is_refused(vault: VaultHistory) -> None:
     proposal = vault.recover_into("main-2", "xy", 2)
     signing = replace(proposal.manifest, role="signing")
     assert proposal_refusal(vault, "x", proposal.with_manifest(signing)) == "wrong_role"
 
 
 @pytest.mark.parametrize("kind", ["Refresh", "Reshare"])
-def test_r16_in_place_nobody_is_promoted(vault: VaultHistory, kind: str) -> None:
+def test_r16_a_refresh_or_reshare_cannot_promote_its_group_to_main(vault: VaultHistory, kind: str) -> None:
     proposal = vault.refresh(SIGNING) if kind == "Refresh" else vault.reshare("dex", 2, SIGNING)
     promoted = proposal.with_manifest(replace(proposal.manifest, role="main"))
     assert proposal_refusal(vault, "d", promoted) == "wrong_role"
 
 
 @pytest.mark.parametrize("kind", ["Refresh", "Reshare"])
-def test_in_place_the_source_is_the_target(vault: VaultHistory, kind: str) -> None:
+def test_an_in_place_request_whose_target_is_not_its_source_is_refused(
+    vault: VaultHistory, kind: str
+) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     elsewhere = replace(proposal.manifest, group_id="main-2", epoch=1)
     moved = proposal.with_manifest(elsewhere)
@@ -89,12 +91,12 @@ def test_in_place_the_source_is_the_target(vault: VaultHistory, kind: str) -> No
     )
 
 
-def test_source_and_target_are_different_groups(vault: VaultHistory) -> None:
+def test_creating_a_group_from_itself_is_refused(vault: VaultHistory) -> None:
     proposal = vault.share_to(MAIN, "abc", 2)
     assert proposal_refusal(vault, "a", proposal) == "same_group"
 
 
-def test_r16_role_changes(vault: VaultHistory) -> None:
+def test_r16_a_role_change_with_an_invalid_source_or_target_is_refused(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "d", vault.change_role(SIGNING, source=SIGNING)) == "source_not_main"
     assert proposal_refusal(vault, "a", vault.change_role(MAIN)) == "same_group"
     assert proposal_refusal(vault, "f", vault.change_role(MAIN, source=SPARE)) == "wrong_role"
@@ -106,7 +108,7 @@ def test_r16_role_changes(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "a", other) == "target_mismatch"
 
 
-def test_r12_a_policy_change_is_the_main_groups(vault: VaultHistory) -> None:
+def test_r12_a_policy_change_must_have_the_main_group_as_source_and_target(vault: VaultHistory) -> None:
     proposal = vault.change_policy(required_approvals=3)
     held = vault.sets[SIGNING]
     other = replace(proposal, source_manifest=held.manifest).but(
@@ -118,21 +120,21 @@ def test_r12_a_policy_change_is_the_main_groups(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "a", wrong) == "wrong_target_set"
 
 
-def test_r6_a_node_takes_the_place_of_one(vault: VaultHistory) -> None:
+def test_r6_one_node_cannot_replace_two_nodes(vault: VaultHistory) -> None:
     assert (
         proposal_refusal(vault, "a", vault.reshare("ax", 2, replaces={"b": "x", "c": "x"}))
         == "bad_replacement"
     )
 
 
-def test_r27_what_makes_no_shares_names_one_set_twice(vault: VaultHistory) -> None:
+def test_r27_a_sign_or_export_request_whose_target_is_not_its_source_is_refused(vault: VaultHistory) -> None:
     other = vault.sets[SIGNING]
     for proposal in (vault.sign(), vault.export("x")):
         wrong = replace(proposal, manifest=other.manifest).but(target=other.reference())
         assert proposal_refusal(vault, "a", wrong) == "wrong_target_set"
 
 
-def test_a_recovery_group_signs_nothing(vault: VaultHistory) -> None:
+def test_a_sign_request_for_a_recovery_group_is_refused(vault: VaultHistory) -> None:
     assert vault.judge("d", vault.sign(SIGNING)).voter
     assert proposal_refusal(vault, "f", vault.sign(SPARE)) == "wrong_role"
 
@@ -144,7 +146,9 @@ def test_a_recovery_group_signs_nothing(vault: VaultHistory) -> None:
     ("kind", "epoch"),
     [("Refresh", 1), ("Refresh", 3), ("Reshare", 3), ("Recovery", 1), ("Recovery", 7)],
 )
-def test_the_next_epoch_follows_the_present_one(vault: VaultHistory, kind: str, epoch: int) -> None:
+def test_a_target_epoch_other_than_the_next_one_is_refused(
+    vault: VaultHistory, kind: str, epoch: int
+) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     other = proposal.with_manifest(replace(proposal.manifest, epoch=epoch))
     # Node b knows no more than a; both know that the group holds epoch 1.
@@ -163,28 +167,28 @@ def test_a_new_group_begins_with_epoch_one(vault: VaultHistory, kind: str) -> No
 # members and threshold
 
 
-def test_37_a_refresh_keeps_the_threshold(vault: VaultHistory) -> None:
+def test_a_refresh_keeps_the_threshold(vault: VaultHistory) -> None:
     proposal = vault.refresh()
     for threshold in (3, 1):
         changed = proposal.with_manifest(replace(proposal.manifest, threshold=threshold))
         assert proposal_refusal(vault, "a", changed) == "threshold_changed"
 
 
-def test_37_a_recovery_keeps_the_threshold(vault: VaultHistory) -> None:
+def test_a_recovery_keeps_the_threshold(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"})
     changed = proposal.with_manifest(replace(proposal.manifest, threshold=3))
     assert proposal_refusal(vault, "a", changed) == "threshold_changed"
 
 
 @pytest.mark.parametrize("names", ["abx", "acb", "ab", "abcx"])
-def test_37_a_refresh_keeps_its_members_and_their_places(vault: VaultHistory, names: str) -> None:
+def test_a_refresh_keeps_its_members_and_their_places(vault: VaultHistory, names: str) -> None:
     proposal = vault.refresh()
     other = proposal.with_manifest(vault.manifest(MAIN, names, 2, "main", 2))
     assert proposal_refusal(vault, "a", other) == "members_changed"
 
 
 @pytest.mark.parametrize("names", ["xba", "abxy", "ax", "axc"])
-def test_44_a_recovery_only_fills_the_places_of_replaced_nodes(vault: VaultHistory, names: str) -> None:
+def test_a_recovery_only_fills_the_places_of_replaced_nodes(vault: VaultHistory, names: str) -> None:
     """The honest one is a, b, x: nobody else moves, joins or leaves."""
     proposal = vault.recover({"c": "x"})
     other = proposal.with_manifest(vault.manifest(MAIN, names, 2, "main", 2))
@@ -195,14 +199,14 @@ def test_44_a_recovery_only_fills_the_places_of_replaced_nodes(vault: VaultHisto
     )
 
 
-def test_44_a_recovery_that_replaces_nobody(vault: VaultHistory) -> None:
+def test_a_recovery_that_replaces_no_node_is_refused(vault: VaultHistory) -> None:
     proposal = vault.recover({"c": "x"}).but(replaces=())
     same = proposal.with_manifest(replace(vault.sets[MAIN].manifest, epoch=2))
     assert proposal_refusal(vault, "a", same) == "nothing_replaced"
 
 
 @pytest.mark.parametrize("kind", ["Recovery", "Reshare"])
-def test_46_a_replaced_node_is_not_in_the_new_manifest(vault: VaultHistory, kind: str) -> None:
+def test_a_replaced_node_is_not_in_the_new_manifest(vault: VaultHistory, kind: str) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     kept = proposal.with_manifest(vault.manifest(MAIN, "acx", 2, "main", 2))
     assert proposal_refusal(vault, name, kept) == "replaced_node_stays"
@@ -217,7 +221,7 @@ def test_46_a_replaced_node_is_not_in_the_new_manifest(vault: VaultHistory, kind
         ((("c", "x"), ("c", "x")), "bad_replacement"),
     ],
 )
-def test_46_replacements_name_who_goes_and_who_comes(
+def test_replacements_that_do_not_match_the_roster_change_are_refused(
     vault: VaultHistory, replaces: tuple[tuple[str, str], ...], code: str
 ) -> None:
     named = tuple(NodeReplacement(vault.id(old), vault.id(new)) for old, new in replaces)
@@ -225,7 +229,7 @@ def test_46_replacements_name_who_goes_and_who_comes(
     assert proposal_refusal(vault, "a", vault.reshare("abx", 2).but(replaces=named)) == code
 
 
-def test_46_a_new_group_replaces_nobody(vault: VaultHistory) -> None:
+def test_a_recovery_into_a_new_group_with_replacements_is_refused(vault: VaultHistory) -> None:
     proposal = vault.recover_into("main-2", "axy", 2).but(replaces=vault.replaced({"c": "x"}))
     assert proposal_refusal(vault, "x", proposal) == "bad_replacement"
 
@@ -250,13 +254,13 @@ def test_r5_every_new_holder_is_pinned(vault: VaultHistory, kind: str) -> None:
     assert proposal_refusal(vault, name, proposal) == "unpinned_node"
 
 
-def test_r5_source_holders_are_known_by_their_certificate(vault: VaultHistory) -> None:
+def test_r5_certified_source_holders_need_no_pins(vault: VaultHistory) -> None:
     for name in "fgh":
         vault.members["a"].store.pins.remove(vault.id(name))
     assert vault.judge("a", vault.recover({"c": "x"})).voter
 
 
-def test_n01_a_swapped_key_of_a_source_holder(vault: VaultHistory) -> None:
+def test_a_swapped_key_of_a_pinned_source_holder_is_refused(vault: VaultHistory) -> None:
     """A pin is compared wherever its node appears, also where none is needed."""
     proposal = vault.recover({"c": "x"})
     other = vault.members["y"].card
@@ -270,7 +274,7 @@ def test_n01_a_swapped_key_of_a_source_holder(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "a", proposal, source_manifest=shown) == "pin_mismatch"
 
 
-def test_r1_the_service_alone_never_has_the_key(tmp_path: Path) -> None:
+def test_r1_a_group_in_which_service_signers_reach_the_threshold_is_refused(tmp_path: Path) -> None:
     vault = VaultHistory(tmp_path / "v", "abcst", {"s": "service", "t": "service"})
     try:
         # Two nodes of one operator are one operator.
@@ -312,7 +316,9 @@ def test_r26_a_request_retires_what_it_replaces_and_nothing_else(vault: VaultHis
 
 
 @pytest.mark.parametrize("kind", EVERY)
-def test_r21_eligible_are_enough_source_holders(vault: VaultHistory, kind: str) -> None:
+def test_r21_an_eligible_list_with_non_holders_or_too_few_holders_is_refused(
+    vault: VaultHistory, kind: str
+) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     eligible = proposal.intent.eligible
     strangers = (vault.id("y"), *eligible)
@@ -322,14 +328,16 @@ def test_r21_eligible_are_enough_source_holders(vault: VaultHistory, kind: str) 
 
 
 @pytest.mark.parametrize("kind", ["Refresh", "RoleChange", "PolicyChange"])
-def test_r21_nobody_is_left_out_of_a_whole_vote(vault: VaultHistory, kind: str) -> None:
+def test_r21_a_refresh_or_governance_change_is_refused_unless_all_holders_are_eligible(
+    vault: VaultHistory, kind: str
+) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     assert (
         proposal_refusal(vault, name, proposal.but(eligible=proposal.intent.eligible[:2])) == "bad_eligible"
     )
 
 
-def test_r12_the_policy_may_ask_for_more_than_the_protocol(vault: VaultHistory) -> None:
+def test_r12_fewer_eligible_holders_than_the_policy_requires_are_refused(vault: VaultHistory) -> None:
     proposal = vault.share_to("signing-2", "xy", 2).but(eligible=vault.ids("ab"))
     assert vault.judge("x", proposal).voter
     changed = vault.decide(vault.change_policy(required_approvals=3), *"ab")
@@ -340,7 +348,9 @@ def test_r12_the_policy_may_ask_for_more_than_the_protocol(vault: VaultHistory) 
     assert proposal_refusal(vault, "x", stricter) == "bad_eligible"
 
 
-def test_r12_a_refresh_is_everybodys_vote_however_few_they_are(vault: VaultHistory) -> None:
+def test_r12_a_group_smaller_than_the_required_approvals_can_refresh_but_not_reshare(
+    vault: VaultHistory,
+) -> None:
     changed = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     vault.decrees.append(vault.decree(changed))
     assert changed.new_policy is not None
@@ -352,7 +362,7 @@ def test_r12_a_refresh_is_everybodys_vote_however_few_they_are(vault: VaultHisto
 # R29
 
 
-def test_r29_operators_needed_are_not_overstated(vault: VaultHistory) -> None:
+def test_r29_an_intent_that_overstates_the_operators_needed_is_refused(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "a", vault.share_to("signing-2", "axy", 3).but(operators_needed=3)) == (
         "operators_overstated"  # Main stays, and two of it are enough
     )
@@ -362,7 +372,7 @@ def test_r29_operators_needed_are_not_overstated(vault: VaultHistory) -> None:
 
 
 @pytest.mark.parametrize(("names", "code"), [("abc", True), ("abx", True), ("axy", False)])
-def test_r29_a_recovery_group_of_the_main_holders_is_accepted_openly(
+def test_r29_a_recovery_group_that_overlaps_main_needs_overlap_accepted(
     vault: VaultHistory, names: str, code: bool
 ) -> None:
     proposal = vault.share_to("recovery-2", names, 2, "recovery")
@@ -372,17 +382,17 @@ def test_r29_a_recovery_group_of_the_main_holders_is_accepted_openly(
     assert vault.judge("a", vault.share_to("signing-2", names, 2)).voter
 
 
-def test_r29_what_was_accepted_once_is_refreshed_without_a_word(vault: VaultHistory) -> None:
+def test_r29_a_refresh_needs_no_new_acceptance_of_an_accepted_overlap(vault: VaultHistory) -> None:
     vault.run(vault.share_to("recovery-2", "abc", 2, "recovery").but(overlap_accepted=True), "ab")
     assert vault.judge("a", vault.refresh("recovery-2")).voter
 
 
-def test_r29_a_recovery_group_does_not_become_the_main_group_by_a_reshare(vault: VaultHistory) -> None:
+def test_r29_resharing_a_recovery_group_to_main_holders_needs_overlap_accepted(vault: VaultHistory) -> None:
     proposal = vault.reshare("abf", 2, SPARE)
     assert proposal_refusal(vault, "a", proposal) == "overlap_not_accepted"
 
 
-def test_r29_a_policy_may_want_each_node_in_one_group(tmp_path: Path) -> None:
+def test_r29_a_node_in_two_groups_is_refused_if_the_policy_forbids_shared_nodes(tmp_path: Path) -> None:
     vault = VaultHistory(tmp_path / "v", "abcfghx")
     vault.policy = replace(POLICY, shared_nodes=False)
     try:
@@ -418,14 +428,14 @@ def rules(**rule: Any) -> LocalPolicy:
 @pytest.mark.parametrize(
     "kind", ["KeyGenFromKeyGroup", "Recovery", "Recovery into another group", "Reshare", "RoleChange"]
 )
-def test_n09_a_threshold_below_the_local_floor(vault: VaultHistory, kind: str) -> None:
+def test_a_threshold_below_the_local_minimum_is_refused(vault: VaultHistory, kind: str) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     if kind == "Reshare":
         proposal = vault.reshare("abx", 2)
     assert proposal_refusal(vault, name, proposal, rules(minimum_threshold=3)) == "threshold_below_floor"
 
 
-def test_n09_a_lower_threshold_is_never_automatic(vault: VaultHistory, tmp_path: Path) -> None:
+def test_a_lower_threshold_is_never_automatic(vault: VaultHistory, tmp_path: Path) -> None:
     vault.run(vault.reshare("abcx", 3), "ab")
     lowered = vault.reshare("abcx", 2)
     assert vault.judge("a", lowered).automatic is False
@@ -440,13 +450,13 @@ def test_r11_a_refresh_may_be_automatic(vault: VaultHistory) -> None:
     assert vault.judge("a", vault.refresh(), rules(types=["Refresh"], action="auto")).automatic
 
 
-def test_r30_a_person_looks_at_what_a_quarantined_node_agrees_to(vault: VaultHistory) -> None:
+def test_r30_a_quarantined_node_does_not_approve_automatically(vault: VaultHistory) -> None:
     missing = Quarantine(VAULT, "main", 2, "rolled_back", "ask for a Refresh", 1)
     vault.members["a"].store.shares.set_quarantine(missing)
     assert not vault.judge("a", vault.refresh(), rules(types=["Refresh"], action="auto")).automatic
 
 
-def test_r12_a_type_that_the_policy_does_not_allow(vault: VaultHistory) -> None:
+def test_r12_a_request_type_that_the_policy_does_not_allow_is_refused(vault: VaultHistory) -> None:
     creators = {type: CREATORS for type in REQUEST_TYPES if type != "Refresh"}
     changed = vault.decide(vault.change_policy(creators=creators), *"ab")
     vault.decrees.append(vault.decree(changed))
@@ -455,7 +465,7 @@ def test_r12_a_type_that_the_policy_does_not_allow(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "a", vault.refresh()) == "type_not_in_policy"
 
 
-def test_r12_a_robot_where_the_policy_wants_a_member(vault: VaultHistory) -> None:
+def test_r12_a_service_account_is_refused_if_the_policy_requires_a_member(vault: VaultHistory) -> None:
     changed = vault.decide(vault.change_policy(creators=dict.fromkeys(REQUEST_TYPES, ("admin",))), *"ab")
     vault.decrees.append(vault.decree(changed))
     assert changed.new_policy is not None
@@ -465,7 +475,7 @@ def test_r12_a_robot_where_the_policy_wants_a_member(vault: VaultHistory) -> Non
     assert vault.judge("a", vault.refresh().but(requester=member)).voter
 
 
-def test_n23_newer_software_is_asked_for(vault: VaultHistory) -> None:
+def test_a_request_of_any_type_that_needs_newer_software_is_refused(vault: VaultHistory) -> None:
     for kind in EVERY:
         name, proposal = proposal_of_kind(vault, kind)
         assert proposal_refusal(vault, name, proposal.but(min_software="99.0.0")) == "software_too_old", kind
@@ -473,12 +483,12 @@ def test_n23_newer_software_is_asked_for(vault: VaultHistory) -> None:
 
 
 @pytest.mark.parametrize("kind", ["KeyGenFromKeyGroup", "Refresh"])
-def test_the_protocol_follows_from_the_type(vault: VaultHistory, kind: str) -> None:
+def test_a_protocol_that_does_not_match_the_request_type_is_refused(vault: VaultHistory, kind: str) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     assert proposal_refusal(vault, name, proposal.but(protocol="keygen/1")) == "unknown_protocol"
 
 
-def test_p08_whoever_has_no_vote_has_no_say(vault: VaultHistory) -> None:
+def test_a_node_without_a_vote_refuses_the_request_as_not_a_member(vault: VaultHistory) -> None:
     """A member of another group, and one who may not deal."""
     assert proposal_refusal(vault, "d", vault.refresh()) == "not_a_member"
     assert proposal_refusal(vault, "d", vault.share_to("signing-2", "xy", 2)) == "not_a_member"
@@ -486,7 +496,9 @@ def test_p08_whoever_has_no_vote_has_no_say(vault: VaultHistory) -> None:
     assert proposal_refusal(vault, "c", two) == "not_a_member"
 
 
-def test_documents_that_do_not_belong_to_the_type(vault: VaultHistory, tmp_path: Path) -> None:
+def test_a_document_that_the_request_type_does_not_use_is_refused(
+    vault: VaultHistory, tmp_path: Path
+) -> None:
     text = vault.policy.encode().decode()
     assert proposal_refusal(vault, "a", vault.refresh(), new_policy=text) == "unexpected_document"
     other = VaultHistory(tmp_path / "v", "ab")
@@ -500,7 +512,7 @@ def test_documents_that_do_not_belong_to_the_type(vault: VaultHistory, tmp_path:
         other.close()
 
 
-def test_r26_a_holder_that_missed_a_set_is_shown_what_is_retired(vault: VaultHistory) -> None:
+def test_r26_a_holder_that_missed_the_retired_set_requires_its_certificate(vault: VaultHistory) -> None:
     """Node a was away for a refresh; the set that is retired is proved to it."""
     vault.run(vault.refresh(), "ab", unseen="a")
     proposal = vault.recover_into("main-2", "axy", 2)
@@ -509,7 +521,7 @@ def test_r26_a_holder_that_missed_a_set_is_shown_what_is_retired(vault: VaultHis
     assert vault.judge("a", proposal).voter
 
 
-def test_r26_no_set_of_another_group_passes_for_the_retired_one(vault: VaultHistory) -> None:
+def test_r26_another_groups_certificate_is_refused_as_the_retired_set(vault: VaultHistory) -> None:
     """Its epoch is right, and it leads to the same keys."""
     vault.run(vault.refresh(SIGNING), "de")
     theirs, a = vault.sets[SIGNING].certificate, vault.members["a"]
@@ -525,7 +537,7 @@ def test_r26_no_set_of_another_group_passes_for_the_retired_one(vault: VaultHist
     assert proposal_refusal(vault, "b", proposal()) == "bad_retires"
 
 
-def test_r26_a_vault_that_has_a_key_gets_no_other(vault: VaultHistory) -> None:
+def test_r26_a_keygen_for_a_vault_that_has_a_key_is_refused(vault: VaultHistory) -> None:
     again = vault.key_gen("abc")
     fresh = replace(again.intent.target, group_id="main-2", certificate_hash=b"")
     manifest = replace(again.manifest, group_id="main-2")

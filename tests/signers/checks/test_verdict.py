@@ -55,7 +55,7 @@ def test_the_verdict_depends_on_the_snapshot_alone(keyed: World) -> None:
     ],
     ids=["payment", "digest", "unknown call", "unlisted contract"],
 )
-def test_r33_a_passkey_alone_approves_no_more_than_a_code(
+def test_r33_a_passkey_alone_approves_a_payment_but_not_a_digest_or_an_unlisted_call(
     keyed: World, batch: SignBatch, action: str
 ) -> None:
     node = keyed.nodes["a"]
@@ -90,7 +90,9 @@ def with_service(tmp_path_factory):
     ],
     ids=["replaces a person", "joins", "replaces a vote", "no service signer", "new group", "recovery"],
 )
-def test_r1_fewer_people_are_an_alarm(with_service: VaultHistory, propose, approvals: int, people) -> None:
+def test_r1_reducing_the_people_needed_to_use_the_key_raises_an_alarm(
+    with_service: VaultHistory, propose, approvals: int, people
+) -> None:
     proposal = propose(with_service)
     policy = vault_policy(required_approvals=approvals)
     documents = ParsedDocuments(proposal.intent, proposal.manifest, proposal.source_manifest, policy, None)
@@ -103,7 +105,7 @@ def test_r1_fewer_people_are_an_alarm(with_service: VaultHistory, propose, appro
 
 
 @pytest.mark.slow
-def test_r1_a_recovery_that_keeps_a_known_service_signer_is_no_alarm(with_service: VaultHistory) -> None:
+def test_r1_a_recovery_that_keeps_a_known_service_signer_raises_no_alarm(with_service: VaultHistory) -> None:
     proposal, context = with_service.recover({"c": "s"}), VaultContext(old_main=GroupQuorum(2, 3, services=1))
     documents = ParsedDocuments(
         proposal.intent, proposal.manifest, proposal.source_manifest, proposal.policy, None, context
@@ -113,7 +115,7 @@ def test_r1_a_recovery_that_keeps_a_known_service_signer_is_no_alarm(with_servic
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("holders", "alarm"), [("abs", True), ("abcs", False), ("abc", False)])
-def test_r1_it_is_an_alarm_if_a_service_signer_becomes_indispensable(
+def test_r1_making_a_service_signer_indispensable_raises_an_alarm(
     with_service: VaultHistory, holders, alarm
 ) -> None:
     reshare, change = with_service.reshare(holders, 3), with_service.change_policy(required_approvals=3)
@@ -141,7 +143,7 @@ EVENTS = {
 @pytest.mark.slow
 @pytest.mark.parametrize("code", EVENTS)
 @pytest.mark.parametrize("share", ["signature share", "key share"])
-def test_no_share_leaves_after_the_node_has_learned_something_against_it(keyed: World, share, code) -> None:
+def test_a_node_sends_no_share_if_a_check_fails_after_the_session_started(keyed: World, share, code) -> None:
     request = text_to_sign(keyed) if share == "signature share" else keyed.ask.share_to("signing", "ab")
     keyed.approve(request, "a", "b")
     keyed.sync("a", "a")

@@ -106,7 +106,7 @@ def started(asked: CheckedRequest, approvers=("dave", "erin"), dealers=("dave", 
         ({"freezes": [SignedFreeze(VAULT, card("bob"), NOW, "")]}, "frozen"),
     ],
 )
-def test_each_fact_against_a_request_refuses_it(known, expected) -> None:
+def test_each_blocking_condition_refuses_the_request_with_its_code(known, expected) -> None:
     assert outcome(request(), **known) == expected
 
 
@@ -163,7 +163,7 @@ BY_ID = rules("auto", version=3, requesters=(CLIENT,))
         ({"fits_notification": False}, "node"),
     ],
 )
-def test_the_least_approval_of_a_payment_follows_from_the_rule_and_the_records(known, action) -> None:
+def test_the_required_approval_method_follows_from_the_rule_and_the_nodes_records(known, action) -> None:
     assert outcome(request(), **known) == action
 
 
@@ -176,7 +176,7 @@ def test_the_least_approval_of_a_payment_follows_from_the_rule_and_the_records(k
         ("node", (False, False, False)),
     ],
 )
-def test_whatever_approves_a_stricter_verdict_approves_a_milder_one(action, enough) -> None:
+def test_an_approval_method_for_a_stricter_verdict_also_satisfies_a_milder_one(action, enough) -> None:
     checked = replace(request(), verdict=Verdict(action))
     assert (checked.automatic, checked.by_passkey, checked.by_code) == enough
 
@@ -252,7 +252,9 @@ def with_roster(asked: CheckedRequest, *names: str, role: str, group: str, held:
         ("Erase", "recovery", "other", b"set", False),
     ],
 )
-def test_r12_only_a_group_that_decides_needs_as_many_holders_as_approvals(type, role, group, held, locks):
+def test_r12_only_main_and_recovery_groups_need_as_many_holders_as_required_approvals(
+    type, role, group, held, locks
+):
     def is_locked(policy, **known: Any) -> bool:
         asked = with_roster(request(type, policy), "alice", "bob", role=role, group=group, held=held)
         return outcome(asked, **known) == "locks_vault"
@@ -276,6 +278,6 @@ def test_r12_a_new_policy_must_allow_a_policy_change() -> None:
 
 
 @pytest.mark.parametrize(("action", "reason"), [("node", "require it"), ("ask", "no longer matches")])
-def test_the_refusal_of_a_rule_s_approval_says_why_the_holder_must_decide(action, reason) -> None:
+def test_the_refusal_of_an_automatic_approval_says_why_the_holder_must_decide(action, reason) -> None:
     with pytest.raises(RefusalError, match=reason):
         decide(started(request()), rules=rules(action), origin="rule")

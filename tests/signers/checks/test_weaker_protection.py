@@ -76,7 +76,7 @@ def test_removing_exports_raises_an_alarm_if_policy_changes_need_fewer_approvals
     ],
     ids=["stricter", "looser", "empty"],
 )
-def test_r33_only_the_node_approves_less_protection(
+def test_r33_a_change_that_weakens_protection_can_be_approved_only_on_the_node(
     keyed: World, monkeypatch, way, changes, text, needs_node
 ):
     node, device, phone = keyed.nodes["a"], Authenticator(), NotificationInbox(keyed, monkeypatch)

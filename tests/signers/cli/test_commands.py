@@ -94,7 +94,7 @@ def test_a_card_given_to_another_node_becomes_a_pin(folder: Path, tmp_path: Path
     assert "n2" in listed
 
 
-def test_a_bare_id_becomes_a_pin_and_a_cut_one_does_not(folder: Path, tmp_path: Path) -> None:
+def test_a_full_node_id_can_be_pinned_and_a_malformed_one_is_refused(folder: Path, tmp_path: Path) -> None:
     run_ok(tmp_path / "n2", "init")
     node_id = HolderCard.from_json(json.loads(run_ok(tmp_path / "n2", "info", "--json"))).node_id
     pinned = run_ok(folder, "pin", node_id, "--label", "n2", "--checked-how", "qr", "--kind", "service")
@@ -107,7 +107,7 @@ def test_a_bare_id_becomes_a_pin_and_a_cut_one_does_not(folder: Path, tmp_path: 
         assert "bad_node_id" in result.output, bad
 
 
-def test_a_pin_can_be_taken_back(folder: Path, tmp_path: Path) -> None:
+def test_unpin_removes_a_pin(folder: Path, tmp_path: Path) -> None:
     run_ok(tmp_path / "n2", "init")
     card = tmp_path / "n2.card"
     card.write_text(run_ok(tmp_path / "n2", "info", "--json"))
@@ -152,7 +152,7 @@ def test_a_node_does_not_pin_itself(folder: Path) -> None:
     )
 
 
-def test_an_uninitialised_folder_says_what_to_do(tmp_path: Path) -> None:
+def test_the_error_for_an_uninitialised_folder_suggests_init(tmp_path: Path) -> None:
     result = run(tmp_path / "none", "info")
     assert result.exit_code == 1
     assert "not_initialised" in result.output
@@ -174,7 +174,7 @@ def test_a_password_is_asked_for_twice_and_must_be_long(tmp_path: Path) -> None:
     assert "a long password" not in result.output
 
 
-def test_change_password(folder: Path, tmp_path: Path) -> None:
+def test_after_change_password_only_the_new_password_unlocks_the_node(folder: Path, tmp_path: Path) -> None:
     new = tmp_path / "password"
     new.write_text("correct horse battery\n")
     new.chmod(0o600)
@@ -186,9 +186,7 @@ def test_change_password(folder: Path, tmp_path: Path) -> None:
     assert "wrong_password" in CliRunner().invoke(main, [*by_password, "keys"]).output
 
 
-def test_r15_node_whose_clock_was_a_year_ahead_goes_on_once_its_operator_says_so(
-    folder: Path, tmp_path: Path
-) -> None:
+def test_r15_clock_reset_unblocks_a_node_whose_clock_was_a_year_ahead(folder: Path, tmp_path: Path) -> None:
     """Backups are made and proved meanwhile; an open store, as a running node has, needs no restart."""
     real, year = int(time.time() * 1000), 365 * 24 * 3600 * 1000
     store = open_store(folder)
@@ -245,7 +243,7 @@ def test_enrol_sends_the_card_and_remembers_the_coordinator(folder: Path) -> Non
     assert url in run_ok(folder, "info")
 
 
-def test_enrol_refused_is_an_error_of_its_own_status(folder: Path) -> None:
+def test_a_refused_enrolment_exits_with_status_3(folder: Path) -> None:
     answer = {"error_code": 2025, "error_message": "unknown code", "error_id": "1"}
     with server(reply(answer, 403)) as (url, _):
         result = run(folder, "enrol", url, "used")
@@ -290,7 +288,7 @@ def test_show_and_approve_print_the_intent_in_words(world: World) -> None:
     assert "your decision: approve" in run_ok(folder, "requests")
 
 
-def test_a_request_that_the_running_node_has_not_heard_of_is_asked_for(world: World) -> None:
+def test_approve_fetches_a_request_that_the_node_has_not_received_yet(world: World) -> None:
     """Whoever copies the id from a page may be faster than the node."""
     request = world.open_request()
     folder = as_key_file(world, "a")
@@ -313,7 +311,7 @@ def test_reject_is_delivered_at_once_and_ends_the_request(world: World) -> None:
     assert "rejected" in run(folder, "approve", request.digest, "--yes").output
 
 
-def test_a_decision_is_kept_when_the_coordinator_is_away(world: World) -> None:
+def test_a_decision_is_delivered_later_if_the_coordinator_is_unreachable(world: World) -> None:
     request = world.open_request()
     world.sync("a")
     folder = as_key_file(world, "a")
@@ -425,7 +423,7 @@ def test_run_serves_until_stopped_and_only_once_per_folder(folder: Path, number:
         assert body.decode() not in log
 
 
-def test_run_without_enrolment_says_so(folder: Path) -> None:
+def test_run_without_enrolment_fails_with_not_enrolled(folder: Path) -> None:
     process = subprocess.run(
         command(folder, "run"), cwd=ROOT, capture_output=True, text=True, timeout=30, check=False
     )

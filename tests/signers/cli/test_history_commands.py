@@ -1,4 +1,4 @@
-"""Tests of the node's commands for a key's history and later changes (P15; R3, R6, R13, R17, R30)."""
+"""Tests of the node's commands for a key's history and later changes (R3, R6, R13, R17, R30)."""
 
 import json
 from pathlib import Path
@@ -27,7 +27,7 @@ def world_with_outsider(make_world: Any) -> World:
 
 
 @pytest.mark.slow
-def test_r6_an_anchor_goes_from_a_holder_to_a_joining_node(
+def test_r6_a_joining_node_can_pin_the_anchor_that_a_holder_exports(
     world_with_outsider: World, tmp_path: Path
 ) -> None:
     holder, joining = as_key_file(world_with_outsider, "a"), as_key_file(world_with_outsider, "d")
@@ -49,7 +49,9 @@ def test_r6_an_anchor_goes_from_a_holder_to_a_joining_node(
 
 
 @pytest.mark.slow
-def test_r6_an_anchor_that_cannot_be_read(world_with_outsider: World, tmp_path: Path) -> None:
+def test_r6_anchor_commands_refuse_a_malformed_or_missing_anchor(
+    world_with_outsider: World, tmp_path: Path
+) -> None:
     joining = as_key_file(world_with_outsider, "d")
     file = tmp_path / "vault.anchor"
     for text in ("", "{}", '{"v": 1}'):
@@ -86,7 +88,7 @@ def withdrawn(world: World, request: Request) -> str:
         return run_ok(folder, "withdraw", request.digest, "--reason", "second thoughts")
 
 
-def test_p15_an_approval_is_taken_back_before_the_start(world: World) -> None:
+def test_withdraw_revokes_an_approval_before_the_ceremony_starts(world: World) -> None:
     request = world.open_request()
     world.approve(request, "a", "b")
     assert "withdrawn" in withdrawn(world, request)
@@ -99,7 +101,7 @@ def test_p15_an_approval_is_taken_back_before_the_start(world: World) -> None:
     assert "nothing_to_withdraw" in run(folder, "withdraw", request.digest, "--reason", "x").output
 
 
-def test_p15_who_has_not_approved_has_nothing_to_take_back(world: World) -> None:
+def test_withdraw_fails_if_the_holder_has_not_approved(world: World) -> None:
     request = world.open_request()
     world.sync("a")
     result = run(as_key_file(world, "a"), "withdraw", request.digest, "--reason", "x")
@@ -112,7 +114,9 @@ def test_p15_who_has_not_approved_has_nothing_to_take_back(world: World) -> None
 
 
 @pytest.mark.slow
-def test_shares_lists_every_set_and_keys_the_one_in_use(world_with_outsider: World) -> None:
+def test_the_shares_command_lists_every_set_and_the_keys_command_only_the_active_one(
+    world_with_outsider: World,
+) -> None:
     world_with_outsider.run(world_with_outsider.mailbox.add(world_with_outsider.ask.refresh()))
     folder = as_key_file(world_with_outsider, "a")
     rows = json.loads(run_ok(folder, "shares", "--json"))
@@ -159,7 +163,9 @@ def test_r30_a_quarantined_node_approves_nothing_by_rule(world_with_outsider: Wo
 
 
 @pytest.mark.slow
-def test_r17_an_old_main_holder_reads_of_a_recovery(make_world: Any) -> None:
+def test_r17_a_replaced_main_holder_sees_a_recovery_as_a_notice_and_cannot_approve_it(
+    make_world: Any,
+) -> None:
     world: World = make_world("a", "b", "c", "d", "e")
     world.keygen(["a", "b", "c"])
     world.run(world.mailbox.add(world.ask.share_to("recovery-1", ["d", "e"], role="recovery")))

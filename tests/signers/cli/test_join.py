@@ -51,7 +51,7 @@ def card(folder: Path) -> HolderCard:
         store.close()
 
 
-def test_join_makes_all_that_a_node_needs(home: Path) -> None:
+def test_join_enrols_the_node_and_creates_its_key_card_and_rules(home: Path) -> None:
     with server(reply(ENROLLED)) as (url, seen):
         output = run_ok("join", url, CODE)
     folder, own = home / ".quorate" / "node", card(home / ".quorate" / "node")
@@ -98,7 +98,7 @@ def test_an_invitation_link_gives_the_address_and_the_code(home: Path, rest: str
         "/?a#node=secret",
     ],
 )
-def test_a_link_with_more_or_less_is_refused(home: Path, rest: str) -> None:
+def test_a_malformed_invitation_link_is_refused_without_showing_its_secret(home: Path, rest: str) -> None:
     with server(reply(ENROLLED)) as (url, seen):
         output = run_command("join", url + rest).output
         assert run_command("join", url).exit_code == 2
@@ -129,7 +129,7 @@ def test_a_refusal_leaves_nothing_behind(home: Path, status: int, answer: Any) -
     assert list(home.iterdir()) == []
 
 
-def test_a_site_that_cannot_be_reached_leaves_nothing_behind(home: Path) -> None:
+def test_join_leaves_no_files_if_the_coordinator_is_unreachable(home: Path) -> None:
     with server(reply(ENROLLED)) as (url, _):
         pass
     result = run_command("join", url, CODE)
@@ -147,7 +147,7 @@ def test_an_abort_at_the_password_leaves_nothing_behind(home: Path) -> None:
     assert list(home.iterdir()) == []
 
 
-def test_a_refusal_takes_back_nothing_that_was_there(home: Path) -> None:
+def test_a_refused_join_keeps_existing_files(home: Path) -> None:
     """Neither an identity, nor what others put beside it."""
     with server(enrolment_handler({"taken": "another node"})) as (url, _):
         run_ok("init", input="a long password\na long password\n")
@@ -161,7 +161,7 @@ def test_a_refusal_takes_back_nothing_that_was_there(home: Path) -> None:
     assert [path.name for path in (home / "nodes").iterdir()] == ["bob"]
 
 
-def test_after_a_lost_answer_the_same_line_goes_on(home: Path) -> None:
+def test_join_can_be_repeated_after_a_lost_response(home: Path) -> None:
     """The coordinator has already enrolled this node, so no other node can use the code."""
     codes: dict[str, str] = {}
 
@@ -217,7 +217,7 @@ def test_a_repeated_join_changes_nothing(home: Path) -> None:
     assert card(folder) == before[0]
 
 
-def test_two_joins_at_once_make_one_node(home: Path) -> None:
+def test_a_concurrent_second_join_is_refused_and_removes_nothing(home: Path) -> None:
     """The other one is still asked for its password, and given up: that must take nothing away."""
     folder = home / ".quorate" / "node"
     store = open_store(folder)
@@ -229,7 +229,9 @@ def test_two_joins_at_once_make_one_node(home: Path) -> None:
     assert (folder / "node.sqlite3").exists()
 
 
-def test_what_is_typed_counts_more_than_the_environment(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_command_line_options_override_environment_variables(
+    home: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     named = home / "named"
     monkeypatch.setenv("QUORATE_NODE_STATE", str(named))
     monkeypatch.setenv("QUORATE_NODE_KEY_FILE", str(home / "a.key"))
@@ -249,7 +251,7 @@ def test_what_is_typed_counts_more_than_the_environment(home: Path, monkeypatch:
 # pin without a target: the coordinator lists the nodes, and people compare fingerprints
 
 
-def test_r5_only_those_whose_words_were_compared_are_pinned(home: Path) -> None:
+def test_r5_pin_stores_only_the_nodes_whose_fingerprints_were_confirmed(home: Path) -> None:
     bob, mallory = NodeIdentity.generate(), NodeIdentity.generate()
     with server(peers(("bob", bob), ("carol", mallory))) as (url, _):
         run_ok("join", url, CODE)
@@ -266,7 +268,7 @@ def test_r5_only_those_whose_words_were_compared_are_pinned(home: Path) -> None:
         assert run_ok("pins") == listed
 
 
-def test_r4_a_card_that_the_site_changed_is_refused(home: Path) -> None:
+def test_r4_a_card_that_the_coordinator_changed_is_refused(home: Path) -> None:
     shown = {"name": "bob", "holder_card": NodeIdentity.generate().card("api").to_json()}
     shown["holder_card"]["card"]["signing_key"] = os.urandom(32).hex()  # type: ignore[index]
 
@@ -279,7 +281,7 @@ def test_r4_a_card_that_the_site_changed_is_refused(home: Path) -> None:
     assert run_ok("pins") == ""
 
 
-def test_pin_says_what_to_do_where_the_site_is_older(home: Path) -> None:
+def test_pin_suggests_exchanging_cards_if_the_coordinator_is_too_old(home: Path) -> None:
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
         older = request.path.endswith("/peers")
         reply(b"<h1>Not Found</h1>" if older else ENROLLED, 404 if older else 200)(request, body)

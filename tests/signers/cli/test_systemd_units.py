@@ -71,7 +71,7 @@ def test_systemd_accepts_the_units(folder: Path, user: str) -> None:
     check_units(to, folder, "--system" if user else "--user")
 
 
-def test_the_lines_of_the_units_run_and_back_up_a_node(folder: Path) -> None:
+def test_the_commands_in_the_units_run_and_back_up_a_node(folder: Path) -> None:
     to = write(folder)
     assert sorted(path.name for path in to.iterdir()) == UNITS
 
@@ -101,7 +101,7 @@ def test_the_lines_of_the_units_run_and_back_up_a_node(folder: Path) -> None:
         store.close()
 
 
-def test_unit_again_keeps_the_password_and_spares_what_others_wrote(folder: Path) -> None:
+def test_rerunning_unit_keeps_the_backup_password_and_edited_unit_files(folder: Path) -> None:
     to = write(folder)
     password = Path(f"{folder}.backup-password").read_text()
     assert re.fullmatch(r"quorate-backup(-[0-9A-Z]{4}){7}\n", password)
@@ -115,7 +115,7 @@ def test_unit_again_keeps_the_password_and_spares_what_others_wrote(folder: Path
     assert Path(f"{folder}.backup-password").read_text() == password
 
 
-def test_a_second_node_does_not_take_the_first_ones_place(tmp_path: Path, folder: Path) -> None:
+def test_unit_refuses_to_overwrite_the_units_of_another_node(tmp_path: Path, folder: Path) -> None:
     to = write(folder)
     before = {path.name: path.read_text() for path in to.iterdir()}
     other = tmp_path / "other"
@@ -125,7 +125,7 @@ def test_a_second_node_does_not_take_the_first_ones_place(tmp_path: Path, folder
     assert not Path(f"{other}.backups").exists()
 
 
-def test_unit_says_what_a_service_could_not_do(tmp_path: Path, folder: Path) -> None:
+def test_unit_refuses_a_setup_that_cannot_run_as_a_service(tmp_path: Path, folder: Path) -> None:
     to = ("--to", str(tmp_path / "units"))
     assert "not_initialised" in run(tmp_path / "none", "unit", *to).output
     url = "postgresql://node:secret@127.0.0.1/node"
@@ -144,7 +144,9 @@ def test_unit_warns_that_the_service_does_not_inherit_a_proxy(tmp_path, folder, 
     assert "proxy-secret" not in output
 
 
-def test_a_system_that_cannot_start_units_says_so(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unit_start_reports_not_started_without_systemctl(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("PATH", "")
     result = run(folder, "unit", "--start", "--to", str(folder.parent / "units"))
     assert "not_started" in result.output

@@ -173,7 +173,7 @@ def test_no_proxy_leads_to_a_direct_connection(proxy, monkeypatch):
         ("[2001:db8::1]:8443", "[2001:db8::1]:8443", True),
     ],
 )
-def test_which_hosts_are_reached_directly(monkeypatch, no_proxy, host, is_direct):
+def test_loopback_and_no_proxy_hosts_bypass_the_proxy(monkeypatch, no_proxy, host, is_direct):
     monkeypatch.setenv("https_proxy", "http://proxy.example.com:3128")
     monkeypatch.setenv("no_proxy", no_proxy)
     assert (find_proxy(f"https://{host}") is None) == is_direct

@@ -24,7 +24,9 @@ def received_documents(vault: VaultHistory, **changes: Any) -> RequestDocuments:
     return RequestDocuments.from_json({**sent, **changes}, "documents")
 
 
-def test_documents_arrive_as_they_were_sent(vault: VaultHistory) -> None:
+def test_received_certificates_and_governance_changes_survive_storage_in_a_record(
+    vault: VaultHistory,
+) -> None:
     documents = received_documents(vault)
     assert len(documents.certificates) == 3
     assert len(documents.decrees) == 1
@@ -61,18 +63,18 @@ def test_documents_arrive_as_they_were_sent(vault: VaultHistory) -> None:
         ("decrees", [{}]),
     ],
 )
-def test_documents_have_an_upper_size(vault: VaultHistory, field: str, value: Any) -> None:
+def test_oversized_or_empty_documents_are_refused(vault: VaultHistory, field: str, value: Any) -> None:
     with pytest.raises(WireError):
         received_documents(vault, **{field: value})
 
 
-def test_a_certificate_that_is_none_is_empty(vault: VaultHistory) -> None:
+def test_an_oversized_or_malformed_certificate_is_parsed_as_empty(vault: VaultHistory) -> None:
     huge = b64encode(bytes(MAX_CERTIFICATE_BYTES + 1)).decode()
     assert received_documents(vault, certificates=[huge, "no base64!", None]).certificates == (b"", b"", b"")
 
 
 @pytest.mark.slow
-def test_r17_what_was_told_is_kept_but_not_without_end(vault: VaultHistory) -> None:
+def test_r17_only_a_bounded_number_of_closed_notices_is_kept(vault: VaultHistory) -> None:
     """An old holder needs the request to know which shares its outcome retires; a liar could send many."""
     requests = vault.members["c"].store.requests
     for number in range(MAX_OPEN_REQUESTS + 5):

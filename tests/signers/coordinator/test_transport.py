@@ -41,7 +41,7 @@ def test_messages_and_the_other_fields_arrive_as_one_json_object(messages, other
     assert parse_json(_encode_body(body)) == body
 
 
-def test_calls_are_signed_over_their_exact_body(identity: NodeIdentity) -> None:
+def test_requests_are_signed_over_their_exact_body(identity: NodeIdentity) -> None:
     with server(reply(EMPTY)) as (url, seen):
         HttpTransport(url, identity.node_id, identity.sign).sync({"known": []}, 0)
     path, headers, body = seen[0]
@@ -59,14 +59,14 @@ def test_calls_are_signed_over_their_exact_body(identity: NodeIdentity) -> None:
     )
 
 
-def test_a_certificate_that_is_not_trusted_is_told_with_the_reason(identity: NodeIdentity) -> None:
+def test_an_untrusted_tls_certificate_is_refused_with_the_reason(identity: NodeIdentity) -> None:
     with server(reply(EMPTY), trustme.CA().issue_cert("127.0.0.1")) as (url, seen):
         with pytest.raises(TransportError, match="certificate verify failed: "):
             HttpTransport(url, identity.node_id, identity.sign).sync({}, 0)
         assert seen == []
 
 
-def test_one_connection_serves_many_calls(identity: NodeIdentity) -> None:
+def test_one_connection_is_reused_for_many_requests(identity: NodeIdentity) -> None:
     ports: set[int] = set()
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
@@ -99,13 +99,15 @@ def test_one_connection_serves_many_calls(identity: NodeIdentity) -> None:
         (b"<html>", 502, "bad_answer"),
     ],
 )
-def test_answers_that_are_none(identity: NodeIdentity, answer: Any, status: int, code: str) -> None:
+def test_an_invalid_response_raises_a_transport_error_with_its_code(
+    identity: NodeIdentity, answer: Any, status: int, code: str
+) -> None:
     with server(reply(answer, status)) as (url, _), pytest.raises(TransportError) as caught:
         HttpTransport(url, identity.node_id, identity.sign).sync({}, 0)
     assert caught.value.code == code
 
 
-def test_n06_a_flood_is_not_read_to_its_end(identity: NodeIdentity) -> None:
+def test_an_oversized_response_is_refused_before_it_is_fully_read(identity: NodeIdentity) -> None:
     sent: list[int] = []
 
     def flood(request: BaseHTTPRequestHandler, body: bytes) -> None:
@@ -129,7 +131,7 @@ def test_n06_a_flood_is_not_read_to_its_end(identity: NodeIdentity) -> None:
     assert sum(sent) < MAX_RESPONSE_BYTES + (20 << 20)
 
 
-def test_a_coordinator_that_is_away(identity: NodeIdentity) -> None:
+def test_a_coordinator_that_is_down_is_reported_as_unreachable(identity: NodeIdentity) -> None:
     with server(reply(EMPTY)) as (url, _):
         pass
     with pytest.raises(TransportError) as caught:
@@ -166,7 +168,9 @@ WHOLE = json.dumps(EMPTY).encode()
     ],
     ids=["in parts", "until its end", "after a hint", "with short lines"],
 )
-def test_answers_as_proxies_pass_them_on(identity: NodeIdentity, parts: tuple[bytes, ...]) -> None:
+def test_chunked_and_other_proxy_response_framings_are_parsed(
+    identity: NodeIdentity, parts: tuple[bytes, ...]
+) -> None:
     with server(raw_response(*parts)) as (url, _):
         assert HttpTransport(url, identity.node_id, identity.sign).sync({}, 0) == NodeSyncResponse.from_json(
             EMPTY
@@ -186,7 +190,9 @@ def test_answers_as_proxies_pass_them_on(identity: NodeIdentity, parts: tuple[by
     ],
     ids=["none", "other", "short", "size", "cut", "headers", "header"],
 )
-def test_answers_that_are_cut_short_or_no_http(identity: NodeIdentity, answer: bytes) -> None:
+def test_a_truncated_or_non_http_response_is_reported_as_unreachable(
+    identity: NodeIdentity, answer: bytes
+) -> None:
     with server(raw_response(answer)) as (url, _), pytest.raises(TransportError) as caught:
         HttpTransport(url, identity.node_id, identity.sign).sync({}, 0)
     assert caught.value.code == "unreachable"
@@ -206,7 +212,9 @@ def test_a_connection_that_the_other_side_closed_is_not_used_again(identity: Nod
     assert len(seen) == 3
 
 
-def test_who_answers_before_it_was_asked_is_asked_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_new_connection_is_used_even_if_the_server_responds_before_the_request(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """A connection whose end speaks first is no stale one, in whose place others would be opened for ever."""
     heard, spoken, connect = [], threading.Event(), HttpConnectionPool._connect
 
@@ -235,19 +243,19 @@ def test_who_answers_before_it_was_asked_is_asked_once(monkeypatch: pytest.Monke
     ("base", "asked"),
     [("/", "/relay"), ("//a", "/a/relay"), ("/büro", "/b%C3%BCro/relay"), ("/a%20b", "/a%20b/relay")],
 )
-def test_addresses_below_a_path(base: str, asked: str) -> None:
+def test_the_path_of_the_base_url_is_encoded_and_prefixed_to_requests(base: str, asked: str) -> None:
     with server(reply({})) as (url, seen):
         assert JsonClient(url + base).post("/relay", b"{}", {}) == {}
     assert seen[0][0] == asked  # Python's server takes several slashes for one
 
 
-def test_an_address_of_ipv6() -> None:
+def test_a_request_to_an_ipv6_address_succeeds_with_the_right_host_header() -> None:
     with server(reply({}), host="::1") as (url, seen):
         assert JsonClient(url).post("/relay", b"{}", {}) == {}
     assert seen[0][1]["Host"] == url.removeprefix("http://")
 
 
-def test_a_header_is_one_line(identity: NodeIdentity) -> None:
+def test_a_header_with_a_line_break_is_refused_before_sending(identity: NodeIdentity) -> None:
     with server(reply(EMPTY)) as (url, seen), pytest.raises(ValueError, match="Invalid header"):
         JsonClient(url).post("/relay", b"", {"Authorization": "Bearer x\r\nX-Other: y"})
     assert seen == []
@@ -291,11 +299,11 @@ def test_http_without_tls_goes_to_loopback_only(url: str, code: str) -> None:
 @pytest.mark.parametrize(
     "url", ["http://127.0.0.1:8000", "http://localhost:1/", "http://[::1]:1", "https://q.example.com"]
 )
-def test_addresses_that_are_fine(url: str) -> None:
+def test_https_and_loopback_http_urls_are_accepted(url: str) -> None:
     assert check_url(url) == url.rstrip("/")
 
 
-def test_a_certificate_that_nobody_vouches_for_is_refused(identity: NodeIdentity) -> None:
+def test_https_to_a_plain_http_server_fails_and_sends_no_request(identity: NodeIdentity) -> None:
     """Plain HTTP where TLS is expected: the handshake fails, nothing is sent."""
     with server(reply(EMPTY)) as (url, seen):
         transport = HttpTransport(url.replace("http://", "https://"), identity.node_id, identity.sign)
@@ -305,7 +313,7 @@ def test_a_certificate_that_nobody_vouches_for_is_refused(identity: NodeIdentity
     assert seen == []
 
 
-def test_pauses_start_small_grow_and_are_bounded() -> None:
+def test_retry_pauses_start_small_grow_and_are_bounded() -> None:
     back_off = BackOff()
     pauses = [back_off.next_pause() for _ in range(40)]
     assert pauses[0] < 0.1

@@ -83,7 +83,9 @@ def test_the_app_joins_opens_again_quits_and_starts_at_login(computer, at, coord
     assert not re.search("ticket|quorate-backup-", log.read_text())
 
 
-def test_a_program_that_has_the_port_gets_nothing_and_a_lost_key_is_shown(computer, at, coordinator):
+def test_the_app_sends_nothing_to_a_program_on_its_port_and_reports_a_missing_key_file(
+    computer, at, coordinator
+):
     with server(reply({})) as (url, seen):
         computer.port = int(url.rpartition(":")[2])
         at.page.goto(computer.start_app())

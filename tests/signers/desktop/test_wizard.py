@@ -87,7 +87,7 @@ def test_a_backup_without_a_share_does_not_finish_the_wizard(world):
     assert visitor.destination() == "/pairing"
 
 
-def test_a_session_alone_neither_sees_nor_replaces_the_password_of_shares(keyed, monkeypatch):
+def test_an_old_session_can_neither_see_nor_replace_the_backup_password_once_shares_exist(keyed, monkeypatch):
     old = Visitor(start_page(keyed.nodes["a"]))
     let_time_pass(monkeypatch, 601)
     assert not old.read_password()
@@ -113,7 +113,7 @@ def test_a_password_file_is_kept_and_can_be_neither_seen_nor_guessed(world):
     assert "try again after" in visitor.post("/setup/password", password="quorate-backup-of-the-timer").text
 
 
-def test_no_session_outlives_the_time_in_which_another_program_has_the_port(world):
+def test_all_sessions_are_revoked_after_another_program_has_used_the_port(world):
     node = world.nodes["a"]
     before = Visitor(start_page(node))
     during = Visitor(start_page(node, taken_port=2))
@@ -122,7 +122,7 @@ def test_no_session_outlives_the_time_in_which_another_program_has_the_port(worl
     assert (before.get("/app").status, during.get("/app").status) == (403, 403)
 
 
-def test_the_choice_against_a_start_at_login_lasts(world):
+def test_disabling_start_at_login_survives_a_restart(world):
     calls = []
     Visitor(start_page(world.nodes["a"], set_start_at_login=calls.append)).post("/app/manual-start")
     visitor = Visitor(start_page(world.nodes["a"], set_start_at_login=calls.append))

@@ -1,7 +1,7 @@
 """Tests of a generated hostile coordinator: it must obtain nothing that the model forbids.
 
-`bin/test` runs a short search with a fixed seed. `bin/hostile-coordinator` runs the long search, and shows
-that the search finds each of several faults when its fix is removed.
+`bin/test` runs a short search with a fixed seed. `bin/campaign hostile-coordinator` runs the long search, and
+shows that the search finds each of several faults when its fix is removed.
 """
 
 import ast

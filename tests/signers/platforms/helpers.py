@@ -1,4 +1,4 @@
-"""Helpers for tests that run on Linux, and under Wine by bin/windows."""
+"""Helpers for tests that run on Linux, and under Wine by bin/campaign windows."""
 
 import argparse
 import ctypes

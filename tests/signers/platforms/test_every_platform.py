@@ -48,7 +48,7 @@ def test_a_kill_ends_a_process_with_its_children_and_frees_their_lock(tmp_path):
 
 
 @pytest.mark.parametrize("number", processes.STOP_SIGNALS)
-def test_each_stop_signal_ends_the_block(number):
+def test_each_stop_signal_raises_stop_signal(number):
     with pytest.raises(StopSignal), raise_on_stop_signal():
         signal.raise_signal(number)
 
@@ -73,7 +73,7 @@ def test_a_new_file_never_replaces_another(tmp_path):
     assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"first"]
 
 
-def test_a_ban_may_contain_the_bytes_of_a_line_end(tmp_path):
+def test_the_ban_file_round_trips_entries_that_contain_newline_bytes(tmp_path):
     file, bans = BanFile(tmp_path), {(b"\n\x1a" * 16, 10), (b"\r\n" * 16, 13)}
     file.prepare()
     assert all(map(file.add, bans))
@@ -95,7 +95,7 @@ def test_a_key_command_gives_its_key_or_its_error(monkeypatch):
         key_command("import time; time.sleep(900)")
 
 
-def test_a_system_tool_cannot_quote_a_secret():
+def test_the_error_of_a_system_tool_does_not_include_its_secret_input():
     with pytest.raises(OSError, match=r"exited with status 1$"):
         run_tool(sys.executable, "-c", "raise SystemExit(input())", secret_input=b"secret\n")
 

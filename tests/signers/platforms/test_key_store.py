@@ -66,7 +66,9 @@ def test_a_key_that_the_store_does_not_know_is_not_generated_anew(node, ending):
     assert file.read_bytes() == content
 
 
-def test_a_reference_to_another_store_is_explained(node, key_store, monkeypatch):
+def test_a_key_reference_from_another_operating_system_gives_an_explanatory_error(
+    node, key_store, monkeypatch
+):
     monkeypatch.setattr(key_store, "name", "Other")
     assert "another operating system" in signer(node, "keys").output
 
@@ -84,7 +86,7 @@ def test_an_existing_node_keeps_its_key_file_until_its_holder_changes_that(key_s
     assert "wrong_key_file" in signer(node, "--key-file", old, "keys").output
 
 
-def test_a_node_leaves_the_store_by_change_password(node, tmp_path, monkeypatch):
+def test_change_password_moves_a_node_from_the_key_store_to_a_key_file(node, tmp_path, monkeypatch):
     change = ("change-password", "--new-key-file")
     assert "other_key_file" in signer(node, *change, tmp_path / "node.key").output
     assert "only one" in signer(node, *change, tmp_path / "move.key", "--new-key-store").output

@@ -55,7 +55,7 @@ def test_a_mac_falls_back_to_fsync_only_where_the_flush_is_unsupported(mac, tmp_
         write_new_private_file(tmp_path / "on a bad disk", b"")
 
 
-def test_a_mac_gets_a_launch_agent(home, monkeypatch):
+def test_start_at_login_installs_a_launch_agent_on_macos(home, monkeypatch):
     monkeypatch.setattr(program, "desktop", macos_desktop)
     program.set_start_at_login(home, ["replaced"])
     program.set_start_at_login(home, ARGUMENTS)
@@ -67,7 +67,7 @@ def test_a_mac_gets_a_launch_agent(home, monkeypatch):
     assert not file.exists()
 
 
-def test_linux_gets_a_user_unit_for_each_node(home, monkeypatch):
+def test_start_at_login_installs_one_user_unit_per_node_on_linux(home, monkeypatch):
     monkeypatch.setattr(linux_desktop, "run_tool", systemctl := Mock())
     folder = home / ".config/systemd/user"
     program.set_start_at_login(home / "first", ARGUMENTS)
@@ -81,7 +81,7 @@ def test_linux_gets_a_user_unit_for_each_node(home, monkeypatch):
     assert [each != unit for each in folder.iterdir()] == [True]
 
 
-def test_linux_without_systemd_says_so(home, monkeypatch):
+def test_start_at_login_fails_with_an_explanation_on_linux_without_systemd(home, monkeypatch):
     monkeypatch.setenv("PATH", str(home))
     with pytest.raises(NodeError, match="start at login: systemctl cannot be started"):
         program.set_start_at_login(home, ARGUMENTS)

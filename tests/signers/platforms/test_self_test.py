@@ -33,7 +33,9 @@ def test_all_checks_pass_and_leave_nothing_behind(keychain, tmp_path):
         ("signature", self_test, "_sign_with_new_key", lambda _: SIGN(b"x" * 32), "InvalidSignature"),
     ],
 )
-def test_a_fault_is_reported(key_store, tmp_path, monkeypatch, check, owner, name, fault, finding):
+def test_a_failed_check_is_reported_and_exits_with_status_1(
+    key_store, tmp_path, monkeypatch, check, owner, name, fault, finding
+):
     monkeypatch.setattr(owner or key_store, name, fault)
     monkeypatch.setattr("signers.cli.self_test.CHECKS", {check: self_test.CHECKS[check]})
     result = signer(tmp_path, "self-test")

@@ -1,4 +1,4 @@
-"""Tests of the code for Windows. Only bin/windows collects them."""
+"""Tests of the code for Windows. Only bin/campaign windows collects them."""
 
 import os
 import socket

@@ -95,7 +95,7 @@ def test_a_restored_nodes_policies_still_bind_its_users(group: list[NodeHolder],
 
 
 @pytest.mark.slow
-def test_a_key_that_was_made_since_is_missed_by_the_drill(
+def test_the_restore_test_fails_if_the_backup_lacks_a_newer_key(
     group: list[NodeHolder], relay: HttpRelay, tmp_path: Path
 ) -> None:
     path = tmp_path / "a.quorate"

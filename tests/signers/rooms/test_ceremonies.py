@@ -31,7 +31,7 @@ from wire.codec.signed_record import verify_signature
 pytestmark = pytest.mark.slow
 
 
-def test_key_gen_and_signatures_of_any_two(tmp_path: Path, relay: HttpRelay) -> None:
+def test_any_two_of_three_holders_can_sign_after_a_keygen(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 3)
     keys = key_gen(group, relay, role="ed25519", curves=ED25519)
     assert len({root_key(holder, key) for holder, key in zip(group, keys, strict=True)}) == 1
@@ -45,7 +45,7 @@ def test_key_gen_and_signatures_of_any_two(tmp_path: Path, relay: HttpRelay) -> 
             assert verify_signature(signature.public_key, item.message, signature.signature)
 
 
-def test_38_refresh_keeps_the_key_and_the_old_share(tmp_path: Path, relay: HttpRelay) -> None:
+def test_refresh_keeps_the_key_and_the_old_share(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 3)
     old = key_gen(group, relay)
     new = refresh(group, old, relay)
@@ -63,7 +63,9 @@ def test_38_refresh_keeps_the_key_and_the_old_share(tmp_path: Path, relay: HttpR
         sign(group[:2], [old[0], new[1]], relay, SIGN_BIP340, SigningItem(b"message"))
 
 
-def test_reshare_to_more_holders_and_a_higher_threshold(tmp_path: Path, relay: HttpRelay) -> None:
+def test_a_reshare_to_more_holders_keeps_the_key_and_enforces_the_higher_threshold(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     group = holders(tmp_path, 5)
     old = key_gen(group[:3], relay)
     joining = [holder.ceremonies.create("ecdsa") for holder in group[3:]]
@@ -99,7 +101,7 @@ def test_r2_keys_of_one_domain_do_not_exist_in_another(tmp_path: Path, relay: Ht
     assert refused.value.code == "sealed_for_another_domain"
 
 
-def test_who_is_not_named_is_not_met(tmp_path: Path, relay: HttpRelay) -> None:
+def test_a_keygen_with_an_unexpected_party_fails_and_creates_no_key(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
     keys, room = [holder.ceremonies.create("ecdsa") for holder in group], open_room(relay, 2)
     expected = group[0].ceremonies.create("ecdsa").party_id
@@ -113,7 +115,7 @@ def test_who_is_not_named_is_not_met(tmp_path: Path, relay: HttpRelay) -> None:
     assert key_states(group, keys) == {"new"}
 
 
-def test_callers_that_mean_different_things_are_told(tmp_path: Path, relay: HttpRelay) -> None:
+def test_a_keygen_fails_with_disagreement_if_the_thresholds_differ(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 3)
     keys, room = [holder.ceremonies.create("ecdsa") for holder in group], open_room(relay, 3)
     named = [key.party_id for key in keys]
@@ -129,7 +131,7 @@ def test_callers_that_mean_different_things_are_told(tmp_path: Path, relay: Http
     assert key_states(group, keys) == {"new"}
 
 
-def test_a_room_is_for_one_ceremony(tmp_path: Path, relay: HttpRelay) -> None:
+def test_a_second_ceremony_in_the_same_room_fails(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
     keys, room = key_gen(group, relay, role="ed25519", curves=ED25519), open_room(relay, 2)
 
@@ -148,7 +150,9 @@ def test_a_room_is_for_one_ceremony(tmp_path: Path, relay: HttpRelay) -> None:
     assert set(error_codes(both(b"two"))) <= {"slot_taken", "disagreement"}
 
 
-def test_import_and_export(tmp_path: Path, relay: HttpRelay) -> None:
+def test_an_imported_key_signs_and_is_exported_only_to_the_recipient(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     """One of three has the key; later two of them give it to one, and the other learns nothing."""
     group, secret = holders(tmp_path, 3), PrivateKey()
     keys, room = [holder.ceremonies.create("bip340") for holder in group], open_room(relay, 3)
@@ -177,7 +181,7 @@ def test_import_and_export(tmp_path: Path, relay: HttpRelay) -> None:
     assert marks == [0, 1, 1]
 
 
-def test_an_import_has_one_dealer(tmp_path: Path, relay: HttpRelay) -> None:
+def test_an_import_without_exactly_one_dealer_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
     keys, room = [holder.ceremonies.create("bip340") for holder in group], open_room(relay, 2)
     named = [key.party_id for key in keys]
@@ -193,7 +197,9 @@ def test_an_import_has_one_dealer(tmp_path: Path, relay: HttpRelay) -> None:
         room = open_room(relay, 2)
 
 
-def test_what_cannot_be_dealt_is_told_and_changes_nothing(tmp_path: Path, relay: HttpRelay) -> None:
+def test_an_import_of_an_invalid_private_key_fails_and_creates_no_key(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     """The private key of a secp256k1 import is no scalar: its owner finds out before it says anything."""
     group = holders(tmp_path, 2)
     keys, room = [holder.ceremonies.create("bip340") for holder in group], open_room(relay, 2, 10)
@@ -209,7 +215,7 @@ def test_what_cannot_be_dealt_is_told_and_changes_nothing(tmp_path: Path, relay:
     assert key_states(group, keys) == {"new"}
 
 
-def test_parties_of_before_sign_with_new_ones(tmp_path: Path, relay: HttpRelay) -> None:
+def test_parties_on_ecdsa_versions_1_and_2_can_sign_together(tmp_path: Path, relay: HttpRelay) -> None:
     """Software 0.1 begins the first version of the protocol at once, and knows no other."""
     group, item = holders(tmp_path, 3), SigningItem(bytes(range(32)))
     keys, room = key_gen(group, relay), open_room(relay, 3, 10)
@@ -224,7 +230,9 @@ def test_parties_of_before_sign_with_new_ones(tmp_path: Path, relay: HttpRelay) 
     assert len(first) == 1
 
 
-def test_r31_who_fails_a_check_is_banned_until_a_refresh(tmp_path: Path, relay: HttpRelay) -> None:
+def test_r31_a_party_that_fails_an_ecdsa_check_is_banned_until_a_refresh(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     """One holder uses other transfers than it agreed on, which is how it would learn bits of a secret."""
     group = holders(tmp_path, 2)
     keys, item = key_gen(group, relay), SigningItem(bytes(range(32)))

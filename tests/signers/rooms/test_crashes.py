@@ -66,7 +66,9 @@ def assert_still_signs(group: list[Holder], keys: list[RoomKey], relay: HttpRela
     assert sign(group[:2], keys[:2], relay, SIGN_BIP340, SigningItem(bytes(32)))
 
 
-def test_r25_lost_before_it_said_prepared(tmp_path: Path, relay: HttpRelay) -> None:
+def test_r25_a_crash_before_prepared_discards_the_refresh_and_the_old_shares_still_sign(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     group = holders(tmp_path, 3)
     keys = key_gen(group, relay)
     assert "" not in refresh_with_a_crash(group, keys, relay, PREPARED)
@@ -77,7 +79,9 @@ def test_r25_lost_before_it_said_prepared(tmp_path: Path, relay: HttpRelay) -> N
     assert_still_signs(group, keys, relay)
 
 
-def test_r25_lost_before_it_said_activated(tmp_path: Path, relay: HttpRelay) -> None:
+def test_r25_a_refresh_completes_on_restart_after_a_crash_before_activated(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     """The others are bound by then: they wait, and all have the new share when the lost one is back."""
     group = holders(tmp_path, 3)
     keys = key_gen(group, relay)
@@ -97,7 +101,9 @@ def test_r25_lost_before_it_said_activated(tmp_path: Path, relay: HttpRelay) -> 
     assert_still_signs(group, successor_keys(group, keys), relay)
 
 
-def test_40_lost_after_it_said_activated(tmp_path: Path, relay: HttpRelay) -> None:
+def test_a_holder_that_crashes_after_activated_finishes_the_refresh_on_restart(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     """The others have the certificate, and the lost one finds it in the room."""
     group = holders(tmp_path, 3)
     keys = key_gen(group, relay)
@@ -110,7 +116,7 @@ def test_40_lost_after_it_said_activated(tmp_path: Path, relay: HttpRelay) -> No
     assert_still_signs(group, successor_keys(group, keys), relay)
 
 
-def test_r25_a_holder_that_disturbs_the_room_afterwards_keeps_nobody_from_the_end(
+def test_r25_a_later_abort_for_another_session_does_not_stop_a_holder_from_finishing(
     tmp_path: Path, relay: HttpRelay
 ) -> None:
     """Its last words are of another session: to whom they were shown first, nothing else counted."""
@@ -128,7 +134,9 @@ def test_r25_a_holder_that_disturbs_the_room_afterwards_keeps_nobody_from_the_en
     assert key_states(group, new) == {"ready"}
 
 
-def test_the_certificate_of_another_holder_ends_the_wait(tmp_path: Path, relay: HttpRelay) -> None:
+def test_a_waiting_holder_finishes_by_adopting_another_holders_certificate(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     """Also when the relay has forgotten the room."""
     group = holders(tmp_path, 3)
     keys = key_gen(group, relay)
@@ -140,7 +148,9 @@ def test_the_certificate_of_another_holder_ends_the_wait(tmp_path: Path, relay: 
     assert_still_signs(group, successor_keys(group, keys), relay)
 
 
-def test_r25_a_device_that_was_off_too_long_gets_its_wallet_back(tmp_path: Path, relay: HttpRelay) -> None:
+def test_r25_a_device_whose_room_has_expired_finishes_by_adopting_the_certificate(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     """The room is gone, and the others may have erased the shares that went before."""
     group = [Holder(tmp_path / name, DOMAIN) for name in ("phone", "server")]
     keys = key_gen(group, relay)
@@ -154,7 +164,9 @@ def test_r25_a_device_that_was_off_too_long_gets_its_wallet_back(tmp_path: Path,
     assert_still_signs(group, successor_keys(group, keys), relay)
 
 
-def test_r24_a_second_refresh_of_a_key_waits_for_the_first(tmp_path: Path, relay: HttpRelay) -> None:
+def test_r24_a_concurrent_second_refresh_of_a_key_is_refused_as_busy(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     group = holders(tmp_path, 2)
     keys, room = key_gen(group, relay), open_room(relay, 2, 2)
     results = run_concurrently(
@@ -180,7 +192,7 @@ class KilledAt(LyingRelay):
         super().__init__(honest, take=take)
 
 
-def test_r24_what_a_killed_refresh_has_left_does_not_stop_the_next(tmp_path: Path, relay: HttpRelay) -> None:
+def test_r24_a_killed_refresh_does_not_block_the_next_refresh(tmp_path: Path, relay: HttpRelay) -> None:
     """Its room may never be visited again: the others have given up."""
     group = holders(tmp_path, 2)
     keys, room = key_gen(group, relay), open_room(relay, 2, 2)

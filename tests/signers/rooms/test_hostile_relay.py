@@ -51,7 +51,7 @@ def attacked_key_gen(
 
 
 @pytest.mark.parametrize("round", [0, 1, 2])
-def test_11_dropped_messages_stop_a_ceremony(tmp_path: Path, relay: HttpRelay, round: int) -> None:
+def test_dropped_messages_stop_a_ceremony(tmp_path: Path, relay: HttpRelay, round: int) -> None:
     group = holders(tmp_path, 3)
     dropped: list[bytes] = []
 
@@ -67,7 +67,7 @@ def test_11_dropped_messages_stop_a_ceremony(tmp_path: Path, relay: HttpRelay, r
     assert key_states(group, keys) == ({"new", "bound"} if round == 2 else {"new"})
 
 
-def test_1_a_message_under_another_name_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
+def test_a_message_under_another_name_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 3)
 
     def swap(call: RoomRequest, news: RoomResponse) -> RoomResponse:
@@ -84,7 +84,7 @@ def test_1_a_message_under_another_name_is_refused(tmp_path: Path, relay: HttpRe
     assert key_states(group, keys) == {"new"}
 
 
-def test_3_an_altered_message_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
+def test_an_altered_message_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
     group = holders(tmp_path, 2)
 
     def alter(call: RoomRequest, news: RoomResponse) -> RoomResponse:
@@ -96,7 +96,7 @@ def test_3_an_altered_message_is_refused(tmp_path: Path, relay: HttpRelay) -> No
     assert key_states(group, keys) == {"new"}
 
 
-def test_8_messages_of_another_room_are_refused(tmp_path: Path, relay: HttpRelay) -> None:
+def test_messages_of_another_room_are_refused(tmp_path: Path, relay: HttpRelay) -> None:
     """Holders sign under one identity in many rooms: what they said in one is worthless in the next."""
     group = holders(tmp_path, 2)
     heard: list[bytes] = []
@@ -126,7 +126,7 @@ def test_8_messages_of_another_room_are_refused(tmp_path: Path, relay: HttpRelay
     assert sign(LyingRelay(relay, replay))[0] == "disagreement"
 
 
-def test_12_a_stranger_in_the_place_of_a_party_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
+def test_an_unknown_party_in_place_of_an_expected_one_is_refused(tmp_path: Path, relay: HttpRelay) -> None:
     group, stranger = holders(tmp_path, 2), RoomParty.generate()
 
     def replaced(call: RoomRequest, news: RoomResponse) -> RoomResponse:
@@ -138,7 +138,7 @@ def test_12_a_stranger_in_the_place_of_a_party_is_refused(tmp_path: Path, relay:
     assert key_states(group, keys) == {"new"}
 
 
-def test_13_two_views_of_a_corrupt_party_end_the_ceremony(tmp_path: Path, relay: HttpRelay) -> None:
+def test_two_views_of_a_corrupt_party_end_the_ceremony(tmp_path: Path, relay: HttpRelay) -> None:
     """The relay has the keys of the third party: it signs another first message for the first holder."""
     group = holders(tmp_path, 3)
     shown: list[bytes] = []
@@ -177,7 +177,9 @@ def test_13_two_views_of_a_corrupt_party_end_the_ceremony(tmp_path: Path, relay:
     assert key_states(group, keys) == {"new"}
 
 
-def test_a_lying_size_or_a_flood_of_parties_is_no_room(tmp_path: Path, relay: HttpRelay) -> None:
+def test_a_keygen_fails_if_the_relay_misreports_the_room_size_and_parties(
+    tmp_path: Path, relay: HttpRelay
+) -> None:
     group = holders(tmp_path, 2)
 
     def without(call: RoomRequest, news: RoomResponse) -> RoomResponse:
@@ -189,7 +191,7 @@ def test_a_lying_size_or_a_flood_of_parties_is_no_room(tmp_path: Path, relay: Ht
 
 
 @pytest.mark.story
-def test_r15_a_relay_that_never_ends_its_answer_holds_nobody(tmp_path: Path) -> None:
+def test_r15_a_ceremony_times_out_if_the_relay_never_finishes_its_response(tmp_path: Path) -> None:
     (holder,) = holders(tmp_path, 1)
     with slow_response_server() as url:
         key = holder.ceremonies.create("ed25519")

@@ -13,7 +13,7 @@ from tests.signers.rooms.relays import running_relay
 
 @pytest.mark.slow
 @pytest.mark.story
-def test_two_processes_are_one_relay(tmp_path: Path) -> None:
+def test_keygen_and_signing_work_through_a_relay_with_two_worker_processes(tmp_path: Path) -> None:
     with temporary_database() as url, provide_redis() as redis:
         places = {"DATABASE_URL": url, "REDIS_URL": redis.url}
         with running_relay(tmp_path, "--workers", "2", **places) as relay:

@@ -104,7 +104,7 @@ def service(tmp_path: Path) -> Any:
     made.database.close()
 
 
-def test_no_call_is_without_an_entry(service: VertexService) -> None:
+def test_the_authorization_test_tables_cover_every_non_admin_endpoint(service: VertexService) -> None:
     paths = {endpoint.path for endpoint in VertexApp(service).endpoints}
     known = {f"/{scheme.name}/{path}" for scheme in SCHEMES for path in RIGHT_FOR} | set(OPENED_BY)
     # Keys of the others have no tweaks.
@@ -112,7 +112,7 @@ def test_no_call_is_without_an_entry(service: VertexService) -> None:
     assert {path for path in paths if not path.startswith("/admin/")} == known
 
 
-def test_every_call_with_every_kind_of_key(service: VertexService) -> None:
+def test_each_endpoint_accepts_only_its_permitted_kinds_of_api_key(service: VertexService) -> None:
     bob = service.users.create("bob", 0)
     keys = {"none": "", "admin": service.users.rotate_admin_key()}
     keys |= {
@@ -130,7 +130,7 @@ def test_every_call_with_every_kind_of_key(service: VertexService) -> None:
             assert opened == (kind in OPENED_BY.get(endpoint.path, usual)), (endpoint.path, kind)
 
 
-def test_every_call_needs_its_right(service: VertexService) -> None:
+def test_each_endpoint_refuses_an_api_key_without_the_required_right(service: VertexService) -> None:
     """Of a key with a share, so that nothing else is missing."""
     run = run_keygen(2, 2)
     share, bob = run.shares[1], service.users.create("bob", 0)
@@ -149,7 +149,7 @@ def test_every_call_needs_its_right(service: VertexService) -> None:
         assert not right or refused.endswith(f"`{right}` right."), (endpoint.path, refused)
 
 
-def test_what_became_of_a_call_is_told_to_who_may_make_it(service: VertexService) -> None:
+def test_an_operations_result_is_readable_only_with_the_right_to_start_it(service: VertexService) -> None:
     """The answer to an export is the private key."""
     bob = service.users.create("bob", 0)
     exports, same, signs = (service.users.create_api_key(bob, rights) for rights in (RIGHTS, RIGHTS, (SIGN,)))
@@ -162,7 +162,7 @@ def test_what_became_of_a_call_is_told_to_who_may_make_it(service: VertexService
         api._dispatch(look, given, signs, wait=True)
 
 
-def test_keys_of_others_are_refused_in_the_words_for_none(service: VertexService) -> None:
+def test_another_users_key_id_gets_the_same_error_as_an_unknown_one(service: VertexService) -> None:
     service.settings = replace(service.settings, share_backup=ENCRYPTED)
     api = VertexApp(service)
     ann, bob = (service.users.create(name, 0) for name in ("ann", "bob"))

@@ -142,33 +142,33 @@ SCENES: dict[str, Scene] = {
 }
 
 
-def test_no_type_is_left_out() -> None:
+def test_every_bad_request_type_has_a_test_scenario() -> None:
     assert set(SCENES) == set(BAD_REQUEST_TYPES)
 
 
 @pytest.mark.parametrize("err_type", BAD_REQUEST_TYPES)
-def test_bad_request(node: ApiNode, err_type: str) -> None:
+def test_each_bad_request_returns_400_with_its_error_type(node: ApiNode, err_type: str) -> None:
     with pytest.raises(ApiRefusal) as refused:
         SCENES[err_type](node)
     assert (refused.value.status, refused.value.err_type) == (400, err_type)
 
 
 @pytest.mark.parametrize("api_key", ["", "x", "Bearer x"])
-def test_access_denied(node: ApiNode, api_key: str) -> None:
+def test_a_missing_or_invalid_api_key_returns_401(node: ApiNode, api_key: str) -> None:
     with pytest.raises(ApiRefusal) as refused:
         Client(node.admin.url, api_key).get("/ecdsa/create")
     assert (refused.value.status, refused.value.err_type) == (401, "access_denied")
 
 
 @pytest.mark.parametrize("call", ["GET /none", "GET /ecdsa/sign", "POST /ecdsa/create/"])
-def test_not_found(node: ApiNode, call: str) -> None:
+def test_an_unknown_path_or_method_returns_404(node: ApiNode, call: str) -> None:
     method, path = call.split()
     with pytest.raises(ApiRefusal) as refused:
         node.user.call(method, path)
     assert (refused.value.status, refused.value.err_type) == (404, "not_found")
 
 
-def test_internal_problem(node: ApiNode) -> None:
+def test_a_database_error_returns_500_and_the_api_recovers(node: ApiNode) -> None:
     """The node's table of keys is gone for a moment."""
     with sqlite3.connect(node.node.folder / "node.sqlite3") as database:
         database.execute("ALTER TABLE local_keys RENAME TO away")
@@ -182,12 +182,12 @@ def test_internal_problem(node: ApiNode) -> None:
     assert node.user.get("/ecdsa/keys")
 
 
-def test_a_bearer_key_is_a_key(node: ApiNode) -> None:
+def test_an_api_key_is_accepted_with_a_bearer_prefix(node: ApiNode) -> None:
     bearer = Client(node.admin.url, f"Bearer {node.user.api_key}")
     assert bearer.get("/ecdsa/keys") == node.user.get("/ecdsa/keys")
 
 
-def test_a_query_may_say_what_a_gateway_reads(node: ApiNode) -> None:
+def test_a_gateway_query_parameter_is_ignored_but_invalid_admin_parameters_are_refused(node: ApiNode) -> None:
     """Some Sodot clients send requests in this form. None of the admin's options is ignored."""
     assert node.user.get("/ecdsa/keys?vertex=2") == node.user.get("/ecdsa/keys")
     with pytest.raises(ApiRefusal, match="lifetime: unknown parameter"):
@@ -196,7 +196,7 @@ def test_a_query_may_say_what_a_gateway_reads(node: ApiNode) -> None:
         node.admin.get("/admin/create-user?lifetime_s=60&lifetime_s=3600")
 
 
-def test_keys_of_others_do_not_exist(node: ApiNode) -> None:
+def test_a_key_of_another_user_or_scheme_is_reported_as_nonexistent(node: ApiNode) -> None:
     party, other = own_key(node), node.new_user()
     calls: tuple[Callable[[], object], ...] = (
         lambda: other.post("/ed25519/derive-pubkey", key_id=party.key_id),
@@ -208,13 +208,13 @@ def test_keys_of_others_do_not_exist(node: ApiNode) -> None:
             call()
 
 
-def test_relay_addresses_are_those_that_the_operator_allows(node: ApiNode) -> None:
+def test_a_relay_address_that_the_operator_has_not_allowed_is_refused(node: ApiNode) -> None:
     for address in ("169.254.169.254", "127.0.0.1:22", "evil.example.com/@127.0.0.1"):
         with pytest.raises(ApiRefusal, match="relay_address"):
             node.user.post("/create-room", room_size=2, relay_address=address)
 
 
-def test_a_revoked_key_opens_nothing(node: ApiNode) -> None:
+def test_a_revoked_api_key_is_denied_access(node: ApiNode) -> None:
     made = node.admin.post("/admin/create-user")
     client = Client(node.admin.url, made["api_key"])
     assert client.get("/ecdsa/keys") == {"keys": []}
@@ -223,7 +223,7 @@ def test_a_revoked_key_opens_nothing(node: ApiNode) -> None:
         client.get("/ecdsa/keys")
 
 
-def test_r18_bare_digests_need_the_operator(node: ApiNode) -> None:
+def test_r18_bare_digests_are_refused_unless_the_operator_enables_them(node: ApiNode) -> None:
     party = own_key(node, "ecdsa")
     for algorithm, message in (("NONE", "11" * 32), ("sha256", "11" * 32), ("keccak256", "1901" + "11" * 64)):
         with pytest.raises(ApiRefusal, match="bare_digests"):
@@ -231,7 +231,7 @@ def test_r18_bare_digests_need_the_operator(node: ApiNode) -> None:
     assert sign(party, msg="11" * 32, hash_algo="keccak256")["der"]
 
 
-def test_the_rate_of_a_key_outlives_its_refresh(node: ApiNode) -> None:
+def test_a_keys_rate_limit_carries_over_to_its_refreshed_key(node: ApiNode) -> None:
     party = own_key(node)
     made = policy(node, "one a minute", rule(node, "one a minute"))
     node.admin.post("/admin/policies/attach-policy-to-key", key_id=party.key_id, policy_id=made)
@@ -245,7 +245,9 @@ def test_the_rate_of_a_key_outlives_its_refresh(node: ApiNode) -> None:
 
 
 @pytest.mark.parametrize("algorithm", ["ES256", "RS256"])
-def test_a_rule_server_decides(node: ApiNode, algorithm: str) -> None:
+def test_signing_under_an_external_rule_needs_the_rule_servers_valid_approval(
+    node: ApiNode, algorithm: str
+) -> None:
     with rule_server(_RULE_PORT, algorithm) as server:
         server.identity = node.user.get("/identity-pubkey")
         client = node.new_user()
@@ -281,7 +283,7 @@ def test_a_rule_server_decides(node: ApiNode, algorithm: str) -> None:
         sign(party)
 
 
-def test_rules_ask_only_where_the_operator_allows(node: ApiNode) -> None:
+def test_a_rule_server_url_that_the_operator_has_not_allowed_is_refused(node: ApiNode) -> None:
     key = RuleServer("", "ES256").public_key
     for url in (
         "http://169.254.169.254/",
@@ -301,7 +303,7 @@ def _under(node: ApiNode, party: Party, server: RuleServer) -> None:
     node.admin.post("/admin/policies/attach-policy-to-key", key_id=party.key_id, policy_id=made)
 
 
-def test_a_private_key_comes_in_by_the_one_reader_and_says_where_it_is_already(node: ApiNode) -> None:
+def test_an_import_validates_the_private_key_and_reports_duplicates(node: ApiNode) -> None:
     client = node.new_user(rights=["import"])
 
     def enter(scheme: str, private_key: str) -> tuple[Party, Any]:

@@ -67,7 +67,9 @@ def verifies(party: Party, message: bytes, signature: Any, path: Sequence[int] =
 
 
 @pytest.mark.parametrize("scheme", SCHEMES)
-def test_sign_refresh_and_sign_with_both_keys(nodes: list[ApiNode], scheme: str) -> None:
+def test_both_the_old_and_the_refreshed_key_sign_until_the_old_one_is_deleted(
+    nodes: list[ApiNode], scheme: str
+) -> None:
     more = {"hash_algo": "keccak256"} if scheme == "ecdsa" else {}
     parties, message = key_gen([node.user for node in nodes], scheme), bytes(range(32))
     assert verifies(parties[2], message, sign(parties[:2], message, **more))
@@ -100,7 +102,7 @@ def test_sign_refresh_and_sign_with_both_keys(nodes: list[ApiNode], scheme: str)
 
 
 @pytest.mark.parametrize("scheme", SCHEMES)
-def test_batch(nodes: list[ApiNode], scheme: str) -> None:
+def test_a_batch_returns_a_signature_or_an_error_for_each_request(nodes: list[ApiNode], scheme: str) -> None:
     """One room for three messages, another for a fourth, and one request that is none."""
     more = {"hash_algo": "keccak256"} if scheme == "ecdsa" else {}
     parties = key_gen([node.user for node in nodes[:2]], scheme)
@@ -124,7 +126,7 @@ def test_batch(nodes: list[ApiNode], scheme: str) -> None:
 
 
 @pytest.mark.story
-def test_reshare_to_three_of_five(nodes: list[ApiNode]) -> None:
+def test_a_reshare_to_three_of_five_keeps_the_key_and_needs_three_signers(nodes: list[ApiNode]) -> None:
     """Two nodes have two users each, so five parties are on three nodes."""
     parties, keccak256 = key_gen([node.user for node in nodes], "ecdsa"), {"hash_algo": "keccak256"}
     key = parties[0].post("derive-pubkey")
@@ -147,7 +149,7 @@ def test_reshare_to_three_of_five(nodes: list[ApiNode]) -> None:
 
 @pytest.mark.parametrize("scheme", ["ecdsa", "bip340"])
 @pytest.mark.story
-def test_import_and_export(nodes: list[ApiNode], scheme: str) -> None:
+def test_an_imported_key_is_exported_only_to_the_named_recipient(nodes: list[ApiNode], scheme: str) -> None:
     """Entry with one importer and two recipients; exit to one addressee, and nothing to the other."""
     secret = PrivateKey()
     clients = [node.new_user(rights=["sign", "import", "export"]) for node in nodes]
@@ -180,7 +182,7 @@ def test_import_and_export(nodes: list[ApiNode], scheme: str) -> None:
     assert listed == [False, True, True]
 
 
-def test_a_share_is_taken_out_and_put_back(nodes: list[ApiNode]) -> None:
+def test_an_exported_key_share_can_be_restored_and_signs_again(nodes: list[ApiNode]) -> None:
     parties = key_gen([node.user for node in nodes[:2]], "bip340")
     saved = parties[0].client.get(f"/bip340/backup/export-key-share/{parties[0].key_id}")
     assert saved["export_type"] == "encrypted"
@@ -209,7 +211,7 @@ def test_a_share_is_taken_out_and_put_back(nodes: list[ApiNode]) -> None:
 
 
 @pytest.mark.story
-def test_a_call_that_does_not_wait(nodes: list[ApiNode]) -> None:
+def test_an_asynchronous_request_returns_an_operation_that_its_caller_can_poll(nodes: list[ApiNode]) -> None:
     parties = key_gen([node.user for node in nodes[:2]], "ed25519")
     place = room(parties[0], 2)
     body = {"key_id": parties[0].key_id, "room_uuid": place, "msg": "00"}
@@ -223,7 +225,9 @@ def test_a_call_that_does_not_wait(nodes: list[ApiNode]) -> None:
 
 
 @pytest.mark.story
-def test_killed_between_the_phases(nodes: list[ApiNode]) -> None:
+def test_a_kill_during_a_refresh_keeps_the_old_key_and_gives_all_or_none_the_new_key(
+    nodes: list[ApiNode],
+) -> None:
     """kill -9 of one node during a refresh: the old key signs, and the new one is everybody's or nobody's."""
     parties = key_gen([node.user for node in nodes], "ed25519")
     place = room(parties[0], 3)

@@ -42,7 +42,7 @@ def upload(api: VertexApp, path: str, key: str = "") -> tuple[int, int]:
     return statuses[0], taken
 
 
-def test_strangers_are_not_listened_to_for_long(tmp_path: Path) -> None:
+def test_unauthenticated_uploads_are_cut_off_before_the_normal_body_limit(tmp_path: Path) -> None:
     service = make_service(tmp_path)
     api, user = VertexApp(service), service.users.create_api_key(service.users.create("eve", 0), RIGHTS)
     assert upload(api, "/health") == (400, 3 * len(_CHUNK))
@@ -51,7 +51,7 @@ def test_strangers_are_not_listened_to_for_long(tmp_path: Path) -> None:
     assert (status, taken) == (400, app.MAX_BODY_BYTES + len(_CHUNK))
 
 
-def test_one_user_does_not_take_every_thread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_concurrent_requests_are_limited_per_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(app, "_MAX_RUNNING_PER_USER", 2)
     service, gate, inside = make_service(tmp_path), Event(), [Event(), Event()]
     api = VertexApp(service)
@@ -76,7 +76,7 @@ def test_one_user_does_not_take_every_thread(tmp_path: Path, monkeypatch: pytest
     assert api._dispatch(quick, {}, eve, wait=True) == "quick"
 
 
-def test_results_make_room_for_the_same_users_next(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_new_operation_evicts_only_the_same_users_oldest_result(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(async_operations, "_MAX_PER_USER", 2)
     found, gate = AsyncOperations(), Event()
     bob, eve = VertexCaller("bob"), VertexCaller("eve")
@@ -95,7 +95,7 @@ def test_results_make_room_for_the_same_users_next(monkeypatch: pytest.MonkeyPat
     assert found.poll(eve, running, 30)["state"] == "done"
 
 
-def test_a_rule_server_that_never_ends_its_answer_says_no(
+def test_a_rule_server_that_never_finishes_its_response_times_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(rule_server_client, "_TOTAL_TIMEOUT_S", 1)

@@ -68,7 +68,7 @@ def paths(api: VertexApp) -> Any:
 
 
 @pytest.mark.parametrize("prefix", ["", "/ecdsa", "/ed25519", "/bip340"])
-def test_the_vendors_names_are_ours(api: VertexApp, paths: Any, prefix: str) -> None:
+def test_endpoint_and_field_names_match_the_sodot_vertex_api(api: VertexApp, paths: Any, prefix: str) -> None:
     lines = (OF_A_SCHEME if prefix else COMMON + SIGNING).split("\n")
     for line in filter(None, lines):
         call, sent, answered = (part.split() for part in line.split("|"))
@@ -96,7 +96,7 @@ def test_every_endpoint_is_described(api: VertexApp, paths: Any) -> None:
 
 
 @pytest.mark.parametrize("scheme", ["ecdsa", "ed25519", "bip340"])
-def test_a_batch_is_answered_with_a_list(paths: Any, scheme: str) -> None:
+def test_the_batch_sign_response_schema_is_a_list_of_sign_responses(paths: Any, scheme: str) -> None:
     one, many = (response_schema(paths[f"/{scheme}/{call}"]["post"]) for call in ("sign", "batch-sign"))
     assert many["type"] == "array"
     assert many["items"]["properties"]["Signature"] == one

@@ -68,7 +68,7 @@ def allows(
     return not rule_objection(database, rule, sign, time, key)
 
 
-def test_hash_rule(database: NodeDatabase) -> None:
+def test_a_hash_rule_allows_only_its_listed_algorithms_except_for_ed25519(database: NodeDatabase) -> None:
     rule = {"type": "HashAlgo", "hash_algos": ["keccak256"]}
     assert allows(database, rule, make_batch(hash="keccak256"))
     assert not allows(database, rule, make_batch())
@@ -76,7 +76,7 @@ def test_hash_rule(database: NodeDatabase) -> None:
     assert allows(database, rule, make_batch(scheme="ed25519", hash="none"))
 
 
-def test_path_rule(database: NodeDatabase) -> None:
+def test_a_path_rule_allows_only_untweaked_keys_under_its_paths(database: NodeDatabase) -> None:
     rule = {"type": "Path", "paths": ["m/44/60", "m/7"]}
     assert allows(database, rule, make_batch(44, 60, 1))
     assert allows(database, rule, make_batch(7))
@@ -85,7 +85,7 @@ def test_path_rule(database: NodeDatabase) -> None:
     assert not allows(database, rule, make_batch())
 
 
-def test_rate_rule(database: NodeDatabase) -> None:
+def test_a_rate_rule_limits_each_key_and_does_not_count_refused_attempts(database: NodeDatabase) -> None:
     """Two an hour, for each key by itself; refused tries do not count."""
     rule = {"type": "Rate", "limit": 2, "seconds": 3600}
     allowed = [allows(database, rule, make_batch(), at) for at in (1, 2, 3, 4, HOUR_MS)]
@@ -106,7 +106,9 @@ def test_rate_rule(database: NodeDatabase) -> None:
         ("00:00", "00:00", set(range(24))),
     ],
 )
-def test_time_rule(database: NodeDatabase, begin: str, end: str, hours: set[int]) -> None:
+def test_a_time_rule_allows_signing_only_in_its_hours_and_days(
+    database: NodeDatabase, begin: str, end: str, hours: set[int]
+) -> None:
     rule = {"type": "TimeOfDay", "from": begin, "until": end, "days": [4]}
     thursday = int(datetime(2026, 12, 17, tzinfo=UTC).timestamp() * 1000)
     said = [rule_objection(database, rule, make_batch(), thursday + hour * HOUR_MS) for hour in range(48)]
@@ -129,12 +131,12 @@ def test_time_rule(database: NodeDatabase, begin: str, end: str, hours: set[int]
         ({"type": "Rate", "limit": 1, "seconds": 1, "days": [1]}, "days: is not a field"),
     ],
 )
-def test_bad_rules_are_told(rule: dict[str, Any], field: str) -> None:
+def test_an_invalid_rule_is_refused_with_the_name_of_the_field(rule: dict[str, Any], field: str) -> None:
     with pytest.raises(VertexError, match=field):
         normalize_rule(rule)
 
 
-def test_relays_and_rule_servers() -> None:
+def test_only_configured_relays_and_rule_servers_are_allowed() -> None:
     settings = VertexSettings(
         relay="https://relay.example.com",
         other_relays=("http://127.0.0.1:8710",),
@@ -171,7 +173,9 @@ def test_relays_and_rule_servers() -> None:
         ('other_relays = ["http://relay.example.com"]', "tls_required"),
     ],
 )
-def test_api_toml(tmp_path: Path, line: str, code: str) -> None:
+def test_a_valid_api_toml_loads_and_invalid_settings_are_refused(
+    tmp_path: Path, line: str, code: str
+) -> None:
     (tmp_path / "api.toml").write_text(f'version = 1\nrelay = "https://relay.example.com"\n{line}\n')
     if not code:
         assert load_settings(tmp_path) == VertexSettings(relay="https://relay.example.com")
@@ -181,13 +185,13 @@ def test_api_toml(tmp_path: Path, line: str, code: str) -> None:
     assert refused.value.code == code
 
 
-def test_no_file_no_api(tmp_path: Path) -> None:
+def test_the_api_is_disabled_without_api_toml(tmp_path: Path) -> None:
     with pytest.raises(NodeError) as refused:
         load_settings(tmp_path)
     assert refused.value.code == "api_disabled"
 
 
-def test_api_keys_are_bound_to_what_they_may_do(database: NodeDatabase) -> None:
+def test_an_api_key_is_not_stored_in_the_clear_and_fails_if_expired_or_edited(database: NodeDatabase) -> None:
     """Neither a reader nor a writer of the database gets more than the admin gave."""
     users = VertexUserStore(database, DataKey(bytes(32)))
     user_id = users.create("eve", 0)
@@ -205,7 +209,7 @@ def test_api_keys_are_bound_to_what_they_may_do(database: NodeDatabase) -> None:
     assert users.authenticate(key, 999)
 
 
-def test_one_admin_key_at_a_time(database: NodeDatabase) -> None:
+def test_rotating_the_admin_key_invalidates_the_previous_one(database: NodeDatabase) -> None:
     users = VertexUserStore(database, DataKey(bytes(32)))
     first, second = users.rotate_admin_key(), users.rotate_admin_key()
     assert users.authenticate(first, 0) is None
@@ -214,7 +218,9 @@ def test_one_admin_key_at_a_time(database: NodeDatabase) -> None:
     assert admin.is_admin
 
 
-def test_policies_are_rows_with_constraints(database: NodeDatabase, tmp_path: Path) -> None:
+def test_stored_policies_are_enforced_and_cannot_be_deleted_while_in_use(
+    database: NodeDatabase, tmp_path: Path
+) -> None:
     """The longer story is in test_errors.py; this one runs on Postgres too."""
     secret = UnlockSecret("key-file", bytes(32))
     store = NodeStore(database)
@@ -246,7 +252,7 @@ def test_policies_are_rows_with_constraints(database: NodeDatabase, tmp_path: Pa
     assert (policies.list_policies(), policies.list_rules()) == ({}, {})
 
 
-def test_others_reach_the_api_by_tls_only(tmp_path: Path) -> None:
+def test_serving_on_a_non_loopback_address_requires_tls(tmp_path: Path) -> None:
     service = make_service(tmp_path)
     with pytest.raises(NodeError) as refused:
         serve(service, service.database, "0.0.0.0", 0, None)  # noqa: S104
@@ -261,7 +267,7 @@ USUAL = {"string": "00000000-0000-4000-8000-000000000000", "integer": 2, "array"
 
 
 @pytest.mark.slow
-def test_whatever_a_field_holds_is_an_answer(tmp_path: Path) -> None:
+def test_no_bad_parameter_value_crashes_an_endpoint(tmp_path: Path) -> None:
     """Every parameter of every endpoint, one bad value at a time: never a crash."""
     service = make_service(tmp_path)
     admin = service.users.rotate_admin_key()
@@ -314,7 +320,7 @@ def test_a_misspelt_parameter_is_refused(
     service.database.close()
 
 
-def test_a_key_that_may_only_sign_neither_takes_a_share_out_nor_destroys_it(tmp_path: Path) -> None:
+def test_a_sign_only_api_key_cannot_export_or_delete_a_share(tmp_path: Path) -> None:
     service = make_service(tmp_path)
     service.settings = replace(service.settings, share_backup="plaintext")
     user_id = service.users.create("eve", 0)

@@ -84,7 +84,7 @@ def signer(tmp_path: Path) -> Signer:
     return Signer(tmp_path)
 
 
-def test_R32_tokens_that_the_signer_does_not_take(signer: Signer) -> None:
+def test_R32_forged_expired_and_foreign_tokens_are_refused(signer: Signer) -> None:
     """The coordinator cannot forge a token: it has no issuer's key, and the signer has its own issuers."""
     assert signer.refusal(order(), token(STRANGER)) == "token_bad_signature"
     assert signer.refusal(order(), token(iss="site")) == "token_unknown_issuer"
@@ -97,7 +97,7 @@ def test_R32_tokens_that_the_signer_does_not_take(signer: Signer) -> None:
     signer.ask(order(), token())
 
 
-def test_R32_a_token_starts_so_many_ceremonies(signer: Signer) -> None:
+def test_R32_a_token_starts_only_a_limited_number_of_ceremonies(signer: Signer) -> None:
     used, first = token(), order()
     signer.ask(first, used)
     signer.ask(order(), used)
@@ -107,7 +107,7 @@ def test_R32_a_token_starts_so_many_ceremonies(signer: Signer) -> None:
     signer.ask(order(), token())
 
 
-def test_R32_a_used_token_asks_for_nothing_else_in_its_room(signer: Signer) -> None:
+def test_R32_a_used_token_cannot_authorize_another_message_in_the_same_room(signer: Signer) -> None:
     """A coordinator that is taken over names the room again, and another message."""
     signer.rules_path.write_text(rules_text("sign", ceremonies=1))
     used, first = token(), sign_order("hello")
@@ -117,13 +117,13 @@ def test_R32_a_used_token_asks_for_nothing_else_in_its_room(signer: Signer) -> N
     signer.ask(first, used, "hello")
 
 
-def test_R32_a_wallet_keeps_its_user(signer: Signer) -> None:
+def test_R32_an_existing_wallet_cannot_be_created_again_by_any_user(signer: Signer) -> None:
     assert signer.refusal(order(WalletOperation.CREATE), token(sub="mallory")) == "wallet_unknown"
     signer.book.set_share_set(WALLET, SET)
     assert signer.refusal(order(WalletOperation.CREATE), token()) == "wallet_exists"
 
 
-def test_R18_what_is_signed_is_what_the_user_gave(signer: Signer) -> None:
+def test_R18_a_sign_order_needs_the_users_message_and_an_allowed_operation(signer: Signer) -> None:
     signer.ask(sign_order("hello"), token(), "hello")
     assert signer.refusal(sign_order("hello"), token(), "all my money") == "message_differs"
     digest = "ab" * 32
@@ -149,7 +149,7 @@ def test_without_rules_everything_is_refused(signer: Signer) -> None:
         ("BEGIN PUBLIC", "BEGIN"),
     ],
 )
-def test_rules_that_are_none_are_named(tmp_path: Path, before: str, after: str) -> None:
+def test_invalid_wallet_rules_are_refused_as_bad_policy(tmp_path: Path, before: str, after: str) -> None:
     text = rules_text("create").replace("'", '"')
     assert before in text
     (tmp_path / "wallets.toml").write_text(text.replace(before, after))
@@ -200,7 +200,9 @@ def join_refusal(
     return refusal_code(NodeError, device.join, room, wish)
 
 
-def test_the_device_takes_nobodys_word_for_a_message(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
+def test_the_device_refuses_an_order_that_does_not_match_its_own_message(
+    phone: tuple[LyingCoordinator, WalletDevice],
+) -> None:
     assert join_refusal(phone, sign_order("all my money"), DeviceParams()) == "message_missing"
     assert join_refusal(phone, sign_order("all my money"), DeviceParams("hello")) == "other_message"
     assert (
@@ -211,7 +213,9 @@ def test_the_device_takes_nobodys_word_for_a_message(phone: tuple[LyingCoordinat
     assert join_refusal(phone, "{}", DeviceParams()) == "bad_invitation"
 
 
-def test_R32_the_device_lets_nobody_have_enough_shares(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
+def test_R32_the_device_refuses_a_roster_in_which_other_parties_reach_the_threshold(
+    phone: tuple[LyingCoordinator, WalletDevice],
+) -> None:
     """A coordinator that names itself as the user's other devices, or as more of the server's parties."""
     _, device = phone
     (own,) = device.create_parties(1)
@@ -228,7 +232,7 @@ def test_R32_the_device_lets_nobody_have_enough_shares(phone: tuple[LyingCoordin
     )
 
 
-def test_the_device_shows_the_address_before_a_key_comes_in(
+def test_the_device_shows_the_address_of_a_key_before_importing_it(
     phone: tuple[LyingCoordinator, WalletDevice], messages_shown: list[str]
 ) -> None:
     wanted = order(WalletOperation.IMPORT, share_set="")
@@ -240,6 +244,6 @@ def test_the_device_shows_the_address_before_a_key_comes_in(
     assert "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf" in messages_shown[0]
 
 
-def test_an_export_is_for_this_device_and_asked_for(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
+def test_a_device_without_a_share_refuses_an_export(phone: tuple[LyingCoordinator, WalletDevice]) -> None:
     wanted = order(WalletOperation.EXPORT, recipient="site")
     assert join_refusal(phone, wanted, DeviceParams(export=True)) == "no_share"

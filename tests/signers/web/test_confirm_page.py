@@ -1,6 +1,4 @@
-"""Tests of the node's confirmation page over real HTTP: who may open it, and what it shows and does (R10,
-A13).
-"""
+"""Tests of the node's confirmation page over real HTTP: who may open it, and what it shows and does (R10)."""
 
 import re
 import signal
@@ -60,7 +58,9 @@ def test_a_request_is_rejected_with_a_reason(world: World, browser: Browser, req
     assert request_.decisions[world.node_id("a")].reason == "not mine"
 
 
-def test_a13_what_the_requester_says_is_only_text(world: World, browser: Browser, request_: Request) -> None:
+def test_requester_text_is_escaped_and_lookalike_characters_are_flagged(
+    world: World, browser: Browser, request_: Request
+) -> None:
     record = world.store("a").requests.get(request_.digest)
     assert record is not None
     printed = request_status.full_description(world.store("a"), record)
@@ -85,7 +85,7 @@ def test_a_refused_request_says_why_and_cannot_be_approved(
     assert own_decision(world, request_) == ""
 
 
-def test_the_code_opens_it_once(browser: Browser) -> None:
+def test_the_access_code_opens_the_page_only_once(browser: Browser) -> None:
     assert browser.get("/")[0].status == 403
     assert browser.post("/open", code="wrong")[0].status == 403
     browser.open()
@@ -95,7 +95,7 @@ def test_the_code_opens_it_once(browser: Browser) -> None:
     assert browser.get("/")[0].status == 403
 
 
-def test_p16_a_get_changes_nothing(world: World, browser: Browser, request_: Request) -> None:
+def test_a_get_request_cannot_approve_or_reject(world: World, browser: Browser, request_: Request) -> None:
     browser.open()
     for act in ("approve", "reject"):
         assert browser.get(f"/request/{request_.digest}/{act}")[0].status == 405
@@ -115,7 +115,7 @@ def test_p16_a_get_changes_nothing(world: World, browser: Browser, request_: Req
         (403, {"Cookie": "quorate_confirm=guess"}),
     ],
 )
-def test_p17_other_sites_reach_nothing(
+def test_an_approval_with_a_foreign_host_or_origin_is_refused(
     world: World, browser: Browser, request_: Request, status: int, headers: dict[str, str]
 ) -> None:
     browser.open()
@@ -125,14 +125,14 @@ def test_p17_other_sites_reach_nothing(
     assert own_decision(world, request_) == ""
 
 
-def test_p17_a_form_needs_its_token(world: World, browser: Browser, request_: Request) -> None:
+def test_a_form_needs_its_token(world: World, browser: Browser, request_: Request) -> None:
     browser.open()
     for token in ("", "guess"):
         assert browser.post(f"/request/{request_.digest}/approve", token=token)[0].status == 403
     assert own_decision(world, request_) == ""
 
 
-def test_p17_no_foreign_script_runs_and_no_frame_holds_it(browser: Browser) -> None:
+def test_response_headers_forbid_foreign_scripts_framing_and_caching(browser: Browser) -> None:
     for response, _ in (browser.get("/"), browser.get("/style.css")):
         policy = response.headers["Content-Security-Policy"]
         assert policy.startswith("default-src 'none'; style-src 'self'; script-src 'self';")
@@ -141,7 +141,7 @@ def test_p17_no_foreign_script_runs_and_no_frame_holds_it(browser: Browser) -> N
 
 
 @pytest.mark.slow
-def test_the_command_prints_address_and_code(tmp_path: Path) -> None:
+def test_the_confirm_page_command_prints_a_working_url_and_access_code(tmp_path: Path) -> None:
     folder = tmp_path / "n1"
     run_ok(folder, "init")
     key = str(folder.with_suffix(".key"))

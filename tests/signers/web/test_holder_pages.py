@@ -71,7 +71,7 @@ def test_a_request_with_an_unknown_holder_leads_through_pairing_to_its_approval(
     assert browser.post(f"{paths[1]}/approve", **hidden_fields(page, "approve"))[0].status == 303
 
 
-def test_a_missing_backup_password_is_a_step_too(world, browser):
+def test_the_page_shows_an_unconfirmed_backup_password_as_the_next_step(world, browser):
     AutomaticBackups(world.nodes["a"]).set_confirmed(False)
     world.open_request()
     world.sync("a")
@@ -103,7 +103,7 @@ def test_r37_only_the_holder_starts_a_run_and_only_for_the_list_that_was_shown(w
 
 
 @pytest.mark.parametrize("ending", ["mismatch", "cancel", "missing tick", "another run"])
-def test_r37_the_form_of_a_run_that_has_ended_pins_nobody(world, browser, ending):
+def test_r37_the_form_of_an_ended_pairing_run_pins_no_node(world, browser, ending):
     propose(world, stranger("Dora"))
     form, before = start(browser), world.store("a").pins.all()
     if ending == "missing tick":
@@ -147,7 +147,7 @@ def test_a_vault_id_cannot_pass_for_a_confirmed_name(world, browser):
     assert "an unnamed vault with the id &#34;Treasury" in browser.get(f"/request/{request.digest}")[1]
 
 
-def test_a_change_that_only_lifts_a_freeze_is_called_that(keyed, holder):
+def test_a_policy_change_that_changes_no_setting_is_titled_lift_the_freeze(keyed, holder):
     titles = {"Lift the freeze": {}, "Change vault policy": {"required_approvals": 3}}
     for title, changes in titles.items():
         request = change_policy(keyed, **changes)
@@ -169,21 +169,21 @@ def test_a_replaced_node_is_not_offered_for_pinning_even_if_the_coordinator_list
     assert world.store("a").pins.get(dora.node_id, world.nodes["a"].data_key).checked_how == "in person"
 
 
-def test_a_replaced_node_cannot_pass_for_its_successor_in_another_vault(world, browser):
+def test_a_node_replaced_in_another_vault_is_labelled_as_replaced(world, browser):
     world.store("a").anchors.revoke("other", world.node_id("c"))
     request = world.open_request()
     world.sync("a")
     assert "this node, b, the REPLACED node of c" in browser.get(f"/request/{request.digest}")[1]
 
 
-def test_a_node_that_the_holder_has_unpinned_is_a_refusal_and_no_step(world, browser):
+def test_a_request_with_a_node_that_the_holder_unpinned_is_shown_as_refused(world, browser):
     world.store("a").pins.remove(world.node_id("c"))
     request = world.open_request()
     world.sync("a")
     assert "Refused: unpinned_node" in browser.get(f"/request/{request.digest}")[1]
 
 
-def test_a_double_click_on_the_confirmation_is_no_alarm(world, browser):
+def test_repeating_a_pairing_confirmation_succeeds_unless_its_values_differ(world, browser):
     propose(world, stranger("Dora"))
     form = start(browser)
     assert [browser.post("/pairing/confirm", **form)[0].status for _ in range(2)] == [303, 303]
@@ -201,7 +201,7 @@ def test_the_wait_for_the_list_outlasts_an_outage(browser, monkeypatch):
 
 
 @pytest.mark.slow
-def test_an_export_to_an_unknown_node_is_a_refusal_and_no_step(vault, monkeypatch):
+def test_the_page_of_an_export_to_an_unpinned_node_shows_the_refusal(vault, monkeypatch):
     node, documents = vault.node("a"), vault.documents(vault.export("x"))
     monkeypatch.setattr(node, "policy", lambda: RULES)
     node.store.database.execute("DELETE FROM pins WHERE node_id = ?", (vault.id("x"),))

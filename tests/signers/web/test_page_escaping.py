@@ -1,4 +1,4 @@
-"""Tests of HTML escaping on the node's page: untrusted text stays text everywhere in every template (A13)."""
+"""Tests of HTML escaping on the node's page: untrusted text stays text everywhere in every template."""
 
 import json
 import re
@@ -108,7 +108,7 @@ def visit_pairing_pages(world, browser, name):
 
 
 @pytest.mark.slow
-def test_a13_no_value_of_any_template_becomes_markup(keyed, make_world, monkeypatch):
+def test_no_value_of_any_template_becomes_markup(keyed, make_world, monkeypatch):
     rendered, render = [], PageRenderer.render
 
     def record(renderer, template, status=200, **context):
@@ -141,7 +141,7 @@ def test_a13_no_value_of_any_template_becomes_markup(keyed, make_world, monkeypa
     assert title.texts.count(HOSTILE) == 2
 
 
-def test_a13_hostile_names_are_displayed_as_they_are_without_invisible_characters(keyed):
+def test_hostile_names_are_displayed_as_they_are_without_invisible_characters(keyed):
     with closing(Browser(keyed)) as browser:
         pages = visit_every_page(keyed, browser, HOSTILE + RIGHT_TO_LEFT)
     assert not [html for html in pages if "<script>" in html or RIGHT_TO_LEFT in html]

@@ -47,7 +47,7 @@ def swap_and_confirm(world: World, browser: Browser, path: str, read: object, sw
 
 
 @pytest.mark.slow
-def test_r6_the_pinned_anchor_is_the_one_whose_words_were_read(
+def test_r6_the_form_pins_only_the_anchor_whose_fingerprint_was_shown(
     world: World, browser: Browser, make_world
 ) -> None:
     holders, forged = make_world("p", "q"), make_world("x", "y")
@@ -63,7 +63,7 @@ def test_r6_the_pinned_anchor_is_the_one_whose_words_were_read(
 
 
 @pytest.mark.parametrize(("name", "kind"), [("bob", "service"), ("service-1", "api")])
-def test_r5_the_pinned_name_and_kind_are_those_that_were_read(
+def test_r5_the_form_pins_only_the_name_and_kind_that_were_shown(
     world: World, browser: Browser, name, kind
 ) -> None:
     node = NodeIdentity.generate()
@@ -76,7 +76,9 @@ def test_r5_the_pinned_name_and_kind_are_those_that_were_read(
     assert (pin.label, pin.kind) == ("service-1", "service")
 
 
-def test_r10_a_warning_that_came_after_the_page_has_to_be_read(keyed: World, holder: Browser) -> None:
+def test_r10_an_approval_is_refused_if_a_warning_appeared_after_the_page_was_loaded(
+    keyed: World, holder: Browser
+) -> None:
     first, second = request_payment(keyed, 1), request_payment(keyed, 2)
     keyed.sync("a")
     path = f"/request/{second.digest}"

@@ -40,7 +40,7 @@ def test_a_session_needs_its_own_path_and_its_own_cookie(browsers) -> None:
 @pytest.mark.parametrize(
     "other", ['a={"b": [1, 2]}', "no value", '="', "quorate_confirm=planted", "\xe4=\xff"]
 )
-def test_cookies_of_other_programs_do_not_matter(browsers, other: str) -> None:
+def test_cookies_of_other_programs_do_not_break_the_session(browsers, other: str) -> None:
     (browser, _), _ = browsers
     assert is_open(browser, Cookie=f"{other}; {browser.cookie}; {other}")
 
@@ -56,7 +56,7 @@ def test_a_session_ends_by_logging_out_or_by_its_age(browsers, monkeypatch) -> N
     assert not is_open(first)
 
 
-def test_the_command_revokes_all_sessions_and_the_code(world: World, browsers) -> None:
+def test_the_revoke_option_ends_all_sessions_and_replaces_the_access_code(world: World, browsers) -> None:
     (browser, _), _ = browsers
     old = browser.app.access_code
     new = world.command("a", "confirm-page", "--revoke").output.split()[-1]

@@ -35,7 +35,9 @@ def test_r5_only_a_node_whose_fingerprint_was_shown_is_pinned(world: World, brow
     assert (pin.node_id, pin.checked_how) == (dora.node_id, "by telephone")
 
 
-def test_r7_a_passkey_comes_by_a_link_and_is_taken_by_a_form(world: World, browser: Browser) -> None:
+def test_r7_a_passkey_from_a_link_is_added_only_after_the_form_is_submitted(
+    world: World, browser: Browser
+) -> None:
     token, store = browser.open(), world.store("a")
     credential = Authenticator().credential("<b>blue</b> key")
     text = json.dumps(credential.to_json())
@@ -72,7 +74,9 @@ def test_r7_only_a_passkey_of_the_holders_account_needs_no_comparison(world: Wor
         assert asks_to_compare(own)
 
 
-def test_r33_an_address_counts_once_its_trial_message_has_arrived(world: World, browser: Browser) -> None:
+def test_r33_a_notification_address_is_saved_only_after_its_test_message_is_confirmed(
+    world: World, browser: Browser
+) -> None:
     token, telling = browser.open(), world.nodes["a"].notifier
     with closing(Receiver()) as phone:
         assert browser.post("/messages/arrived", token=token)[0].status == 500
@@ -92,7 +96,9 @@ def test_r33_an_address_counts_once_its_trial_message_has_arrived(world: World, 
     assert telling.address == ""
 
 
-def test_a_page_that_was_closed_opens_where_the_link_led(browser: Browser) -> None:
+def test_entering_the_access_code_redirects_to_the_requested_page_only_if_it_is_local(
+    browser: Browser,
+) -> None:
     _, closed = browser.get("/request/abc?x=1")
     assert 'name="next" value="/request/abc?x=1"' in closed
     for wanted, led in (("/passkeys", "/passkeys"), ("//evil.example", "/"), ("https://evil.example", "/")):

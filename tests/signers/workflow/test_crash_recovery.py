@@ -1,5 +1,5 @@
 """Tests of crash recovery: a node killed at any moment resumes from its last commit with the same bytes, or
-ends cleanly (R23, test 32).
+ends cleanly (R23).
 """
 
 import traceback
@@ -121,12 +121,12 @@ def finish_over_a_kill_at_each_commit(world: World, name: str, *, before: bool) 
     raise AssertionError("not over")
 
 
-# bin/test lets a node die again and again in one world; bin/kill-matrix has a world for each commit.
+# bin/test lets a node die again and again in one world; bin/campaign kill-matrix has a world for each commit.
 moments = pytest.mark.parametrize("before", [False, True], ids=["after_commit", "before_commit"])
 
 
 @moments
-def test_32_killed_at_every_commit_of_a_ceremony(make_world: Any, before: bool) -> None:
+def test_a_ceremony_completes_if_a_node_is_killed_at_every_commit(make_world: Any, before: bool) -> None:
     world = make_world("a", "b", "c")
     request = world.open_request()
     world.approve(request)
@@ -138,7 +138,7 @@ def test_32_killed_at_every_commit_of_a_ceremony(make_world: Any, before: bool) 
 
 @pytest.mark.campaign
 @moments
-def test_32_killed_once_at_any_commit_of_a_ceremony(make_world: Any, before: bool) -> None:
+def test_a_ceremony_completes_if_a_node_is_killed_once_at_any_commit(make_world: Any, before: bool) -> None:
     """One world for each commit that a node makes from the start of the ceremony to its end."""
     commit = 0
     while True:
@@ -178,7 +178,7 @@ victims = pytest.mark.parametrize(
 @pytest.mark.many
 @moments
 @victims
-def test_n13_40_killed_at_every_commit_of_a_reshare(
+def test_a_reshare_completes_if_a_node_is_killed_at_every_commit(
     make_world: Any, ask: Callable[[World], Request], victim: str, before: bool
 ) -> None:
     """From the start of the ceremony to the erasure of what it retires: old or new epoch, never neither."""
@@ -203,7 +203,7 @@ def complete(world: World, request: Request, roots: set[Any], victim: str, *, er
 @pytest.mark.campaign
 @moments
 @victims
-def test_n13_40_killed_once_at_any_commit_of_a_reshare(
+def test_a_reshare_completes_if_a_node_is_killed_once_at_any_commit(
     make_world: Any, tmp_path: Path, ask: Callable[[World], Request], victim: str, before: bool
 ) -> None:
     standing: World = make_world("a", "b", "c", "x", "y")
@@ -232,7 +232,7 @@ def test_n13_40_killed_once_at_any_commit_of_a_reshare(
     assert commit > 8
 
 
-def test_32_every_node_restarted_between_all_rounds(world: World) -> None:
+def test_a_ceremony_completes_if_every_node_restarts_between_all_rounds(world: World) -> None:
     request = world.open_request()
     world.approve(request)
     seen: set[int] = set()

@@ -48,7 +48,7 @@ def _no_space(descriptor: int, data: bytes) -> int:
 
 
 @pytest.mark.slow
-def test_r30_pairs_are_sealed_for_their_set_and_gone_with_its_share(world: World) -> None:
+def test_r30_pairwise_secrets_are_sealed_for_their_set_and_erased_with_its_share(world: World) -> None:
     world.keygen()
     world.sync()
     store, node = world.store("a"), world.nodes["a"]
@@ -81,7 +81,7 @@ def is_pending(world: World, name: str) -> bool:
 
 
 @pytest.mark.slow
-def test_r25_pairs_are_finished_once_after_a_restart_and_when_nothing_else_goes_on(
+def test_r25_pending_pair_setup_is_finished_once_after_a_restart_when_the_node_is_idle(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = world_with_pending_setup.restart("a")
@@ -96,7 +96,7 @@ def test_r25_pairs_are_finished_once_after_a_restart_and_when_nothing_else_goes_
 
 
 @pytest.mark.slow
-def test_a_refused_request_that_stays_open_keeps_no_pairs_unfinished(
+def test_an_open_refused_request_does_not_delay_pair_setup(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = world_with_pending_setup.nodes["a"]
@@ -108,7 +108,7 @@ def test_a_refused_request_that_stays_open_keeps_no_pairs_unfinished(
 
 
 @pytest.mark.slow
-def test_a_signature_does_not_wait_until_its_signers_are_idle(
+def test_signing_finishes_the_pending_pair_setup_of_its_signers_on_demand(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(PairwiseSetup, "finish_one", lambda _: False)
@@ -134,7 +134,7 @@ def test_pairwise_secrets_are_opened_only_for_ecdsa(
 
 
 @pytest.mark.slow
-def test_pairs_that_do_not_open_keep_no_node_from_its_work(
+def test_undecryptable_pairwise_secrets_are_logged_once_and_do_not_block_the_node(
     world_with_pending_setup: World, caplog: pytest.LogCaptureFixture
 ) -> None:
     world_with_pending_setup.store("a").database.execute("UPDATE share_pairs SET pending = ?", (bytes(100),))
@@ -145,7 +145,7 @@ def test_pairs_that_do_not_open_keep_no_node_from_its_work(
 
 
 @pytest.mark.slow
-def test_r26_unfinished_pairs_are_gone_with_the_share_and_do_not_come_back(
+def test_r26_pending_pairwise_secrets_are_erased_with_the_share_and_cannot_be_finished(
     world_with_pending_setup: World,
 ) -> None:
     shares = world_with_pending_setup.store("a").shares
@@ -156,7 +156,7 @@ def test_r26_unfinished_pairs_are_gone_with_the_share_and_do_not_come_back(
     assert shares.pairs(record.session_id) == b""
 
 
-def test_77_r31_a_ban_is_about_one_set_and_survives_a_restart(world: World) -> None:
+def test_r31_a_ban_applies_to_one_share_set_and_survives_a_restart(world: World) -> None:
     first, second = bytes(32), bytes(range(32))
     bans = world.store("a").bans
     bans.add(first, 2, "product_check")
@@ -190,7 +190,7 @@ def test_r31_a_ban_holds_although_the_disk_is_full(world: World) -> None:
         again.check(session.context)
 
 
-def test_r31_no_check_is_made_where_nobody_could_be_banned(
+def test_r31_a_message_is_not_processed_if_a_ban_could_not_be_stored(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session, body = _failed_consistency_check(cached_keygen())
@@ -200,7 +200,7 @@ def test_r31_no_check_is_made_where_nobody_could_be_banned(
     assert session.machines[1].round == 0, "the request was not looked at"
 
 
-def test_r31_nobody_is_told_of_a_lost_bet_whose_ban_is_written_nowhere(
+def test_r31_a_failed_check_raises_a_node_error_instead_of_an_abort_if_its_ban_cannot_be_stored(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An abort would tell the cheat how it went, and the next session would take the next bet."""
@@ -216,7 +216,7 @@ def test_r31_nobody_is_told_of_a_lost_bet_whose_ban_is_written_nowhere(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["sqlite", "postgres"])
-def test_r31_processes_of_one_node_lose_one_bet_together(
+def test_r31_after_one_failed_check_all_processes_of_a_node_refuse_the_peer(
     kind: str, tmp_path: Path, database_url: str
 ) -> None:
     """A device signs in a process of its own each time; a cheat may hold its answers back and release them
@@ -245,7 +245,7 @@ def test_r31_processes_of_one_node_lose_one_bet_together(
     assert sorted(told) == ["banned_peer"] * 5 + ["ot_extension_check"]
 
 
-def test_r31_sessions_that_run_side_by_side_lose_one_bet_together(world: World) -> None:
+def test_r31_after_one_failed_check_concurrent_sessions_refuse_the_peer(world: World) -> None:
     """Else a cheat could ask as many sessions at once for bits of a secret that they all use."""
     base = run_ecdsa_keygen(2, 2)
     items = [SigningItem(bytes(31) + b"\x01")]

@@ -43,7 +43,7 @@ def starts(world: World, name: str, request: Request) -> StreamEvent:
     return StreamEvent(starts=answer.starts)
 
 
-def test_one_commit_for_all_that_waits_and_a_bad_request_undoes_none(keyed: World) -> None:
+def test_queued_events_share_one_commit_and_a_refused_request_does_not_undo_the_others(keyed: World) -> None:
     node = listening_node(keyed, "a")
     node.store.now()
     good, other = keyed.ask.sign(TEXT), keyed.ask.sign(TEXT)
@@ -59,7 +59,7 @@ def test_one_commit_for_all_that_waits_and_a_bad_request_undoes_none(keyed: Worl
     assert node.has_more  # the refusal
 
 
-def test_r23_a_session_whose_attempt_could_not_be_written_says_nothing(keyed: World) -> None:
+def test_r23_a_session_sends_nothing_if_its_attempt_could_not_be_committed(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b")
     node = listening_node(keyed, "a")
@@ -83,7 +83,7 @@ def test_r23_a_session_whose_attempt_could_not_be_written_says_nothing(keyed: Wo
     assert request.state == SUCCEEDED
 
 
-def test_messages_that_come_with_the_order_to_start_are_taken(keyed: World) -> None:
+def test_messages_that_arrive_with_the_start_event_are_processed(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b")
     keyed.sync("b")
@@ -96,7 +96,7 @@ def test_messages_that_come_with_the_order_to_start_are_taken(keyed: World) -> N
     assert ceremony.spoke(ceremony.index_of(node.identity.node_id), 1)
 
 
-def test_what_was_delivered_is_said_once_and_again_only_after_a_crash(keyed: World) -> None:
+def test_a_decision_is_sent_once_and_resent_only_after_a_crash(keyed: World) -> None:
     node = listening_node(keyed, "a")
     request = keyed.ask.sign(TEXT)
     node.handle_events([StreamEvent(requests=(PresentedRequest(keyed.mailbox.shown(request)),))])
@@ -112,7 +112,7 @@ def test_what_was_delivered_is_said_once_and_again_only_after_a_crash(keyed: Wor
     assert keyed.restart("a").store.unsent.of_kind(DECISION) == []
 
 
-def test_one_message_goes_however_large_and_evidence_only_where_there_is_room(
+def test_a_sync_always_carries_one_message_and_adds_evidence_only_if_it_fits(
     keyed: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = listening_node(keyed, "a")

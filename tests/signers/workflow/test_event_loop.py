@@ -46,7 +46,7 @@ def closed_event(state: str) -> str:
     return json.dumps({"closed": [{"digest": "ab" * 32, "state": state}]})
 
 
-def test_a_site_without_a_stream_is_called_and_waits() -> None:
+def test_the_node_long_polls_if_the_coordinator_has_no_event_stream() -> None:
     with server(reply({"error_code": 2028, "error_message": "no such path"}, 404)) as (url, calls):
         ears = RecordingNode(url)
         steps = NodeEventLoop(ears)
@@ -56,7 +56,7 @@ def test_a_site_without_a_stream_is_called_and_waits() -> None:
     assert [path for path, _, _ in calls] == [STREAM_PATH]
 
 
-def test_an_answer_without_a_body_is_one_to_items_alone() -> None:
+def test_an_empty_response_is_accepted_only_for_submitted_items() -> None:
     def nothing(request: BaseHTTPRequestHandler, body: bytes) -> None:
         request.send_response(204)
         request.end_headers()
@@ -70,7 +70,7 @@ def test_an_answer_without_a_body_is_one_to_items_alone() -> None:
     assert ears.did == [MAX_WAIT_MS]
 
 
-def test_a_proxy_that_holds_lines_back_is_as_none(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_node_long_polls_if_a_proxy_buffers_the_event_stream(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(event_loop, "_FIRST_EVENT_TIMEOUT_S", 0.2)
     with server(stream_handler([], until=(over := threading.Event()))) as (url, _):
         ears = RecordingNode(url)
@@ -79,7 +79,7 @@ def test_a_proxy_that_holds_lines_back_is_as_none(monkeypatch: pytest.MonkeyPatc
     assert ears.did == [MAX_WAIT_MS]
 
 
-def test_it_looks_once_and_then_hears() -> None:
+def test_the_node_syncs_when_the_stream_opens_and_then_handles_pushed_events() -> None:
     looked, over = threading.Event(), threading.Event()
 
     def said() -> Iterator[str]:
@@ -240,7 +240,7 @@ def test_local_work_follows_a_sync_that_brought_progress(monkeypatch):
     assert run.until(10).local_work == [2]
 
 
-def test_other_requests_may_block_a_node_that_is_quiet_or_has_no_stream(monkeypatch):
+def test_blocking_work_is_allowed_only_while_the_node_is_idle_or_has_no_stream(monkeypatch):
     run = SimulatedRun(monkeypatch).until(1)
     assert run.loop.may_block
     new_ceremony(run)
@@ -279,7 +279,7 @@ def test_a_stream_that_ends_at_once_is_not_opened_without_a_pause() -> None:
 
 
 @pytest.mark.parametrize("line", ["{", '{"closed": 1}', "[]"])
-def test_a_line_that_cannot_be_read_ends_the_stream(line: str) -> None:
+def test_a_malformed_event_ends_the_stream_with_an_error(line: str) -> None:
     with server(stream_handler(['{"look":true}\n', f"{line}\n"], until=ENDED)) as (url, _):
         steps = NodeEventLoop(RecordingNode(url))
         with pytest.raises(TransportError) as caught:

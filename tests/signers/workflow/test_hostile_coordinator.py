@@ -57,7 +57,7 @@ def as_api_card(world: World, name: str) -> Any:
     return world.nodes[name].identity.card("api")
 
 
-def test_r1_a_service_signer_that_calls_itself_api_is_still_counted(make_world: Any) -> None:
+def test_r1_a_service_signer_whose_card_claims_the_kind_api_is_refused(make_world: Any) -> None:
     world = make_world("a", "s1", "s2", kinds={"s1": "service", "s2": "service"})
     holders = (world.card("a"), as_api_card(world, "s1"), as_api_card(world, "s2"))
     request = world.open_request(manifest=replace(world.manifest(), holders=holders))
@@ -80,7 +80,9 @@ def test_r1_the_kind_of_a_pin_is_authenticated(make_world: Any) -> None:
 # R10: what a person reads
 
 
-def test_r10_no_text_of_others_moves_the_cursor(world: World, caplog: pytest.LogCaptureFixture) -> None:
+def test_r10_untrusted_text_cannot_put_control_characters_into_output_or_logs(
+    world: World, caplog: pytest.LogCaptureFixture
+) -> None:
     caplog.set_level(logging.INFO)
     shown = world.open_request(description=ESCAPE)
     hidden = world.mailbox.add(world.request(request_id=ESCAPE[:32]))
@@ -111,7 +113,7 @@ def test_r10_no_text_of_others_moves_the_cursor(world: World, caplog: pytest.Log
     assert all(entry.message.isprintable() for entry in world.store("a").log_entries())
 
 
-def test_r10_answers_are_plain_text(world: World) -> None:
+def test_r10_control_characters_in_coordinator_responses_are_sanitized(world: World) -> None:
     def tamper(node_id: str, answer: Answers) -> None:
         answer["closed"].append({"digest": request.digest, "state": ESCAPE[:20]})
         answer["errors"].append({"item": "decisions[9]", "code": "\x1bx", "message": ESCAPE})
@@ -127,7 +129,7 @@ def test_r10_answers_are_plain_text(world: World) -> None:
     assert sanitize(ESCAPE) == "?[2J?[1;1H?Nothing to see?"
 
 
-def test_r10_a_peers_abort_is_plain_text(world: World) -> None:
+def test_r10_control_characters_in_a_peers_abort_message_are_sanitized(world: World) -> None:
     request = approved_keygen(world)
     world.sync()
     context = request.ceremony.context
@@ -152,7 +154,7 @@ def test_r10_a_peers_abort_is_plain_text(world: World) -> None:
 # R11
 
 
-def test_r11_the_demo_is_judged_by_the_address_in_use(world: World) -> None:
+def test_r11_the_demo_loopback_check_uses_the_coordinator_url_in_use(world: World) -> None:
     store = world.store("a")
     (world.state("a") / "policy.toml").write_text(DEMO_POLICY)
     store.set_setting("coordinator", "https://quorate.example.com")
@@ -166,7 +168,7 @@ def test_r11_the_demo_is_judged_by_the_address_in_use(world: World) -> None:
 
 
 @pytest.mark.parametrize("url", ["http://[::1", "http://localhost:99999", "http://localhost:x"])
-def test_r11_an_address_that_is_none_is_a_typed_error(url: str) -> None:
+def test_r11_a_malformed_coordinator_url_is_refused_as_bad_url(url: str) -> None:
     with pytest.raises(NodeError) as caught:
         check_url(url)
     assert caught.value.code == "bad_url"
@@ -191,7 +193,7 @@ def test_r13_a_reject_ends_a_running_ceremony_at_once(world: World, round: int) 
     assert not any(world.store(name).shares.final() for name in world.names)
 
 
-def test_r13_a_reject_after_activated_comes_too_late(world: World) -> None:
+def test_r13_a_rejection_after_activated_does_not_abandon_the_share_set(world: World) -> None:
     """Its signature may be with the others already: what can be certified without the node stays usable."""
     request = approved_keygen(world)
     sync_until_round(world, "a", LAST)
@@ -205,7 +207,7 @@ def test_r13_a_reject_after_activated_comes_too_late(world: World) -> None:
     assert decision.decision == REJECT
 
 
-def test_r13_a_reject_between_the_checks_and_the_first_message(
+def test_r13_a_rejection_just_before_the_first_message_stops_the_session(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     request = approved_keygen(world)
@@ -281,7 +283,7 @@ def test_r22_a_message_for_one_participant_alone_is_refused(world: World) -> Non
 # R26
 
 
-def test_r26_an_activated_node_goes_on_asking(world: World) -> None:
+def test_r26_an_activated_node_gets_its_key_despite_a_false_failure_report(world: World) -> None:
     """A messenger says "failed" to a node that activated; the key exists all the same."""
     request = approved_keygen(world)
     while (1, LAST, 1, 0) not in request.ceremony.slots:
@@ -307,10 +309,10 @@ def test_r26_an_activated_node_goes_on_asking(world: World) -> None:
     assert world.nodes["a"].keys()[0].root_keys == world.nodes["b"].keys()[0].root_keys
 
 
-# N06: the process and its memory
+# The process and its memory
 
 
-def test_n06_a_request_that_no_protocol_can_run_does_not_end_the_node(
+def test_a_request_that_no_protocol_can_run_does_not_end_the_node(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whatever the protocol refuses at its start is a refusal of the request, not a crash in a loop."""
@@ -322,7 +324,9 @@ def test_n06_a_request_that_no_protocol_can_run_does_not_end_the_node(
     assert world.store("a").sessions.not_closed() == []
 
 
-def test_n06_many_rejects_in_the_notes_cost_little(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_forged_rejections_do_not_multiply_node_id_computations(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Each id of the roster is made once, not once for each decision that a peer made up."""
     request: Request = world.request()
     digest = bytes.fromhex(request.digest)
@@ -355,7 +359,7 @@ def test_r5_a_refusal_names_every_unpinned_node(make_world: Any) -> None:
 
 
 @pytest.mark.slow
-def test_n06_a_compressed_answer_is_not_unpacked() -> None:
+def test_a_compressed_answer_is_not_unpacked() -> None:
     data = gzip.compress(b'{"requests":' + b" " * (200 << 20), 9)
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:

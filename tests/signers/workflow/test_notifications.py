@@ -22,7 +22,9 @@ from wire.policy.address_book import AddressBook, NamedRecipient
 
 
 @pytest.mark.slow
-def test_r17_the_old_main_group_hears_of_a_recovery_when_its_delay_begins(make_world, monkeypatch) -> None:
+def test_r17_the_old_main_group_is_notified_of_a_recovery_when_its_delay_begins(
+    make_world, monkeypatch
+) -> None:
     world = make_world(*"abfgx")
     world.keygen("ab")
     world.run(world.ask.share_to("spare", "fg", role="recovery"))
@@ -62,7 +64,7 @@ def test_r17_invalid_recoveries_silence_no_other_notice(make_world, monkeypatch)
         assert expected in texts
 
 
-def test_the_holder_hears_of_a_freeze(keyed: World, monkeypatch) -> None:
+def test_the_holder_is_notified_of_a_freeze(keyed: World, monkeypatch) -> None:
     freeze(keyed, "b")
     (signed,) = keyed.store("b").freezes.active(VAULT)
     keyed.mailbox.tamper = lambda _, answer: answer.update(
@@ -134,7 +136,7 @@ def test_an_error_about_one_request_stops_nothing_else(keyed: World, monkeypatch
 
 
 @pytest.mark.parametrize("address", ["https://[ntfy", "https://ntfy]/topic", "mailtos://a:[b@host"])
-def test_an_address_that_is_no_url_is_refused(address: str) -> None:
+def test_a_malformed_notification_url_is_refused(address: str) -> None:
     with pytest.raises(NodeError) as caught:
         notification_transport.make_sender(address)
     assert caught.value.code == "bad_channel"

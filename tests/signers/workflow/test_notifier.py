@@ -63,7 +63,7 @@ def code_in(text: str) -> str:
     return found[1] + found[2]
 
 
-def test_r33_code_and_passkey_together_are_the_holders_word(
+def test_r33_a_confirmation_code_approves_a_request_only_together_with_a_passkey(
     notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
     request = notifying_world.open_request()
@@ -90,7 +90,7 @@ def test_r33_code_and_passkey_together_are_the_holders_word(
     assert request.state == "succeeded"
 
 
-def test_r33_a_code_is_good_for_one_request_and_three_tries(
+def test_r33_a_confirmation_code_is_valid_for_one_request_and_three_attempts(
     notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
     shown, wanted = (
@@ -127,7 +127,9 @@ def test_r33_a_code_is_good_for_one_request_and_three_tries(
 
 
 @pytest.mark.slow
-def test_r33_what_needs_the_node_itself_has_no_code(notifying_world: World, phone: Receiver) -> None:
+def test_r33_the_notification_of_an_undecodable_or_overlong_request_has_no_code(
+    notifying_world: World, phone: Receiver
+) -> None:
     made = notifying_world.open_request()
     received_notification(notifying_world, phone)
     notifying_world.run(made)
@@ -151,7 +153,7 @@ def test_r33_what_needs_the_node_itself_has_no_code(notifying_world: World, phon
 
 
 @pytest.mark.slow
-def test_r33_both_and_a_quarantine_ask_for_the_node(
+def test_r33_method_both_and_a_quarantine_require_approval_on_the_node(
     notifying_world: World, phone: Receiver, device: Authenticator
 ) -> None:
     notifying_world.nodes["a"].set_method("both")
@@ -176,7 +178,7 @@ def test_r33_both_and_a_quarantine_ask_for_the_node(
     )
 
 
-def test_r33_a_site_that_shows_a_small_payment_gets_no_code_for_a_large_one(
+def test_r33_the_confirmation_code_of_a_small_payment_does_not_approve_a_large_one(
     keyed: World, phone: Receiver, device: Authenticator
 ) -> None:
     keyed.nodes["a"].add_passkey(device.credential("blue key"))
@@ -195,7 +197,7 @@ def test_r33_a_site_that_shows_a_small_payment_gets_no_code_for_a_large_one(
     assert stored_decision(keyed, large) is None
 
 
-def test_r33_a_rule_asks_for_the_node_or_is_content_with_a_passkey(
+def test_r33_a_passkey_approves_under_a_passkey_rule_but_not_under_a_node_rule(
     keyed: World, phone: Receiver, device: Authenticator
 ) -> None:
     """Payments that the node has read within a rule's limits take less, what a rule is strict with more."""
@@ -222,7 +224,7 @@ def test_r33_a_rule_asks_for_the_node_or_is_content_with_a_passkey(
             node.policy()
 
 
-def test_r35_a_passkey_is_enough_only_for_what_fits_the_rule_that_says_so(
+def test_r35_a_passkey_alone_approves_only_payments_within_the_passkey_rules_limits(
     keyed: World, device: Authenticator
 ) -> None:
     node = keyed.nodes["a"]
@@ -241,7 +243,7 @@ def test_r35_a_passkey_is_enough_only_for_what_fits_the_rule_that_says_so(
         assert (stored_decision(keyed, request) is not None) == enough
 
 
-def test_a_letter_that_did_not_arrive_is_sent_later(
+def test_a_failed_notification_is_retried_later(
     notifying_world: World, phone: Receiver, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     phone.answer = lambda request: ReceiverReply(500)
@@ -262,7 +264,7 @@ def test_a_letter_that_did_not_arrive_is_sent_later(
     assert PASSWORD not in caplog.text
 
 
-def test_a_hostile_coordinator_does_not_ring_all_night(
+def test_notifications_are_limited_per_hour(
     notifying_world: World, phone: Receiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(notifier, "_MAX_PER_HOUR", 1)

@@ -128,7 +128,7 @@ def test_r37_the_nonce_stays_secret_until_all_commitments_are_known(world):
 
 
 @pytest.mark.parametrize("attack", ["late nonce", "late commitment", "own slot", "reflection", "short list"])
-def test_r37_an_altered_message_gives_no_code(world, attack):
+def test_r37_an_altered_message_stops_the_pairing(world, attack):
     proposal = propose(world, DORA)
 
     def tamper(node_id, sent, messages):
@@ -184,7 +184,7 @@ def test_r37_a_code_expires_after_an_hour(world, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("checks_openings", "low", "high"), [(True, 1, 55), (False, 200, 200)])
-def test_r37_a_searching_coordinator_hits_a_code_only_by_chance(
+def test_r37_a_coordinator_that_tries_many_nonces_matches_the_code_only_by_chance(
     world, monkeypatch, checks_openings, low, high
 ):
     """With one digit, 20 of 200 runs should hit. The bounds fail by chance less than once in 10**9 times."""
@@ -205,7 +205,7 @@ def test_r37_a_searching_coordinator_hits_a_code_only_by_chance(
     assert low <= hits <= high
 
 
-def test_r37_a_list_needs_this_node_and_another_person(world):
+def test_r37_pairing_is_refused_unless_the_list_has_this_node_and_another_person(world):
     node, own = world.nodes["a"], entry_of("a", world.card("a"))
     for entries in (
         [DORA, stranger("a")],
@@ -232,7 +232,7 @@ def test_r1_service_signers_must_stay_below_the_threshold(world):
 
 @pytest.mark.parametrize("during_the_call", [False, True])
 @pytest.mark.parametrize("change", ["unpinned", "replaced", "replaced elsewhere", "kind"])
-def test_r37_pairing_restores_no_node_and_changes_no_kind(world, change, during_the_call):
+def test_r37_pairing_refuses_a_revoked_node_and_a_changed_node_kind(world, change, during_the_call):
     store, others = world.store("a"), (DORA, entry_of("b", world.card("b")))
     run = run_to_code(world, *others)
     {
@@ -273,7 +273,7 @@ def test_notifications_call_a_vault_by_its_name_or_else_by_its_id(store):
     ]
 
 
-def test_r6_only_a_node_with_a_share_vouches(keyed, newcomer, key):
+def test_r6_only_a_node_with_a_share_vouches_for_the_anchor(keyed, newcomer, key):
     assert run_to_code(keyed, DORA, key=key).vouches
     run_to_code(newcomer, DORA, key=key).confirm([2], 2, "Treasury", "ann")
     assert newcomer.nodes["a"].anchor(VAULT) == keyed.nodes["a"].anchor(VAULT)
@@ -282,7 +282,7 @@ def test_r6_only_a_node_with_a_share_vouches(keyed, newcomer, key):
 
 
 @pytest.mark.parametrize("voucher", [0, 1, 3, 4], ids=["nobody", "itself", "service signer", "no entry"])
-def test_r6_an_anchor_needs_a_person_who_vouches(newcomer, key, voucher):
+def test_r6_pairing_stops_unless_another_person_vouches_for_the_new_anchor(newcomer, key, voucher):
     run = run_to_code(newcomer, DORA, SERVICE, key=key)
     assert refusal_code(NodeError, run.confirm, [2, 3], voucher, "Treasury", "ann") == "pairing_stopped"
     assert (pinned(newcomer), newcomer.store("a").anchors.all()) == ({}, [])
@@ -293,7 +293,7 @@ def test_r6_the_anchor_must_be_the_one_that_the_code_covers(newcomer):
 
 
 @pytest.mark.parametrize("shown", [b"", bytes(32)])
-def test_r6_a_known_vault_cannot_be_shown_with_another_key_or_none(keyed, shown):
+def test_r6_pairing_for_a_known_vault_with_a_different_or_missing_key_is_refused(keyed, shown):
     assert refusal_code(NodeError, run_to_code, keyed, DORA, key=shown) == "anchor_known"
 
 
@@ -324,7 +324,9 @@ def test_only_a_missing_endpoint_counts_as_no_proposals(world, monkeypatch):
         ("y y y 0 X", "pairing_stopped"),
     ],
 )
-def test_the_command_pins_only_what_its_operator_heard(newcomer, key, monkeypatch, answers, error):
+def test_the_pair_command_pins_nodes_only_if_the_operator_confirms_them(
+    newcomer, key, monkeypatch, answers, error
+):
     monkeypatch.setattr(SignerNode, "transport", newcomer.nodes["a"].transport)
     propose(newcomer, DORA, SERVICE, key=key)
     result = newcomer.command("a", "pair", input=answers.replace(" ", "\n") + "\n")

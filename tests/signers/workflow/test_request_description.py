@@ -25,7 +25,9 @@ def description_of(vault: VaultHistory, proposal: Proposal, name: str = "a") -> 
 
 
 @pytest.mark.parametrize("kind", EVERY)
-def test_every_type_names_what_is_decided_and_by_whom(vault: VaultHistory, kind: str) -> None:
+def test_the_description_of_every_request_type_names_the_request_and_its_approvers(
+    vault: VaultHistory, kind: str
+) -> None:
     name, proposal = proposal_of_kind(vault, kind)
     text = description_of(vault, proposal, name)
     intent = proposal.intent
@@ -39,21 +41,21 @@ def test_every_type_names_what_is_decided_and_by_whom(vault: VaultHistory, kind:
     assert "NOT PINNED" not in text
 
 
-def test_a_lowered_threshold_is_shouted(vault: VaultHistory) -> None:
+def test_a_lowered_threshold_gets_a_warning(vault: VaultHistory) -> None:
     vault.run(vault.reshare("abcx", 3), "ab")
     text = description_of(vault, vault.reshare("abcx", 2))
     assert "WARNING, WEAKENS PROTECTION: Holders needed to use the key: 3 of 4 -> 2 of 4" in text
     assert "WARNING" not in description_of(vault, vault.reshare("abcx", 4))
 
 
-def test_r18_what_may_be_a_digest_is_shouted_before_it_is_shown(vault: VaultHistory) -> None:
+def test_r18_the_blind_signing_warning_comes_before_the_message(vault: VaultHistory) -> None:
     assert "WARNING" not in description_of(vault, vault.sign())
     text = description_of(vault, vault.sign().but(sign=SignBatch("ecdsa", "sha256", (BatchItem(b"d" * 32),))))
     assert 0 < text.index("WARNING: BLIND SIGNING") < text.index("1. with key")
     assert "CAUTION: This request cannot be fully decoded" in text
 
 
-def test_r34_a_payment_is_said_before_its_bytes_are_shown(vault: VaultHistory) -> None:
+def test_r34_a_payment_is_described_before_its_bytes_are_shown(vault: VaultHistory) -> None:
     vault.policy = replace(vault.policy, book=BOOK)
     payment = vault.sign().but(sign=SignBatch("ecdsa", "keccak256", (BatchItem(usdc_transfer()),)))
     paid = f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum"
@@ -93,7 +95,7 @@ def test_r34_a_signed_text_is_shown_as_a_text(vault: VaultHistory) -> None:
     assert "     | Hello you\n" in text
 
 
-def test_members_that_come_and_go(vault: VaultHistory) -> None:
+def test_the_description_lists_added_and_removed_members(vault: VaultHistory) -> None:
     text = description_of(vault, vault.reshare("axy", 2, replaces={"b": "x"}))
     changed = {
         tuple(line.split()[:2]) for line in text.splitlines() if line.startswith(("  - quo", "  + quo"))
@@ -103,7 +105,7 @@ def test_members_that_come_and_go(vault: VaultHistory) -> None:
     assert "A replaced node can never rejoin" in text
 
 
-def test_r28_when_old_shares_become_worthless(vault: VaultHistory) -> None:
+def test_r28_the_description_says_how_long_old_shares_stay_usable(vault: VaultHistory) -> None:
     enough = "The old shares stay usable until 2 of the old holders have erased their shares"
     for proposal in (vault.refresh(), vault.reshare("abxy", 3), vault.recover({"c": "x"})):
         text = description_of(vault, proposal)
@@ -115,7 +117,9 @@ def test_r28_when_old_shares_become_worthless(vault: VaultHistory) -> None:
         assert "retired, and erased" not in description_of(vault, proposal)
 
 
-def test_r29_what_is_needed_afterwards(vault: VaultHistory) -> None:
+def test_r29_the_description_shows_the_operators_needed_afterwards_and_warns_of_overlap(
+    vault: VaultHistory,
+) -> None:
     text = description_of(
         vault, vault.share_to("recovery-2", "abc", 2, "recovery").but(overlap_accepted=True)
     )
@@ -147,14 +151,14 @@ def test_r16_a_role_change_says_what_becomes_of_the_old_main_group(vault: VaultH
     assert "The old Main group becomes a Signing group" in " ".join(description_of(vault, kept).split())
 
 
-def test_r10_text_of_others_is_plain(vault: VaultHistory) -> None:
+def test_r10_control_and_invisible_characters_in_requester_text_are_replaced(vault: VaultHistory) -> None:
     text = description_of(vault, vault.refresh().but(description="\x1b[2J\u202eno\u3164thing"))
     assert all(line.isprintable() for line in text.splitlines())
     assert "no?thing" in text
 
 
 @pytest.mark.parametrize("letter", ["a", "\u6c49"])
-def test_r10_text_of_others_begins_no_line_on_a_terminal(vault: VaultHistory, letter: str) -> None:
+def test_r10_long_requester_text_is_wrapped_and_indented(vault: VaultHistory, letter: str) -> None:
     """After a break by the terminal it could pass for words of this node."""
     text = description_of(vault, vault.refresh().but(description=letter * 200 + "digest       0123456789"))
     columns = 1 if letter == "a" else 2

@@ -54,7 +54,7 @@ CHANGES: dict[str, Change] = {
 
 
 @pytest.mark.parametrize("code", CHANGES)
-def test_r5_r6_r12_what_another_process_writes_counts_at_once(vault: VaultHistory, code: str) -> None:
+def test_r5_r6_r12_a_write_by_another_process_affects_the_next_check(vault: VaultHistory, code: str) -> None:
     proposal = vault.share_to("signing-2", "xy", 2)
     documents = vault.documents(proposal)
     assert vault.judge("a", proposal).voter
@@ -70,7 +70,9 @@ def test_r5_r6_r12_what_another_process_writes_counts_at_once(vault: VaultHistor
     "code",
     ["anchor_tampered", "frozen", "pin_tampered", "quarantined", "source_retired", "source_superseded"],
 )
-def test_r5_r6_r12_it_counts_for_signatures_too(vault: VaultHistory, code: str) -> None:
+def test_r5_r6_r12_a_write_by_another_process_affects_the_next_check_of_a_sign_request(
+    vault: VaultHistory, code: str
+) -> None:
     """Of them the node keeps who decides, as long as its store says the same."""
     proposal = vault.sign()
 
@@ -89,7 +91,7 @@ def test_r5_r6_r12_it_counts_for_signatures_too(vault: VaultHistory, code: str) 
         assert refusal_code(RefusalError, judge) == code
 
 
-def test_nothing_is_kept_that_rests_on_what_was_taken_back(vault: VaultHistory) -> None:
+def test_a_cached_value_is_discarded_when_its_transaction_rolls_back(vault: VaultHistory) -> None:
     store = vault.members["a"].store
     kept = RevisionCache[str](store.database)
 

@@ -1,5 +1,5 @@
 """Tests of rollback detection: a node whose store was restored to an earlier state is quarantined and told
-what to do (R30; N07, N08, test 41).
+what to do (R30).
 """
 
 from base64 import b64decode, b64encode
@@ -36,7 +36,7 @@ def roll_back_node(world: World) -> None:
     assert world.epochs()["a"] == 1
 
 
-def test_n07_41_a_restored_node_is_quarantined_with_an_instruction(world: World) -> None:
+def test_a_restored_node_is_quarantined_with_an_instruction(world: World) -> None:
     roll_back_node(world)
     world.sync("a")
     quarantine = world.store("a").shares.quarantine(VAULT)
@@ -52,7 +52,7 @@ def test_n07_41_a_restored_node_is_quarantined_with_an_instruction(world: World)
     assert logged_codes(world, "a").count("rolled_back") == 1
 
 
-def test_n07_a_quarantined_node_does_not_deal(world: World) -> None:
+def test_a_quarantined_node_does_not_deal(world: World) -> None:
     roll_back_node(world)
     world.sync("a")
     request = world.ask.refresh()
@@ -63,7 +63,7 @@ def test_n07_a_quarantined_node_does_not_deal(world: World) -> None:
     assert request.refusals[world.node_id("a")][0] == "quarantined"
 
 
-def test_n07_a_quarantined_node_receives_a_new_share_and_is_free_again(world: World) -> None:
+def test_a_new_share_ends_a_nodes_quarantine(world: World) -> None:
     roll_back_node(world)
     world.sync("a")
     dealers = (world.node_id("b"), world.node_id("c"), world.node_id("a"))
@@ -97,7 +97,7 @@ def claim_epoch(world: World, request: Request, epoch: int) -> None:
     world.mailbox.forge = None
 
 
-def test_n08_the_signed_word_of_a_peer_is_enough(world: World) -> None:
+def test_a_peers_signed_claim_of_a_later_epoch_quarantines_the_node(world: World) -> None:
     """Everything on disk went back, and the coordinator hides all certificates: round 0 tells."""
     request = approved_refresh(world)
     claim_epoch(world, request, 7)
@@ -109,7 +109,7 @@ def test_n08_the_signed_word_of_a_peer_is_enough(world: World) -> None:
     assert states(world, "a", epoch=1) == ["final"]
 
 
-def test_r30_what_is_quarantined_is_the_role_whose_set_is_missing(world: World) -> None:
+def test_r30_a_quarantine_names_the_role_whose_share_set_is_missing(world: World) -> None:
     """Be it the one that deals or the one that receives."""
     intent, shares = world.ask.refresh().intent, world.store("a").shares
     settlement, main = world.nodes["a"].runner._lifecycle, intent.target
@@ -124,7 +124,7 @@ def test_r30_what_is_quarantined_is_the_role_whose_set_is_missing(world: World) 
         assert shares.lift_quarantine(VAULT)
 
 
-def test_n08_a_peer_that_lied_quarantines_nobody_for_long(world: World) -> None:
+def test_a_quarantine_from_a_false_epoch_claim_ends_with_the_next_refresh(world: World) -> None:
     """Whatever epoch it claims, the next set that the node receives shows that nothing was missing."""
     claim_epoch(world, approved_refresh(world), 2**40)
     assert world.store("a").shares.quarantine(VAULT) is not None
@@ -136,7 +136,7 @@ def test_n08_a_peer_that_lied_quarantines_nobody_for_long(world: World) -> None:
     assert world.store("a").shares.quarantine(VAULT) is None
 
 
-def test_n08_an_old_request_does_not_bring_an_old_set_back(keyed: World) -> None:
+def test_a_request_for_a_superseded_share_set_is_refused(keyed: World) -> None:
     """A coordinator that went back as well shows a request from the set that was retired."""
     old = keyed.mailbox.groups[GROUP]
     keyed.run(keyed.ask.refresh())
@@ -147,7 +147,7 @@ def test_n08_an_old_request_does_not_bring_an_old_set_back(keyed: World) -> None
     assert {code for code, _ in stale.refusals.values()} == {"source_superseded"}
 
 
-def test_n07_a_store_that_went_back_within_a_ceremony_is_found_by_its_certificate(world: World) -> None:
+def test_a_node_rolled_back_during_a_ceremony_is_quarantined_by_the_certificate(world: World) -> None:
     request = approved_refresh(world)
     sync_until_round(world, "a", 1)
     backup = world.back_up("a")
@@ -162,7 +162,7 @@ def test_n07_a_store_that_went_back_within_a_ceremony_is_found_by_its_certificat
     assert "certificate_without_share" not in logged_codes(world, "b")
 
 
-def test_n07_a_store_that_went_back_and_then_gave_the_set_up(world: World) -> None:
+def test_a_rolled_back_node_that_abandoned_a_certified_set_is_quarantined(world: World) -> None:
     """Node a is restored from before it activated, and abandons what it has signed for already."""
     request = approved_refresh(world)
     sync_until_round(world, "a", 2)
@@ -184,7 +184,7 @@ def test_n07_a_store_that_went_back_and_then_gave_the_set_up(world: World) -> No
     assert (quarantine.code, quarantine.epoch) == ("rolled_back", 2)
 
 
-def test_r30_a_restored_session_says_the_same_bytes_again(world: World) -> None:
+def test_r30_a_session_restored_from_a_backup_completes_its_ceremony(world: World) -> None:
     """Its seeds are in the backup: what it sent is what it sends."""
     request = approved_refresh(world)
     sync_until_round(world, "a", 1)
@@ -196,7 +196,7 @@ def test_r30_a_restored_session_says_the_same_bytes_again(world: World) -> None:
     assert world.epochs() == {"a": 2, "b": 2, "c": 2}
 
 
-def test_r30_a_session_that_begins_anew_after_a_rollback_is_found_out(world: World) -> None:
+def test_r30_a_session_restarted_after_a_rollback_fails_as_an_equivocation(world: World) -> None:
     """The backup is older than the session: its second hello is another one, and never takes the first's
     place."""
     request = approved_refresh(world)
@@ -211,7 +211,7 @@ def test_r30_a_session_that_begins_anew_after_a_rollback_is_found_out(world: Wor
     assert request.ceremony.slots[(ROUND_MESSAGE, 0, 1, 0)] == first
 
 
-def test_r30_a_peer_that_has_the_first_message_keeps_both_as_evidence(world: World) -> None:
+def test_r30_a_peer_keeps_both_conflicting_messages_of_a_rolled_back_node_as_evidence(world: World) -> None:
     """The same with a coordinator that takes the second message and shows it."""
     request = approved_refresh(world)
     backup = world.back_up("a")
@@ -243,7 +243,7 @@ def test_the_operator_can_lift_a_quarantine(world: World) -> None:
     assert not world.store("a").shares.lift_quarantine(VAULT)
 
 
-def test_a_lifted_quarantine_does_not_make_an_old_share_deal(world: World) -> None:
+def test_a_rolled_back_node_cannot_deal_even_after_its_quarantine_is_lifted(world: World) -> None:
     """Without the later set there is nothing to deal from, whatever the operator says."""
     roll_back_node(world)
     world.sync("a")
@@ -255,7 +255,7 @@ def test_a_lifted_quarantine_does_not_make_an_old_share_deal(world: World) -> No
 
 
 @pytest.mark.parametrize("claimed", [1, 2])
-def test_a_peer_at_the_same_epoch_quarantines_nobody(keyed: World, claimed: int) -> None:
+def test_normal_refreshes_quarantine_no_node(keyed: World, claimed: int) -> None:
     for _ in range(claimed):
         keyed.run(keyed.ask.refresh())
     assert all(keyed.store(name).shares.quarantines() == [] for name in keyed.names)

@@ -68,7 +68,7 @@ def test_r13_a_reject_that_a_peer_knows_of_ends_the_ceremony(world: World) -> No
     assert [each.decision for each in decisions if each.node_id == rejecter.node_id] == [REJECT]
 
 
-def test_r13_a_forged_reject_in_the_notes_is_no_reject(world: World) -> None:
+def test_r13_a_forged_rejection_in_the_handshake_notes_is_ignored(world: World) -> None:
     request = approved_keygen(world)
     forged = NodeApproval(
         request.intent.digest(), REJECT, world.node_id("c"), request.intent.not_before, "", bytes(64)
@@ -86,7 +86,7 @@ def test_r26_a_peer_that_already_activated_the_group_ends_the_ceremony(world: Wo
     assert abort_code(world) == "group_has_key"
 
 
-def test_notes_that_cannot_be_read_blame_their_author(world: World) -> None:
+def test_malformed_handshake_notes_blame_their_sender(world: World) -> None:
     request = approved_keygen(world)
     forged_hello(world, "b", lambda notes: b"no notes")
     sync_until_ceremony_ends(world, request)

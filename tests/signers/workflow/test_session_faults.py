@@ -1,6 +1,4 @@
-"""Tests of a hostile mailbox or peer: each fault ends in an error code, a signed ABORT and no share (attacks
-N02-N06 in docs/development/testing.md).
-"""
+"""Tests of a hostile mailbox or peer: each fault ends in an error code, a signed ABORT and no share."""
 
 from base64 import b64decode, b64encode
 from collections.abc import Callable
@@ -31,7 +29,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("round", EVERY_ROUND)
-def test_01_a_wrong_signature(world: World, round: int) -> None:
+def test_a_message_with_a_wrong_signature_is_refused_in_every_round(world: World, round: int) -> None:
     request = approved_keygen(world)
     happened = tamper_with_round(
         world, "a", round, lambda each: [altered_envelope(each[0], signature=bytes(64)), *each[1:]]
@@ -40,7 +38,9 @@ def test_01_a_wrong_signature(world: World, round: int) -> None:
     assert happened
 
 
-def test_02_a_signer_who_is_not_in_the_roster(world: World, make_world: Any) -> None:
+def test_a_message_signed_by_a_node_outside_the_roster_aborts_the_session(
+    world: World, make_world: Any
+) -> None:
     stranger = make_world("x")
     request = approved_keygen(world)
     happened = tamper_with_round(
@@ -65,7 +65,7 @@ def test_02_a_signer_who_is_not_in_the_roster(world: World, make_world: Any) -> 
         ({"body": b"another body"}, "bad_signature"),
     ],
 )
-def test_03_an_altered_header_field(world: World, fields: dict[str, Any], code: str) -> None:
+def test_an_altered_header_field_aborts_the_session(world: World, fields: dict[str, Any], code: str) -> None:
     request = approved_keygen(world)
     happened = tamper_with_round(world, "a", 0, lambda each: [altered_envelope(each[0], **fields), *each[1:]])
     sync_until_ceremony_ends(world, request)
@@ -74,7 +74,7 @@ def test_03_an_altered_header_field(world: World, fields: dict[str, Any], code: 
 
 
 @pytest.mark.parametrize("round", EVERY_ROUND)
-def test_05_truncated_and_extended_envelopes(world: World, round: int) -> None:
+def test_a_truncated_envelope_is_refused_in_every_round(world: World, round: int) -> None:
     request = approved_keygen(world)
     happened = tamper_with_round(
         world, "a", round, lambda each: [each[0][: len(each[0]) // 8 * 4], *each[1:]]
@@ -85,7 +85,7 @@ def test_05_truncated_and_extended_envelopes(world: World, round: int) -> None:
 
 @pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
-def test_06_the_same_message_twice_counts_once(world: World, round: int) -> None:
+def test_the_same_message_twice_counts_once(world: World, round: int) -> None:
     request = approved_keygen(world)
     happened = tamper_with_round(world, "a", round, lambda each: [*each, *each])
     world.finish(request)
@@ -93,7 +93,7 @@ def test_06_the_same_message_twice_counts_once(world: World, round: int) -> None
     assert request.state == SUCCEEDED
 
 
-def test_06_rounds_replayed_later_change_nothing(world: World) -> None:
+def test_rounds_replayed_later_change_nothing(world: World) -> None:
     """Every old round is shown again with each answer."""
     request = approved_keygen(world)
     seen: list[Answers] = []
@@ -110,7 +110,7 @@ def test_06_rounds_replayed_later_change_nothing(world: World) -> None:
     assert request.state == SUCCEEDED
 
 
-def test_07_messages_of_another_attempt(world: World) -> None:
+def test_messages_of_another_attempt_abort_the_session(world: World) -> None:
     request = approved_keygen(world)
     world.sync()
     world.sync()
@@ -126,7 +126,7 @@ def test_07_messages_of_another_attempt(world: World) -> None:
     assert rows == [("wrong_session",)]
 
 
-def test_07_a_message_of_another_round(world: World) -> None:
+def test_a_message_of_another_round_aborts_the_session(world: World) -> None:
     request = approved_keygen(world)
 
     def earlier(envelopes: list[str]) -> list[str]:
@@ -140,7 +140,7 @@ def test_07_a_message_of_another_round(world: World) -> None:
 
 
 @pytest.mark.parametrize("round", EVERY_ROUND)
-def test_08_a_reflected_own_message(world: World, round: int) -> None:
+def test_a_nodes_own_message_reflected_back_is_refused(world: World, round: int) -> None:
     request = approved_keygen(world)
 
     def reflect(envelopes: list[str]) -> list[str]:
@@ -153,7 +153,7 @@ def test_08_a_reflected_own_message(world: World, round: int) -> None:
 
 
 @pytest.mark.parametrize("round", EVERY_ROUND)
-def test_10_two_messages_for_one_slot_are_evidence_against_their_sender(world: World, round: int) -> None:
+def test_two_messages_for_one_slot_are_evidence_against_their_sender(world: World, round: int) -> None:
     request = approved_keygen(world)
     happened = tamper_with_round(
         world,
@@ -180,7 +180,7 @@ def test_10_two_messages_for_one_slot_are_evidence_against_their_sender(world: W
     assert second.verify(key)
 
 
-def test_10_a_second_message_for_a_slot_of_an_earlier_round(world: World) -> None:
+def test_a_second_message_for_an_earlier_round_aborts_the_session_as_equivocation(world: World) -> None:
     request = approved_keygen(world)
 
     def tamper(node_id: str, answer: Answers) -> None:
@@ -195,7 +195,7 @@ def test_10_a_second_message_for_a_slot_of_an_earlier_round(world: World) -> Non
     assert abort_code(world) == "equivocation"
 
 
-def test_11_reordered_messages_are_harmless(world: World) -> None:
+def test_reordered_messages_are_harmless(world: World) -> None:
     request = approved_keygen(world)
     happened = [tamper_with_round(world, "a", 1, lambda each: each[::-1])]
     world.finish(request)
@@ -203,7 +203,7 @@ def test_11_reordered_messages_are_harmless(world: World) -> None:
     assert request.state == SUCCEEDED
 
 
-def test_11_dropped_messages_are_waited_for(world: World) -> None:
+def test_dropped_messages_are_waited_for(world: World) -> None:
     request = approved_keygen(world)
     dropped: list[int] = []
 
@@ -218,7 +218,7 @@ def test_11_dropped_messages_are_waited_for(world: World) -> None:
     assert request.state == SUCCEEDED
 
 
-def test_11_rounds_that_come_too_early_are_not_taken(world: World) -> None:
+def test_rounds_that_arrive_too_early_are_ignored(world: World) -> None:
     request = approved_keygen(world)
     happened: list[int] = []
 
@@ -235,7 +235,7 @@ def test_11_rounds_that_come_too_early_are_not_taken(world: World) -> None:
 
 
 @pytest.mark.parametrize("round", [0, 1, 2])
-def test_13_n02_two_nodes_shown_different_broadcasts_notice_it(world: World, round: int) -> None:
+def test_different_broadcasts_to_two_nodes_fail_the_ceremony(world: World, round: int) -> None:
     """A corrupted b signs two valid messages for one round: node a gets one, node c the other."""
     request = approved_keygen(world)
     twin = world.folder / "twin"
@@ -266,7 +266,7 @@ def test_13_n02_two_nodes_shown_different_broadcasts_notice_it(world: World, rou
     assert not any(world.store(name).shares.final() for name in world.names)
 
 
-def test_13_n02_nodes_given_different_rosters_never_meet(world: World) -> None:
+def test_an_approval_for_a_different_roster_prevents_the_start(world: World) -> None:
     """Node c approves another roster; its approval is for another digest, and the others refuse to start."""
     request = world.open_request()
     other = world.request(manifest=world.manifest(["b", "a", "c"]), nonce=request.intent.nonce)
@@ -292,7 +292,7 @@ def test_13_n02_nodes_given_different_rosters_never_meet(world: World) -> None:
 
 @pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
-def test_14_an_oversize_message(world: World, round: int) -> None:
+def test_an_oversize_message_is_refused_in_every_round(world: World, round: int) -> None:
     """One body above the limit, as a hostile mailbox can serve it."""
     request = approved_keygen(world)
     huge = b64encode(bytes(3 << 20)).decode()
@@ -301,7 +301,7 @@ def test_14_an_oversize_message(world: World, round: int) -> None:
     assert happened
 
 
-def test_n06_an_answer_as_large_as_a_node_reads(world: World) -> None:
+def test_a_huge_envelope_within_the_response_limit_aborts_the_session(world: World) -> None:
     """Whatever is larger is dropped by the HTTP client (test_transport)."""
     request = approved_keygen(world)
     huge = "A" * (12 << 20)
@@ -317,7 +317,9 @@ def test_n06_an_answer_as_large_as_a_node_reads(world: World) -> None:
     phases=(Phase.generate, Phase.shrink),
 )
 @given(data=st.data())
-def test_n06_random_bytes_in_any_round(make_world: Callable[..., World], data: st.DataObject) -> None:
+def test_random_bytes_in_any_round_do_not_crash_the_node(
+    make_world: Callable[..., World], data: st.DataObject
+) -> None:
     """Signed garbage of a real member, or unsigned garbage: the node leaves the session and goes on
     living."""
     world = make_world("a", "b")

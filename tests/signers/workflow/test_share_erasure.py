@@ -53,7 +53,7 @@ def test_r26_a_retired_share_is_kept_for_the_grace_that_the_policy_gives(world: 
     assert states(world, "b", epoch=1) == [FINAL]
 
 
-def test_r26_no_word_of_the_coordinator_erases_anything(keyed: World) -> None:
+def test_r26_the_coordinator_cannot_cause_an_erasure_by_reporting_success(keyed: World) -> None:
     """Everybody activated the new set; the coordinator says that all is over and hides the last messages."""
     request = all_activated(keyed)
     session_id = request.ceremony.session_id
@@ -82,7 +82,7 @@ def test_r26_the_certificate_of_another_vault_erases_nothing(world: World, make_
     assert states(world, "a", epoch=1) == [FINAL]
 
 
-def test_r28_a_node_that_was_removed_erases_its_share_and_says_so(make_world: Any) -> None:
+def test_r28_a_removed_node_erases_its_share_and_submits_a_statement(make_world: Any) -> None:
     world: World = make_world("a", "b", "c")
     world.keygen()
     request = world.ask.reshare(["a", "b"])
@@ -95,7 +95,7 @@ def test_r28_a_node_that_was_removed_erases_its_share_and_says_so(make_world: An
     assert world.nodes["c"].keys() == []
 
 
-def test_r28_a_removed_node_that_was_never_told_keeps_its_share(make_world: Any) -> None:
+def test_r28_a_removed_node_that_never_saw_the_request_keeps_its_share(make_world: Any) -> None:
     """It knows from the chain that it was left out, but not what was approved to be retired."""
     world: World = make_world("a", "b", "c")
     world.keygen()
@@ -119,7 +119,7 @@ def test_r28_a_removed_node_that_was_never_told_keeps_its_share(make_world: Any)
     assert states(world, "c", epoch=1) == [FINAL]
 
 
-def test_r26_what_a_nodes_own_checks_refused_erases_nothing(make_world: Any) -> None:
+def test_r26_the_certificate_of_a_request_that_the_node_refused_erases_nothing(make_world: Any) -> None:
     """Two signing holders make a set of their own, in a request that says that it retires the Main group."""
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
@@ -141,7 +141,7 @@ def test_r26_what_a_nodes_own_checks_refused_erases_nothing(make_world: Any) -> 
     assert states(world, "a", epoch=1) == [FINAL]
 
 
-def test_r26_the_digest_of_an_accepted_request_erases_nothing_in_another_groups_certificate(
+def test_r26_another_groups_certificate_with_an_accepted_requests_digest_erases_nothing(
     make_world: Any,
 ) -> None:
     """Two signing holders refresh their own shares under the digest of a Refresh that Main accepted."""
@@ -181,7 +181,7 @@ def run_without_checks(world: World, request: Request, **changes: Any) -> Certif
         bodies = {index: step.outgoing[0].body for index, step in steps.items()}
 
 
-def test_n24_a_node_that_was_away_for_three_changes_is_told_and_cannot_rejoin(make_world: Any) -> None:
+def test_a_removed_node_that_missed_three_changes_logs_that_it_needs_a_recovery(make_world: Any) -> None:
     world: World = make_world("a", "b", "c")
     world.keygen()
     world.names.remove("c")
@@ -301,7 +301,7 @@ def test_r28_an_erased_share_is_nowhere_in_the_nodes_memory(world: World) -> Non
     assert not in_memory()
 
 
-def test_r26_a_private_key_that_was_brought_in_goes_when_its_shares_are_there(world: World) -> None:
+def test_r26_an_imported_private_key_is_erased_once_its_shares_exist(world: World) -> None:
     """Until then it is the only copy that the vault could be made from."""
     node = world.nodes["a"]
     brought = [ParsedPrivateKey("secp256k1", "", b"\x05" * 32), ParsedPrivateKey("ed25519", "", b"\x06" * 32)]
@@ -324,7 +324,7 @@ def test_r26_a_private_key_that_was_brought_in_goes_when_its_shares_are_there(wo
     assert [key_import_export.find_key_uses(node, each) for each in brought] == [places, places]
 
 
-def test_r16_the_only_place_that_erases_is_the_one_that_a_certificate_leads_to() -> None:
+def test_r16_erase_is_the_only_share_store_method_with_a_deleting_name() -> None:
     """`ShareStore` has one method that wipes a share, and rows of sets are never deleted."""
     names = [name for name in vars(ShareStore) if "erase" in name or "delete" in name or "remove" in name]
     assert names == ["erase"]

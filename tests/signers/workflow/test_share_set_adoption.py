@@ -36,7 +36,7 @@ def run_with_missed_ending(world: World, round: int) -> Any:
     return request
 
 
-def test_the_messages_of_the_last_round_come_late(world: World) -> None:
+def test_a_share_set_becomes_final_when_the_last_round_arrives_late(world: World) -> None:
     run_with_missed_ending(world, 3)
     assert states(world, "a") == [ACTIVATED]
     # Nothing is retired before the certificate is here.
@@ -46,7 +46,7 @@ def test_the_messages_of_the_last_round_come_late(world: World) -> None:
     assert states(world, "a") == [FINAL]
 
 
-def test_the_certificate_comes_instead_of_the_messages(world: World) -> None:
+def test_a_certificate_finalizes_a_share_set_whose_last_round_was_missed(world: World) -> None:
     request = run_with_missed_ending(world, 3)
     request.ceremony.slots.clear()
     world.mailbox.tamper = None
@@ -57,7 +57,7 @@ def test_the_certificate_comes_instead_of_the_messages(world: World) -> None:
     assert states(world, "a", epoch=1) == ["erased"]
 
 
-def test_the_certificate_comes_unasked(world: World) -> None:
+def test_an_unrequested_certificate_finalizes_the_share_set(world: World) -> None:
     """The coordinator has forgotten the ceremony, and shows the newest set of the group (R30)."""
     request = run_with_missed_ending(world, 3)
 
@@ -73,7 +73,7 @@ def test_the_certificate_comes_unasked(world: World) -> None:
     assert world.nodes["a"].keys()[0].root_keys == world.nodes["b"].keys()[0].root_keys
 
 
-def test_r26_a_late_certificate_ends_what_it_makes_impossible_and_nothing_else(world: World) -> None:
+def test_r26_a_late_certificate_ends_only_the_sessions_that_conflict_with_it(world: World) -> None:
     """Node a is in another attempt for the same set, in one for a later set, and in one for another group."""
     known = world.mailbox.groups[GROUP].certificate.encode()
     request = run_with_missed_ending(world, 3)
@@ -102,7 +102,7 @@ def test_r26_a_late_certificate_ends_what_it_makes_impossible_and_nothing_else(w
     assert (again in now, now[later], now[elsewhere]) == (False, WAITING, WAITING)
 
 
-def test_a_failed_ceremony_goes_on_when_its_last_messages_come(world: World) -> None:
+def test_a_failed_ceremony_succeeds_when_its_last_messages_arrive(world: World) -> None:
     """Nobody's activated was delivered in time; the coordinator gave up, and hears them later."""
     request = approved_refresh(world)
     withhold(world, 2, *world.names)
@@ -149,7 +149,9 @@ def test_a_certificate_of_another_set_is_not_adopted(world: World, change: str) 
     assert states(world, "a") == [FINAL]
 
 
-def test_a_pure_dealer_learns_how_it_ended(make_world: Any) -> None:
+def test_a_pure_dealer_that_missed_the_last_round_stores_the_certificate_and_the_result(
+    make_world: Any,
+) -> None:
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
     request = world.ask.share_to("signing-1", ["x", "y"])
@@ -189,7 +191,7 @@ def test_r25_a_certificate_that_one_member_has_not_signed_is_not_adopted(world: 
     assert states(world, "a", epoch=1) == [FINAL]
 
 
-def test_a_pure_dealer_believes_no_certificate_of_another_ceremony(make_world: Any) -> None:
+def test_a_pure_dealer_refuses_the_certificate_of_another_ceremony(make_world: Any) -> None:
     """It has no share to compare it with."""
     world: World = make_world("a", "b", "x", "y")
     keygen = world.keygen("ab").ceremony.certificate
@@ -202,7 +204,7 @@ def test_a_pure_dealer_believes_no_certificate_of_another_ceremony(make_world: A
     assert "bad_certificate" in [entry.code for entry in world.store("a").log_entries()]
 
 
-def test_a_pure_dealer_is_bound_by_its_signatures(make_world: Any) -> None:
+def test_a_pure_dealer_that_rejects_before_activated_submits_a_set_statement(make_world: Any) -> None:
     """It says `abandoned` when it leaves before activated, so that the receivers need not wait for it."""
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
@@ -220,7 +222,7 @@ def test_a_pure_dealer_is_bound_by_its_signatures(make_world: Any) -> None:
     assert [each.node_id for each in world.mailbox.statements] == [world.node_id("a")]
 
 
-def test_a_pure_dealer_abandons_before_another_attempt(make_world: Any) -> None:
+def test_a_pure_dealer_abandons_the_first_attempt_so_that_the_second_succeeds(make_world: Any) -> None:
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
     request = world.ask.share_to("signing-1", ["x", "y"])
@@ -241,7 +243,7 @@ def test_a_pure_dealer_abandons_before_another_attempt(make_world: Any) -> None:
     assert world.epochs("signing-1") == {"x": 1, "y": 1}
 
 
-def test_the_node_says_which_sets_it_holds(world: World) -> None:
+def test_a_node_reports_the_epoch_of_its_final_share_set_to_the_coordinator(world: World) -> None:
     run_with_missed_ending(world, 3)
     assert world.mailbox.epochs == {
         world.node_id("a"): {GROUP: 1},

@@ -70,7 +70,9 @@ def test_r24_a_node_signs_in_several_sessions_at_once(keyed: World) -> None:
     assert [request.state for request in requests] == [SUCCEEDED] * 3
 
 
-def test_what_does_not_fit_into_a_call_is_in_the_next(keyed: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_messages_beyond_the_limit_of_one_sync_are_sent_in_the_next(
+    keyed: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """ECDSA of three signers: 33 requests at once have 66 messages a round."""
     monkeypatch.setitem(outbox.MAX_SYNC_ITEMS, "messages", 1)
     requests = [keyed.ask.sign(TEXT) for _ in range(3)]
@@ -89,7 +91,7 @@ def test_what_does_not_fit_into_a_call_is_in_the_next(keyed: World, monkeypatch:
 
 
 @pytest.mark.parametrize(("kind", "scheme"), [("p2wpkh", "ecdsa"), ("p2tr", "bip340")])
-def test_r34_a_psbt_is_read_by_each_node_and_signed_for_the_network(
+def test_r34_a_psbt_is_decoded_by_the_node_and_signed_into_a_valid_transaction(
     keyed: World, kind: str, scheme: str
 ) -> None:
     root = keyed.ask.sign(HASHED).intent.expected[0].extended()
@@ -116,15 +118,15 @@ def test_r34_a_psbt_is_read_by_each_node_and_signed_for_the_network(
         assert PublicKey(witness[1]).verify(witness[0][:-1], digest, hasher=None)
 
 
-def test_n18_a_path_that_was_altered_after_the_approval_is_not_signed_for(keyed: World) -> None:
+def test_a_path_that_was_altered_after_the_approval_is_not_signed_for(keyed: World) -> None:
     altered_after_approval(keyed, replace(ITEMS[0], path=(0, 8)))
 
 
-def test_n19_another_message_than_the_approved_one_is_not_signed(keyed: World) -> None:
+def test_another_message_than_the_approved_one_is_not_signed(keyed: World) -> None:
     altered_after_approval(keyed, replace(ITEMS[0], message=b"pay 1000"))
 
 
-def test_n18_a_tweak_that_leads_to_another_key_is_shown_and_needs_a_rule_for_all(keyed: World) -> None:
+def test_a_tweak_to_another_key_gets_a_warning_and_matches_no_rule_with_paths(keyed: World) -> None:
     """From m/0 back to the root key, by a scalar that the coordinator can compute."""
     root = keyed.ask.sign(HASHED).intent.expected[0]
     there, _ = ExtendedPublicKey(root.curve, root.root_key, root.chain_code).child_tweak(0)
@@ -141,7 +143,7 @@ def test_n18_a_tweak_that_leads_to_another_key_is_shown_and_needs_a_rule_for_all
     assert code_after_sync(keyed, request, "b") == "no_rule"
 
 
-def test_a_tweak_that_leads_nowhere_is_shown_as_that(keyed: World) -> None:
+def test_a_request_with_an_invalid_tweak_is_described_as_not_displayable(keyed: World) -> None:
     """Whoever shows it must not end the operator's page."""
     item = BatchItem(b"pay 1", (), (Tweak(b"\xff" * 32, x_only=True),))
     request = keyed.ask.sign(SignBatch("bip340", "sha256", (item,)))
@@ -170,7 +172,7 @@ def altered_after_approval(world: World, item: BatchItem) -> None:
         assert record.code == "not_approved_here"
 
 
-def test_n19_the_session_follows_from_the_messages(keyed: World) -> None:
+def test_a_signing_start_with_a_wrong_session_id_is_refused(keyed: World) -> None:
     """A session that was opened for other words with the same approvals."""
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b")
@@ -211,13 +213,13 @@ def test_r11_signing_may_be_automatic_without_a_demo(keyed: World) -> None:
     ],
     ids=str,
 )
-def test_what_does_not_belong_to_a_sign_request_is_refused(
+def test_a_sign_request_with_a_wrong_protocol_or_unsuitable_fields_is_refused(
     keyed: World, changes: dict[str, Any], code: str
 ) -> None:
     assert code_after_sync(keyed, keyed.ask.sign(TEXT, **changes)) == code
 
 
-def test_r27_another_set_than_the_one_that_signs_is_refused(keyed: World) -> None:
+def test_r27_a_sign_request_whose_target_differs_from_its_source_is_refused(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     assert request.intent.source is not None
     other = replace(request.intent, target=replace(request.intent.target, epoch=2))
@@ -267,7 +269,7 @@ def test_r23_a_restart_ends_the_session_and_another_attempt_has_new_nonces(keyed
     assert Envelope.parse(again).body != nonces
 
 
-def test_76_r20_an_attempt_is_entered_once_and_a_success_is_final(keyed: World) -> None:
+def test_r20_a_new_attempt_after_a_successful_signature_is_refused(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     sign(keyed, request, "a", "b")
     keyed.sync()  # they hear that it has succeeded
@@ -278,7 +280,7 @@ def test_76_r20_an_attempt_is_entered_once_and_a_success_is_final(keyed: World) 
     assert not again.slots
 
 
-def test_r13_an_approval_that_is_taken_back_ends_the_session(keyed: World) -> None:
+def test_r13_withdrawing_an_approval_ends_the_signing_session(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b")
     keyed.sync("a", "b")
@@ -291,7 +293,7 @@ def test_r13_an_approval_that_is_taken_back_ends_the_session(keyed: World) -> No
     assert not request.ceremony.spoke(1, 1)
 
 
-def test_n16_a_node_whose_clock_went_back_does_not_sign(keyed: World) -> None:
+def test_a_node_whose_clock_went_back_does_not_sign(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b")
     store = keyed.store("a")
@@ -302,7 +304,7 @@ def test_n16_a_node_whose_clock_went_back_does_not_sign(keyed: World) -> None:
     assert not request.ceremony.slots
 
 
-def test_n16_an_expired_request_is_not_signed(keyed: World) -> None:
+def test_an_expired_request_is_not_signed(keyed: World) -> None:
     """By the node's own clock, whatever the coordinator says."""
     request = keyed.ask.sign(TEXT, expires=now_ms() + 1000)
     keyed.approve(request, "a", "b")
@@ -313,7 +315,7 @@ def test_n16_an_expired_request_is_not_signed(keyed: World) -> None:
     assert request.refusals[keyed.node_id("a")][0] == "expired"
 
 
-def test_a_cheat_in_round_0_is_named_by_its_peer(keyed: World) -> None:
+def test_a_signer_that_cheats_in_round_0_is_blamed_and_the_others_sign(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b", "c")
     keyed.mailbox.forge = corrupting_forger(keyed, "b", 0)
@@ -322,7 +324,7 @@ def test_a_cheat_in_round_0_is_named_by_its_peer(keyed: World) -> None:
     signed_without(keyed, request, "b")
 
 
-def test_a_cheat_in_the_last_round_is_proved_by_its_message(keyed: World) -> None:
+def test_a_signer_that_cheats_in_the_last_round_is_blamed_and_the_others_sign(keyed: World) -> None:
     request = keyed.ask.sign(TEXT)
     keyed.approve(request, "a", "b", "c")
     keyed.mailbox.forge = corrupting_forger(keyed, "b", 1)
@@ -368,7 +370,7 @@ def test_an_intent_with_a_batch_of_the_largest_size_reaches_the_nodes(keyed: Wor
 
 
 @pytest.mark.parametrize("number", [0, 1])
-def test_77_r31_who_cheats_in_ecdsa_is_named_and_banned_until_a_refresh(
+def test_r31_a_signer_that_cheats_in_ecdsa_is_blamed_and_banned_until_a_refresh(
     keyed: World, number: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:

@@ -1,5 +1,5 @@
 """Tests of split views: nodes that receive different messages stop before any harm and store the evidence
-(N02, N03, N05; R22).
+(R22).
 """
 
 from base64 import b64decode, b64encode
@@ -62,7 +62,7 @@ def equivocate_to_a(world: World, round: int) -> list[int]:
 
 @pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
-def test_n03_an_equivocating_broadcast_in_each_round(world: World, round: int) -> None:
+def test_an_equivocation_in_any_round_leaves_signed_evidence(world: World, round: int) -> None:
     """b tells a one thing and c another, each under its signature."""
     request = approved_refresh(world)
     happened = equivocate_to_a(world, round)
@@ -89,7 +89,7 @@ def test_n03_an_equivocating_broadcast_in_each_round(world: World, round: int) -
 
 @pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
-def test_n03_both_messages_of_a_slot_are_kept_and_handed_in(make_world: Any, round: int) -> None:
+def test_both_conflicting_messages_of_a_slot_are_stored_and_submitted(make_world: Any, round: int) -> None:
     world: World = make_world()
     request = approved_keygen(world)
     tamper_with_round(
@@ -115,7 +115,7 @@ def test_n03_both_messages_of_a_slot_are_kept_and_handed_in(make_world: Any, rou
 @pytest.mark.many
 @pytest.mark.parametrize("round", EVERY_ROUND)
 @pytest.mark.parametrize("field", ["session_id", "protocol"])
-def test_n02_a_message_for_another_view_of_the_attempt_is_evidence(
+def test_a_message_for_another_view_of_the_attempt_is_stored_as_evidence(
     world: World, round: int, field: str
 ) -> None:
     """b was shown another roster or digest: what it signs names another session."""
@@ -145,7 +145,7 @@ def test_n02_a_message_for_another_view_of_the_attempt_is_evidence(
         assert request.state == SUCCEEDED
 
 
-def test_n05_a_message_of_an_earlier_attempt_is_no_evidence(world: World) -> None:
+def test_a_message_of_an_earlier_attempt_is_not_stored_as_evidence(world: World) -> None:
     request = approved_refresh(world)
     world.sync()
     world.sync()
@@ -161,7 +161,7 @@ def test_n05_a_message_of_an_earlier_attempt_is_no_evidence(world: World) -> Non
     assert old_set_is_whole(world)
 
 
-def test_n05_a_message_of_another_vault_is_dropped(make_world: Any) -> None:
+def test_a_message_of_another_vault_is_dropped(make_world: Any) -> None:
     world: World = make_world()
     other = world.open_request(manifest=world.manifest(vault_id="vault-2", group_id="group-2"))
     world.approve(other)
@@ -183,7 +183,7 @@ def test_n05_a_message_of_another_vault_is_dropped(make_world: Any) -> None:
     assert not world.store("a").evidence.of_session(request.ceremony.session_id)
 
 
-def test_n04_a_message_that_names_another_sender_than_its_signer_is_dropped(world: World) -> None:
+def test_a_message_that_names_another_sender_than_its_signer_is_dropped(world: World) -> None:
     """c signs a message in the name of b."""
     request = approved_refresh(world)
 

@@ -1,6 +1,4 @@
-"""Tests of refusals at the start of a ceremony: forged, missing and late approvals, and stale attempts (P10,
-R13, R20, R24).
-"""
+"""A ceremony does not start with forged, missing or late approvals, or a stale attempt (R13, R20, R24)."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -34,7 +32,7 @@ def start_after_tampering(
     return request, request.refusals[world.node_id("a")][0]
 
 
-def test_p10_a_forged_approval_row(world: World) -> None:
+def test_a_start_with_a_forged_approval_is_refused(world: World) -> None:
     def forge(request: Request) -> None:
         mine = world.nodes["c"].identity
         request.decisions[world.node_id("b")] = NodeApproval(
@@ -46,14 +44,14 @@ def test_p10_a_forged_approval_row(world: World) -> None:
     assert request.ceremony.state == FAILED
 
 
-def test_p10_a_missing_approval(world: World) -> None:
+def test_a_start_with_a_missing_approval_is_refused(world: World) -> None:
     def drop(request: Request) -> None:
         del request.decisions[world.node_id("b")]
 
     assert start_after_tampering(world, drop)[1] == "missing_approval"
 
 
-def test_p10_an_approval_of_another_request(world: World) -> None:
+def test_a_start_with_an_approval_of_another_request_is_refused(world: World) -> None:
     other = world.request()
 
     def transplant(request: Request) -> None:
@@ -65,7 +63,7 @@ def test_p10_an_approval_of_another_request(world: World) -> None:
     assert start_after_tampering(world, transplant)[1] == "approval_of_other_request"
 
 
-def test_p10_an_approval_by_a_stranger(world: World, make_world: Any) -> None:
+def test_a_start_with_an_approval_by_a_non_holder_is_refused(world: World, make_world: Any) -> None:
     stranger = make_world("x").nodes["x"].identity
 
     def add(request: Request) -> None:
@@ -77,7 +75,9 @@ def test_p10_an_approval_by_a_stranger(world: World, make_world: Any) -> None:
 
 
 @pytest.mark.parametrize("offset", [-3_600_000, 2 * DAY])
-def test_p10_an_approval_outside_the_requests_life(world: World, offset: int) -> None:
+def test_a_start_with_an_approval_dated_outside_the_requests_lifetime_is_refused(
+    world: World, offset: int
+) -> None:
     def redate(request: Request) -> None:
         identity = world.nodes["b"].identity
         request.decisions[identity.node_id] = NodeApproval(
@@ -90,7 +90,7 @@ def test_p10_an_approval_outside_the_requests_life(world: World, offset: int) ->
     assert start_after_tampering(world, redate)[1] == "approval_out_of_time"
 
 
-def test_a_malformed_decision(world: World) -> None:
+def test_a_start_with_a_malformed_decision_is_refused(world: World) -> None:
     request = world.open_request()
     world.approve(request)
 
@@ -126,7 +126,7 @@ def test_r13_a_known_reject_wins_over_an_approval(world: World) -> None:
     assert request.ceremony.reason == "rejected"
 
 
-def test_r13_a_node_whose_operator_did_not_approve_stays_out(world: World) -> None:
+def test_r13_a_node_whose_operator_did_not_approve_refuses_to_start(world: World) -> None:
     request = world.open_request()
     world.approve(request, "b", "c")
     world.sync("a")
@@ -136,7 +136,7 @@ def test_r13_a_node_whose_operator_did_not_approve_stays_out(world: World) -> No
     assert request.refusals[world.node_id("a")][0] == "not_approved_here"
 
 
-def test_r13_a_start_out_of_the_blue(world: World) -> None:
+def test_r13_a_start_for_a_request_that_the_node_has_never_seen_is_refused(world: World) -> None:
     request = world.request()
     world.mailbox.add(request)
     world.mailbox.attempt(request)
@@ -145,7 +145,7 @@ def test_r13_a_start_out_of_the_blue(world: World) -> None:
     assert request.refusals[world.node_id("a")][0] == "not_approved_here"
 
 
-def test_r13_own_rejection_binds_at_once_and_for_ever(world: World) -> None:
+def test_r13_a_nodes_own_rejection_blocks_the_start_and_any_later_approval(world: World) -> None:
     request = world.open_request()
     world.approve(request)
     node: SignerNode = world.nodes["a"]
@@ -166,7 +166,9 @@ def test_r13_own_rejection_binds_at_once_and_for_ever(world: World) -> None:
 
 
 @pytest.mark.parametrize("act", ["reject", "withdraw"])
-def test_r13_what_the_operator_takes_back_ends_the_running_ceremony(world: World, act: str) -> None:
+def test_r13_a_rejection_or_withdrawal_by_the_operator_ends_the_running_ceremony(
+    world: World, act: str
+) -> None:
     request = world.open_request()
     world.approve(request)
     world.sync("a")
@@ -181,7 +183,7 @@ def test_r13_what_the_operator_takes_back_ends_the_running_ceremony(world: World
     assert caught.value.code == "nothing_to_withdraw"
 
 
-def test_r20_a_session_id_that_does_not_follow_from_the_request(world: World) -> None:
+def test_r20_a_session_id_that_is_not_derived_from_the_request_is_refused(world: World) -> None:
     request = world.open_request()
     world.approve(request)
 
@@ -196,7 +198,7 @@ def test_r20_a_session_id_that_does_not_follow_from_the_request(world: World) ->
     assert request.refusals[world.node_id("a")][0] == "session_id_mismatch"
 
 
-def test_r20_attempts_rise_to_five_and_a_success_is_final(world: World) -> None:
+def test_r20_an_attempt_outside_1_to_5_or_after_a_success_is_refused(world: World) -> None:
     request = world.open_request()
     world.approve(request)
     world.sync("a")
@@ -235,7 +237,7 @@ def test_r20_the_same_attempt_is_not_entered_twice(world: World) -> None:
     assert request.refusals[world.node_id("a")][0] == "stale_attempt"
 
 
-def test_r24_one_ceremony_of_a_vault_at_a_time(world: World) -> None:
+def test_r24_a_second_ceremony_of_a_vault_is_refused_as_busy(world: World) -> None:
     first = world.open_request()
     second = world.open_request(manifest=world.manifest(group_id="group-2"))
     world.approve(first)
@@ -261,7 +263,7 @@ def test_r24_a_later_attempt_takes_the_place_of_one_that_still_runs(world: World
     assert [each.session_id for each in running] == [second.session_id]
 
 
-def test_12_a_start_with_another_manifest_than_was_approved(world: World) -> None:
+def test_a_start_with_another_manifest_than_approved_is_refused(world: World) -> None:
     request = world.open_request(manifest=world.manifest(threshold=3))
     world.approve(request)
     lowered = world.manifest(threshold=2).encode().decode()
@@ -277,7 +279,7 @@ def test_12_a_start_with_another_manifest_than_was_approved(world: World) -> Non
     assert request.refusals[world.node_id("a")][0] == "manifest_hash_mismatch"
 
 
-def test_n09_a_lowered_threshold_changes_the_digest_and_loses_the_approvals(world: World) -> None:
+def test_a_lowered_threshold_changes_the_digest_and_loses_the_approvals(world: World) -> None:
     request = world.open_request(manifest=world.manifest(threshold=3))
     world.approve(request)
     lowered = world.request(manifest=world.manifest(threshold=2), nonce=request.intent.nonce)
@@ -306,7 +308,7 @@ def test_r13_a_reject_takes_the_place_of_an_approval_and_never_the_other_way_rou
     assert node.store.requests.own_decision(request.digest, node.identity.node_id) == reject
 
 
-def test_r13_an_own_approval_that_was_written_into_the_database_is_none(world: World) -> None:
+def test_r13_a_forged_own_approval_in_the_nodes_database_is_refused(world: World) -> None:
     """A service signer's database may be a shared server."""
 
     def forge(request: Request) -> None:

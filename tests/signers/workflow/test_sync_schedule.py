@@ -32,7 +32,7 @@ def test_a_wanted_sync_waits_for_a_moment_after_a_new_round_or_request(schedule,
     assert schedule.next_sync_at == 10 + QUIET_S
 
 
-def test_an_earlier_sync_does_not_replace_the_question_about_an_outcome(schedule):
+def test_an_earlier_sync_does_not_cancel_the_scheduled_sync_for_an_outcome(schedule):
     schedule.note_awaited(AwaitedEvents(outcomes={"digest"}), 1)
     schedule.note_sync(2, progressed=False, routine=False)
     assert schedule.next_sync_at == 1 + OUTCOME_PATIENCE_S

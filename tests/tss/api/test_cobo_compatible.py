@@ -24,7 +24,9 @@ def requests_path_and_group(tenant: Tenant) -> tuple[str, str]:
     return f"/wallets/mpc/vaults/{vault_id}/tss_requests", tenant.group(vault_id)
 
 
-def test_create_get_list(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
+def test_a_key_gen_request_can_be_created_read_and_listed(
+    tenant: Tenant, requests_path_and_group: tuple[str, str]
+) -> None:
     path, group_id = requests_path_and_group
     made = tenant.client.post(path, tenant.key_gen_body(group_id))
     assert made.status == 201
@@ -49,7 +51,9 @@ def test_create_get_list(tenant: Tenant, requests_path_and_group: tuple[str, str
     assert OutboxEvent.objects.filter(type="wallets.mpc.tss_request.created").count() == 1
 
 
-def test_cancel(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
+def test_a_request_can_be_cancelled_once_and_its_group_can_get_a_new_request(
+    tenant: Tenant, requests_path_and_group: tuple[str, str]
+) -> None:
     path, group_id = requests_path_and_group
     request_id = tenant.client.post(path, tenant.key_gen_body(group_id)).json["tss_request_id"]
     cancelled = tenant.client.post(f"{path}/{request_id}/cancel")
@@ -101,7 +105,7 @@ def test_cancel(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> Non
         ({"description": "a\u0007b"}, (400, 2006, "description")),
     ],
 )
-def test_fields(
+def test_an_invalid_request_field_is_refused_by_name(
     tenant: Tenant,
     requests_path_and_group: tuple[str, str],
     change: dict[str, Any],
@@ -113,7 +117,7 @@ def test_fields(
 
 
 @pytest.mark.parametrize("source", [{"key_share_holder_group_id": ""}, {}])
-def test_an_empty_source_is_none(
+def test_an_empty_source_group_is_treated_as_absent(
     tenant: Tenant, requests_path_and_group: tuple[str, str], source: dict[str, Any]
 ) -> None:
     """Cobo's demo backend sends one with its KeyGen."""
@@ -123,12 +127,16 @@ def test_an_empty_source_is_none(
     assert (made.status, made.json["source_key_share_holder_group"]) == (201, None)
 
 
-def test_no_body(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
+def test_a_request_without_a_body_is_refused(
+    tenant: Tenant, requests_path_and_group: tuple[str, str]
+) -> None:
     assert tenant.client.post(requests_path_and_group[0]).error == (400, 2003, "")
 
 
-def test_a09_second_key_gen(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
-    """A09: KeyGen for a Main group that has a key, and for another one beside it."""
+def test_key_gen_is_refused_once_the_vault_has_a_valid_main_group(
+    tenant: Tenant, requests_path_and_group: tuple[str, str]
+) -> None:
+    """KeyGen for a Main group that has a key, and for another one beside it."""
     path, group_id = requests_path_and_group
     Group.objects.update(status=GroupStatus.VALID)
     assert tenant.client.post(path, tenant.key_gen_body(group_id)).error[:2] == (400, 2029)
@@ -137,8 +145,10 @@ def test_a09_second_key_gen(tenant: Tenant, requests_path_and_group: tuple[str, 
     assert not TssRequest.objects.exists()
 
 
-def test_a10_two_key_gens_at_once(tenant: Tenant, requests_path_and_group: tuple[str, str]) -> None:
-    """A10: of many requests for one group, each signed anew and sent at once, exactly one is accepted."""
+def test_only_one_of_several_concurrent_key_gens_is_accepted(
+    tenant: Tenant, requests_path_and_group: tuple[str, str]
+) -> None:
+    """Of many requests for one group, each signed anew and sent at once, exactly one is accepted."""
     path, group_id = requests_path_and_group
 
     def create(number: int) -> ApiReply:

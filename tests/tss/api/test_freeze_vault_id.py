@@ -17,7 +17,7 @@ from wire.votes.freeze import SignedFreeze
     ("vault_id", "code", "field"),
     [("treasury", ErrorCode.INVALID, "freeze.vault_id"), (str(uuid.UUID(int=1)), ErrorCode.NOT_FOUND, "")],
 )
-def test_a_wrong_vault_id_is_refused(
+def test_a_freeze_with_an_invalid_or_unknown_vault_id_is_refused(
     keyed: SimulatedCoordinator, vault_id: str, code: ErrorCode, field: str
 ) -> None:
     signer = keyed.signers[0]

@@ -87,7 +87,9 @@ def test_r16_an_upgrade_is_a_request_that_both_groups_approve(
     )
 
 
-def test_what_cannot_be_upgraded(coordinator: SimulatedCoordinator, client: Client) -> None:
+def test_an_upgrade_with_invalid_input_or_of_an_ineligible_group_is_refused(
+    coordinator: SimulatedCoordinator, client: Client
+) -> None:
     group = signing_group(coordinator)
     for changes, error in (
         ({"update_key_share_holder_group_action": None}, (400, 2003, "update_key_share_holder_group_action")),
@@ -118,10 +120,10 @@ def test_a_group_of_a_pending_upgrade_is_not_deleted(
     assert group.share_sets.filter(active=True).count() == 1
 
 
-def test_p13_a_request_ends_at_once_when_its_roster_no_longer_holds(
+def test_a_request_ends_at_once_when_its_roster_no_longer_holds(
     coordinator: SimulatedCoordinator, client: Client
 ) -> None:
-    """P13: a Refresh that asks a holder who is then replaced, and the Recovery that was to replace it."""
+    """A Refresh that asks a holder who is then replaced, and the Recovery that was to replace it."""
     recovery = group_with_shares(coordinator, "RecoveryGroup", "Vault E", "Vault F", "Vault G")
     refresh = coordinator.request(type="Refresh")
     lost = coordinator.signers[2]
@@ -143,7 +145,9 @@ def test_p13_a_request_ends_at_once_when_its_roster_no_longer_holds(
     assert client.get(f"/requests/{made.json['tss_request_id']}").json["state"] == "Unsatisfiable"
 
 
-def test_r12_a_later_policy_is_a_request(coordinator: SimulatedCoordinator, client: Client) -> None:
+def test_r12_the_policy_of_a_vault_with_a_key_changes_only_by_an_approved_request(
+    coordinator: SimulatedCoordinator, client: Client
+) -> None:
     path = f"/vaults/{coordinator.vault.id}/policy"
     before = client.get(path).json
     assert client.put(path, {"erase_grace": 0}).error == (400, 2029, "")
@@ -158,7 +162,7 @@ def test_r12_a_later_policy_is_a_request(coordinator: SimulatedCoordinator, clie
     assert after["policy"] == before["policy"] | {"erase_grace": 0, "predecessor": before["policy_hash"]}
 
 
-def test_r29_a_stricter_policy_holds_for_the_next_group(
+def test_r29_an_overlapping_group_is_refused_after_the_policy_forbids_shared_nodes(
     coordinator: SimulatedCoordinator, client: Client
 ) -> None:
     made = client.post(

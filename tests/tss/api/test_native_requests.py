@@ -79,7 +79,7 @@ def keyed_api(transactional_db: None) -> KeyedApi:
     return KeyedApi(coordinator, Client(key.secret))
 
 
-def test_refresh_from_its_making_to_its_success(keyed_api: KeyedApi) -> None:
+def test_refresh_can_be_created_and_followed_to_success_through_the_api(keyed_api: KeyedApi) -> None:
     made = keyed_api.refresh()
     assert (made["type"], made["state"], made["status"]) == (
         "Refresh",
@@ -103,7 +103,7 @@ def test_refresh_from_its_making_to_its_success(keyed_api: KeyedApi) -> None:
     assert keyed_api.client.get(f"{path}/evidence").json == {"evidence": []}
 
 
-def test_every_type_is_asked_for(keyed_api: KeyedApi) -> None:
+def test_sharing_reshare_policy_and_role_requests_succeed_through_the_api(keyed_api: KeyedApi) -> None:
     coordinator = keyed_api.coordinator
     dora, erin = coordinator.join("Dora", "Erin")
     signing = coordinator.new_group(type="SigningGroup", signers=[dora, coordinator.signers[0]])
@@ -197,7 +197,7 @@ KEY = {"curve": "secp256k1", "root_key": f"02{1:064x}", "chain_code": "07" * 32}
         ),
     ],
 )
-def test_private_keys_in_and_out_are_named_as_the_commands_print_it(
+def test_invalid_import_and_export_parameters_are_refused_by_field_name(
     keyed_api: KeyedApi, type: str, value: Any, error: tuple[int, int, str]
 ) -> None:
     creators = {"Import": ["robot"], "Export": ["robot"]}
@@ -206,7 +206,7 @@ def test_private_keys_in_and_out_are_named_as_the_commands_print_it(
     assert keyed_api.client.post(keyed_api.requests, body).error == error
 
 
-def test_what_is_no_export_has_no_package(keyed_api: KeyedApi) -> None:
+def test_export_package_is_refused_for_a_request_of_another_type(keyed_api: KeyedApi) -> None:
     made = keyed_api.refresh()
     assert keyed_api.client.get(f"/requests/{made['tss_request_id']}/export").error == (400, 2029, "")
 
@@ -240,7 +240,9 @@ def test_an_empty_list_of_source_nodes_lets_the_coordinator_choose(keyed_api: Ke
     assert set(made.json["approvals"]["votes"][0]["of"]) == {signer.node_id for signer in coordinator.signers}
 
 
-def test_compatible_key_gen_from_key_group(keyed_api: KeyedApi) -> None:
+def test_cobo_endpoint_creates_a_key_gen_from_key_group_with_the_named_source_nodes(
+    keyed_api: KeyedApi,
+) -> None:
     coordinator = keyed_api.coordinator
     target = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Dora", "Erin"))
     named = [signer.node_id for signer in coordinator.signers[1:]]
@@ -259,7 +261,9 @@ def test_compatible_key_gen_from_key_group(keyed_api: KeyedApi) -> None:
     assert keyed_api.client.get(f"{keyed_api.compatible}/{made.json['tss_request_id']}").json == made.json
 
 
-def test_r29_compatible_call_carries_our_override(keyed_api: KeyedApi) -> None:
+def test_r29_cobo_endpoint_needs_accept_overlap_for_an_overlapping_recovery_group(
+    keyed_api: KeyedApi,
+) -> None:
     coordinator = keyed_api.coordinator
     nearly_main = [*coordinator.join("Dora"), *coordinator.signers[:2]]
     target = coordinator.new_group(type="RecoveryGroup", signers=nearly_main)
@@ -272,7 +276,7 @@ def test_r29_compatible_call_carries_our_override(keyed_api: KeyedApi) -> None:
     assert keyed_api.client.post(keyed_api.compatible, body | {"accept_overlap": True}).status == 201
 
 
-def test_lists_are_pages_without_a_total(keyed_api: KeyedApi) -> None:
+def test_request_lists_are_paged_newest_first_without_a_total_count(keyed_api: KeyedApi) -> None:
     for _ in range(3):
         made = keyed_api.refresh()
         assert (
@@ -301,13 +305,17 @@ def test_lists_are_pages_without_a_total(keyed_api: KeyedApi) -> None:
         ("state=Succeeded", ["KeyGen"]),
     ],
 )
-def test_filters(keyed_api: KeyedApi, query: str, types: list[str]) -> None:
+def test_request_lists_are_filtered_by_type_and_state(
+    keyed_api: KeyedApi, query: str, types: list[str]
+) -> None:
     keyed_api.refresh()
     for path in (keyed_api.requests, "/requests"):
         assert [entry["type"] for entry in keyed_api.client.get(path, query).json["data"]] == types
 
 
-def test_filters_by_group_and_vault(keyed_api: KeyedApi) -> None:
+def test_request_lists_are_filtered_by_group_and_vault_and_refuse_invalid_filters(
+    keyed_api: KeyedApi,
+) -> None:
     keyed_api.refresh()
     other = keyed_api.coordinator.new_group(type="SigningGroup")
     get = keyed_api.client.get
@@ -325,7 +333,7 @@ def test_filters_by_group_and_vault(keyed_api: KeyedApi) -> None:
         assert get(path, query).error == (400, 2006, field)
 
 
-def test_retry_and_cancel(keyed_api: KeyedApi) -> None:
+def test_retry_and_cancel_work_only_in_the_states_that_allow_them(keyed_api: KeyedApi) -> None:
     made = keyed_api.refresh()
     path = f"/requests/{made['tss_request_id']}"
     assert keyed_api.client.post(f"{path}/retry").error == (400, 2029, "")
@@ -350,7 +358,7 @@ def test_retry_and_cancel(keyed_api: KeyedApi) -> None:
         (["mpc_key_group.delete"], lambda w, i, c: c.post(f"/requests/{i}/retry"), 403),
     ],
 )
-def test_scopes(
+def test_request_endpoints_need_the_matching_api_key_scope(
     keyed_api: KeyedApi, scopes: list[str], call: Callable[[KeyedApi, str, Client], ApiReply], status: int
 ) -> None:
     made = keyed_api.refresh()
@@ -360,7 +368,7 @@ def test_scopes(
     assert call(keyed_api, made["tss_request_id"], Client(key.secret)).status == status
 
 
-def test_a_list_costs_the_same_however_long_it_is(keyed_api: KeyedApi) -> None:
+def test_a_request_list_takes_three_queries_regardless_of_its_length(keyed_api: KeyedApi) -> None:
     """Three queries: the requests, their approvals, their voters."""
 
     class Query:
@@ -398,7 +406,9 @@ ITEM = {"message": "00ff", "path": "m/0/7"}
 TWEAK = {"scalar": "01" * 32, "x_only": True}
 
 
-def test_a_sign_request_and_its_signatures(keyed_api: KeyedApi) -> None:
+def test_signatures_appear_in_the_request_and_its_receipt_but_not_in_lists_or_events(
+    keyed_api: KeyedApi,
+) -> None:
     sign = {"scheme": "bip340", "hash": "sha256", "items": [ITEM | {"tweaks": [TWEAK]}, {"message": ""}]}
     asked = keyed_api.ask(type="Sign", sign=sign)
     assert (asked["type"], asked["state"]) == ("Sign", "AwaitingApproval")
@@ -418,7 +428,7 @@ def test_a_sign_request_and_its_signatures(keyed_api: KeyedApi) -> None:
     assert "signatures" not in OutboxEvent.objects.filter(type__endswith="succeeded").latest("sequence").data
 
 
-def test_a_transaction_comes_ready_to_send(keyed_api: KeyedApi) -> None:
+def test_a_signed_solana_transaction_is_returned_ready_to_broadcast(keyed_api: KeyedApi) -> None:
     (sol,) = keyed_api.client.get(
         f"/vaults/{keyed_api.coordinator.vault.id}/addresses", "chain=sol&count=1"
     ).json["addresses"]
@@ -435,7 +445,7 @@ def test_a_transaction_comes_ready_to_send(keyed_api: KeyedApi) -> None:
     assert answer["signed"] == [{"transaction": f"01{signature}{message.hex()}"}, {}]
 
 
-def test_payloads_become_what_is_signed_for_them(keyed_api: KeyedApi) -> None:
+def test_payloads_are_converted_into_the_sign_items_of_the_intent(keyed_api: KeyedApi) -> None:
     path = "m/44/60/0/0/0"
     payment = {"as": "evm", "data": usdc_transfer().hex(), "path": path}
     typed = {"as": "evm-typed", "data": encode_document(permit()).hex(), "path": None}
@@ -462,7 +472,7 @@ def test_a_user_operation_from_the_python_client_is_hashed_by_the_coordinator(ke
     assert [item["message"] for item in batch["items"]] == [batch_of(document).items[0].message.hex()]
 
 
-def test_a_psbt_comes_back_finished(keyed_api: KeyedApi) -> None:
+def test_a_psbt_is_returned_signed_with_its_final_transaction(keyed_api: KeyedApi) -> None:
     """Given in Base64, as wallets save it, without a scheme, by somebody who knows the address alone."""
     root = ExtendedPublicKey.parse(
         keyed_api.coordinator.vault.root_keys.get(curve="SECP256K1").root_extended_public_key, "secp256k1"
@@ -485,7 +495,7 @@ def test_a_psbt_comes_back_finished(keyed_api: KeyedApi) -> None:
     assert [each.hex() for each in sent.vin[0].witness.items] == [answer["signatures"][0]["signature"]]
 
 
-def test_a_psbt_with_too_much_to_check_says_what_to_do(keyed_api: KeyedApi) -> None:
+def test_an_oversized_psbt_is_refused_with_the_advice_to_spend_fewer_coins(keyed_api: KeyedApi) -> None:
     root = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(bytes(31) + b"\1").encoded, bytes(32))
     psbt = payment(root, [Coin(10**8)], [(10**7, PAYEE)])
     psbt.inputs[0].non_witness_utxo.vout += [TransactionOutput(1, Script(bytes(50_000)))] * 2
@@ -517,7 +527,7 @@ PAYLOAD = {"as": "evm-typed", "data": "7b7d"}
     ],
     ids=lambda value: str(value)[:50],
 )
-def test_what_no_payload_is_is_named(
+def test_an_invalid_payload_is_refused_with_its_field_name(
     keyed_api: KeyedApi, changes: dict[str, Any], error: tuple[int, str]
 ) -> None:
     sign = {"scheme": "ecdsa", "payloads": [PAYLOAD]} | changes
@@ -525,7 +535,7 @@ def test_what_no_payload_is_is_named(
     assert (reply.json["error_code"], reply.json["field"]) == error
 
 
-def test_r3_who_pays_in_checks_addresses_by_one_holders_node(keyed_api: KeyedApi) -> None:
+def test_r3_attested_addresses_can_be_verified_against_the_node_id_of_one_holder(keyed_api: KeyedApi) -> None:
     path = f"/vaults/{keyed_api.coordinator.vault.id}/addresses"
     answer = keyed_api.client.get(path, "chain=eth&count=1&attest=1").json
     assert "attested" not in keyed_api.client.get(path, "chain=eth&attest=0").json
@@ -575,7 +585,9 @@ def test_cobo_lists_show_no_sign_request(keyed_api: KeyedApi) -> None:
     ],
     ids=lambda value: str(value)[:50],
 )
-def test_n18_what_cannot_be_signed_is_named(keyed_api: KeyedApi, changes: dict[str, Any], field: str) -> None:
+def test_invalid_sign_parameters_are_refused_with_their_field_name(
+    keyed_api: KeyedApi, changes: dict[str, Any], field: str
+) -> None:
     sign = {"scheme": "ecdsa", "hash": "sha256", "items": [ITEM]} | changes
     reply = keyed_api.client.post(keyed_api.requests, {"type": "Sign", "sign": sign})
     assert (reply.status, reply.json["field"]) == (400, field)
@@ -609,7 +621,7 @@ RULES = {"erase_grace": 0}
     ],
     ids=lambda value: str(value)[:60],
 )
-def test_inside_native_calls_a_misspelt_field_is_refused(
+def test_a_misspelt_nested_field_is_refused(
     keyed_api: KeyedApi, body: dict[str, Any], error: tuple[int, str]
 ) -> None:
     if "sign" in body:
@@ -618,7 +630,7 @@ def test_inside_native_calls_a_misspelt_field_is_refused(
     assert not TssRequest.objects.exclude(type="KeyGen").exists()
 
 
-def test_fields_that_say_nothing_are_none(keyed_api: KeyedApi) -> None:
+def test_null_and_omitted_optional_fields_get_their_defaults(keyed_api: KeyedApi) -> None:
     """null counts as absent inside too; what has a default may be left out."""
     item = {"message": "", "path": None, "tweaks": [{"scalar": "01" * 32}], "derivation_path": None}
     longest = {"message": "", "path": "m" + "/2147483647" * 255}
@@ -629,6 +641,6 @@ def test_fields_that_say_nothing_are_none(keyed_api: KeyedApi) -> None:
     assert intent["sign"]["items"][0] == signed
 
 
-def test_a_sign_request_says_what_to_sign(keyed_api: KeyedApi) -> None:
+def test_a_sign_request_without_the_sign_field_is_refused(keyed_api: KeyedApi) -> None:
     reply = keyed_api.client.post(keyed_api.requests, {"type": "Sign"})
     assert (reply.status, reply.json["field"]) == (400, "sign")

@@ -89,7 +89,9 @@ def waiting_api(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Wait
         yield WaitingApi(coordinator, client_with(coordinator, *ALL_SCOPES), pool, waits)
 
 
-def test_one_call_asks_for_a_signature_and_gets_it(waiting_api: WaitingApi) -> None:
+def test_a_sign_request_with_prefer_wait_returns_the_signature_in_its_response(
+    waiting_api: WaitingApi,
+) -> None:
     call = waiting_api.asking()
     answer = waiting_api.held(call)
     waiting_api.sign()
@@ -102,7 +104,7 @@ def test_one_call_asks_for_a_signature_and_gets_it(waiting_api: WaitingApi) -> N
     assert TssRequest.objects.filter(type="Sign").count() == 1
 
 
-def test_a_read_waits_for_any_end_and_not_for_a_step_on_the_way(waiting_api: WaitingApi) -> None:
+def test_a_waiting_get_returns_only_when_the_request_has_ended(waiting_api: WaitingApi) -> None:
     waiting_api.at_once(waiting_api.asking(""))
     answer = waiting_api.held(waiting_api.reading(newest(), 'respond-async, Wait = "600"; x'))
     waiting_api.coordinator.signers[0].decide(newest())
@@ -114,7 +116,7 @@ def test_a_read_waits_for_any_end_and_not_for_a_step_on_the_way(waiting_api: Wai
     assert not pubsub._registry._subscriptions
 
 
-def test_an_end_right_after_the_first_look_is_not_missed(
+def test_a_request_that_ends_just_before_the_wait_begins_is_not_missed(
     waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     waiting_api.at_once(waiting_api.asking(""))
@@ -128,9 +130,7 @@ def test_an_end_right_after_the_first_look_is_not_missed(
     assert waiting_api.held(waiting_api.reading(newest())).result(PATIENCE).json["state"] == "Rejected"
 
 
-def test_when_the_time_is_over_it_is_told_where_the_request_stands(
-    waiting_api: WaitingApi, settings: Any
-) -> None:
+def test_a_wait_that_times_out_returns_the_current_state(waiting_api: WaitingApi, settings: Any) -> None:
     settings.QUORATE = settings.QUORATE | {"LONG_POLL_S": 0.05}
     reply = waiting_api.held(waiting_api.asking()).result(PATIENCE)
     assert (reply.status, reply.json["state"]) == (201, "AwaitingApproval")
@@ -139,11 +139,11 @@ def test_when_the_time_is_over_it_is_told_where_the_request_stands(
 @pytest.mark.parametrize(
     "prefer", ["wait=0", "wait=-1", "wait=soon", "wait", "await=5", "wait=" + "9" * 5000]
 )
-def test_what_is_not_understood_is_passed_over(waiting_api: WaitingApi, prefer: str) -> None:
+def test_an_invalid_prefer_header_is_ignored(waiting_api: WaitingApi, prefer: str) -> None:
     assert waiting_api.at_once(waiting_api.asking(prefer)).status == 201
 
 
-def test_who_may_not_read_is_given_no_signature(waiting_api: WaitingApi) -> None:
+def test_a_key_without_the_read_scope_gets_no_signature(waiting_api: WaitingApi) -> None:
     waiting_api.client = client_with(waiting_api.coordinator, "mpc_key_group.create")
     assert "signatures" not in waiting_api.at_once(waiting_api.asking()).json
 
@@ -157,7 +157,9 @@ def _narrow(key: ApiKey) -> None:
 
 
 @pytest.mark.parametrize("change", [_revoke, _narrow])
-def test_nor_who_may_not_any_more(waiting_api: WaitingApi, change: Callable[[ApiKey], None]) -> None:
+def test_a_key_that_loses_read_access_during_the_wait_gets_no_signature(
+    waiting_api: WaitingApi, change: Callable[[ApiKey], None]
+) -> None:
     answer = waiting_api.held(waiting_api.asking())
     change(ApiKey.objects.get(public_key=waiting_api.client.public_key))
     waiting_api.sign()
@@ -166,7 +168,7 @@ def test_nor_who_may_not_any_more(waiting_api: WaitingApi, change: Callable[[Api
     assert not reply.json.get("signatures")
 
 
-def test_a_fault_while_it_waits_does_not_deny_what_was_made(
+def test_an_error_during_the_wait_still_returns_the_created_request(
     waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     answer = waiting_api.held(waiting_api.asking())
@@ -176,14 +178,18 @@ def test_a_fault_while_it_waits_does_not_deny_what_was_made(
     assert (reply.status, reply.json["tss_request_id"]) == (201, newest().id)
 
 
-def test_an_error_does_not_wait(waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_error_response_is_returned_without_waiting(
+    waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
     assert waiting_api.at_once(waiting_api.reading(TssRequest(id="1"))).status == 404
     monkeypatch.setattr(native, "_serialize_with_notes", None)
     assert waiting_api.at_once(waiting_api.asking()).status == 500
     assert not TssRequest.objects.filter(type="Sign").exists()
 
 
-def test_of_too_many_the_oldest_is_answered(waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_oldest_waiter_returns_early_when_the_limit_is_exceeded(
+    waiting_api: WaitingApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(prefer_wait, "MAX_WAITING", 1)
     first, second = waiting_api.held(waiting_api.asking()), waiting_api.held(waiting_api.reading(newest()))
     assert first.result(PATIENCE).json["state"] == "AwaitingApproval"

@@ -1,4 +1,4 @@
-"""The native request lists: every filter and order, matching cursors, and tampered cursors (A14)."""
+"""The native request lists: every filter and order, matching cursors, and tampered cursors."""
 
 import itertools
 from collections.abc import Callable
@@ -103,7 +103,7 @@ FILTERS: list[tuple[str, list[int]]] = [
 ]
 
 
-def test_filters_and_orders(request_list: RequestList) -> None:
+def test_each_filter_and_sort_order_returns_the_expected_requests(request_list: RequestList) -> None:
     for query, numbers in FILTERS:
         assert request_list.numbers(query) == numbers, query
         assert request_list.numbers(query, f"/vaults/{request_list.vault_id}/requests") == numbers, query
@@ -112,13 +112,15 @@ def test_filters_and_orders(request_list: RequestList) -> None:
     ) == [10, 7, 4, 1]
 
 
-def test_text_inside_a_description(request_list: RequestList) -> None:
+def test_text_search_matches_inside_a_description_only_on_postgres(request_list: RequestList) -> None:
     """Postgres has an index for it; SQLite looks at the beginning only."""
     numbers = request_list.numbers("text=03%20of%20100%25")
     assert numbers == ([3] if connection.vendor == "postgresql" else [])
 
 
-def test_a_number_inside_a_description(request_list: RequestList) -> None:
+def test_number_search_matches_inside_a_description_and_respects_the_adjacent_text(
+    request_list: RequestList,
+) -> None:
     """Postgres finds it by its digits; what stands around them must fit as well."""
     if connection.vendor != "postgresql":
         pytest.skip("SQLite looks at the beginning only")
@@ -134,13 +136,13 @@ def test_a_number_inside_a_description(request_list: RequestList) -> None:
     assert request_list.numbers("text=order%2012345") == []
 
 
-def test_groups_and_vaults_of_nobody(request_list: RequestList) -> None:
+def test_a_group_or_vault_without_requests_has_an_empty_list(request_list: RequestList) -> None:
     other_group = request_list.tenant.group(request_list.tenant.vault())
     assert request_list.numbers(f"group={other_group}") == []
     assert request_list.numbers("", f"/vaults/{request_list.tenant.vault()}/requests") == []
 
 
-def test_pages_forth_and_back_in_every_order(request_list: RequestList) -> None:
+def test_paging_works_in_both_directions_for_every_sort_order(request_list: RequestList) -> None:
     for sort_by, direction in itertools.product(SORT_BY, DIRECTIONS):
         check_paging(request_list, f"sort_by={sort_by}&direction={direction}")
 
@@ -189,7 +191,7 @@ def tampered_cursors(cursor: str) -> list[str]:
     ]
 
 
-def test_a14_cursors_fit_one_list_in_one_order(request_list: RequestList) -> None:
+def test_a_cursor_that_is_altered_or_from_another_list_or_order_is_refused(request_list: RequestList) -> None:
     get = request_list.tenant.client.get
     cursor = get("/requests", "limit=5").json["pagination"]["after"]
     for text in tampered_cursors(cursor):
@@ -200,9 +202,7 @@ def test_a14_cursors_fit_one_list_in_one_order(request_list: RequestList) -> Non
     assert get("/wallets/mpc/projects", f"after={cursor}").error == (400, 2006, "after")
 
 
-def test_a14_a_cursor_of_another_tenant_opens_nothing(
-    request_list: RequestList, other_tenant: Tenant
-) -> None:
+def test_a_cursor_of_another_tenant_returns_no_rows(request_list: RequestList, other_tenant: Tenant) -> None:
     cursor = request_list.tenant.client.get("/requests", "limit=5").json["pagination"]["after"]
     assert other_tenant.client.get("/requests", f"after={cursor}").json["data"] == []
 
@@ -235,12 +235,14 @@ BAD: list[tuple[str, str]] = [
 ]
 
 
-def test_a14_bad_input_names_its_parameter(tenant: Tenant) -> None:
+def test_bad_input_names_its_parameter(tenant: Tenant) -> None:
     for query, field in BAD:
         assert tenant.client.get("/requests", query).error == (400, 2006, field), query
 
 
-def test_a01_another_tenants_vault_in_the_query(request_list: RequestList, other_tenant: Tenant) -> None:
+def test_filters_never_return_the_requests_of_another_tenant(
+    request_list: RequestList, other_tenant: Tenant
+) -> None:
     assert other_tenant.client.get("/requests", f"vault_id={request_list.vault_id}").error == (404, 2028, "")
     assert other_tenant.client.get("/requests", f"group={request_list.group_id}").json["data"] == []
     assert other_tenant.client.get("/requests", "text=Invoice").json["data"] == []
@@ -260,7 +262,7 @@ def conditional_request(world: RequestList, path: str, query: str, tags: str, me
     return world.tenant.client.send(call)
 
 
-def test_an_answer_that_the_caller_has_is_not_sent_again(request_list: RequestList) -> None:
+def test_a_matching_etag_returns_304_without_a_body(request_list: RequestList) -> None:
     """304, signed like every answer (CONTRACT); the client checks that."""
     for path, query in (case(request_list) for case in ETAG_PATHS.values()):
         full = request_list.tenant.client.get(path, query)
@@ -273,7 +275,7 @@ def test_an_answer_that_the_caller_has_is_not_sent_again(request_list: RequestLi
         assert conditional_request(request_list, path, query, etag, "HEAD").status == 304
 
 
-def test_a_change_has_another_tag(request_list: RequestList) -> None:
+def test_a_changed_request_no_longer_matches_its_old_etag(request_list: RequestList) -> None:
     path = f"/requests/{request_list.rows[0].pk}"
     etag = request_list.tenant.client.get(path).headers["etag"]
     TssRequest.objects.filter(pk=request_list.rows[0].pk).update(state_reason="changed")
@@ -281,6 +283,6 @@ def test_a_change_has_another_tag(request_list: RequestList) -> None:
     assert (reply.status, reply.json["state_reason"]) == (200, "changed")
 
 
-def test_errors_and_writes_have_no_tag(request_list: RequestList) -> None:
+def test_etags_do_not_apply_to_errors_and_writes(request_list: RequestList) -> None:
     assert conditional_request(request_list, "/requests/nothing", "", "*").status == 404
     assert "etag" not in request_list.tenant.client.post("/wallets/mpc/projects", {"name": ""}).headers

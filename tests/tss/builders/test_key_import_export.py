@@ -39,14 +39,14 @@ from wire.ceremonies.envelope import Envelope
 # Export
 
 
-def test_r11_no_vault_lets_keys_in_or_out_before_its_holders_have_said_so(
+def test_r11_import_and_export_are_forbidden_by_default(
     keyed: SimulatedCoordinator,
 ) -> None:
     assert request_error(keyed, **export_params(keyed)).code == ErrorCode.FORBIDDEN
     assert request_error(keyed, **import_params(keyed.signers[0])).code == ErrorCode.FORBIDDEN
 
 
-def test_the_recipient_opens_what_the_holders_have_approved(keyed: SimulatedCoordinator) -> None:
+def test_the_recipient_can_decrypt_the_keys_of_an_approved_export(keyed: SimulatedCoordinator) -> None:
     overwrite_policy(keyed, **ALLOWED)
     request = keyed.request(**export_params(keyed))
     assert voter_roles(request) == {"Holder A": "source", "Holder B": "source", "Holder C": "source"}
@@ -103,7 +103,7 @@ def test_r11_somebody_else_than_the_requester_has_to_approve_an_export(keyed: Si
     )
 
 
-def test_an_export_that_makes_no_sense_is_not_asked_for(
+def test_an_invalid_export_request_is_refused_with_its_field_name(
     keyed: SimulatedCoordinator, signing_group: Group
 ) -> None:
     overwrite_policy(keyed, **ALLOWED)
@@ -130,7 +130,7 @@ def test_a_vault_without_a_key_exports_nothing(coordinator: SimulatedCoordinator
 
 
 @pytest.mark.slow
-def test_an_imported_key_is_the_vaults_and_its_shares_are_replaced_at_once(
+def test_an_imported_key_becomes_the_root_key_and_is_refreshed_immediately(
     coordinator: SimulatedCoordinator,
 ) -> None:
     overwrite_policy(coordinator, **ALLOWED)
@@ -154,7 +154,7 @@ def test_an_imported_key_is_the_vaults_and_its_shares_are_replaced_at_once(
     assert request_error(coordinator, **asked).code == ErrorCode.WRONG_STATE
 
 
-def test_an_import_that_makes_no_sense_is_not_asked_for(coordinator: SimulatedCoordinator) -> None:
+def test_an_invalid_import_request_is_refused_with_its_field_name(coordinator: SimulatedCoordinator) -> None:
     overwrite_policy(coordinator, **ALLOWED)
     (dave,) = coordinator.join("Dave")
     assert request_error(coordinator, **import_params(dave)).field == "import.node_id"
@@ -164,14 +164,14 @@ def test_an_import_that_makes_no_sense_is_not_asked_for(coordinator: SimulatedCo
     assert (error.code, error.field) == (ErrorCode.INVALID, "import")
 
 
-def test_r1_no_whole_key_comes_from_a_node_of_the_service(coordinator: SimulatedCoordinator) -> None:
+def test_r1_an_import_from_a_service_signer_is_refused(coordinator: SimulatedCoordinator) -> None:
     overwrite_policy(coordinator, **ALLOWED)
     asked = import_params(coordinator.signers[0])
     Node.objects.update(kind=NodeKind.SERVICE)
     assert request_error(coordinator, **asked).field == "import.node_id"
 
 
-def test_r1_no_whole_key_goes_to_a_node_of_the_service(keyed: SimulatedCoordinator) -> None:
+def test_r1_an_export_to_a_service_signer_is_refused(keyed: SimulatedCoordinator) -> None:
     overwrite_policy(keyed, **ALLOWED)
     asked = export_params(keyed)
     Node.objects.update(kind=NodeKind.SERVICE)

@@ -60,7 +60,7 @@ def set_versions(coordinator: SimulatedCoordinator, *versions: str) -> None:
     ],
 )
 @pytest.mark.usefixtures("newer_protocol")
-def test_the_newest_protocol_that_all_know(
+def test_a_request_uses_the_newest_protocol_that_all_nodes_support(
     keyed: SimulatedCoordinator, versions: tuple[str, ...], protocol: str, needed: str
 ) -> None:
     set_versions(keyed, *versions)
@@ -68,7 +68,9 @@ def test_the_newest_protocol_that_all_know(
     assert (asked.protocol, asked.min_software) == (protocol, needed)
 
 
-def test_enough_new_nodes_go_on_without_the_old_one(keyed: SimulatedCoordinator, settings: Settings) -> None:
+def test_a_request_is_accepted_if_enough_nodes_have_the_minimum_version(
+    keyed: SimulatedCoordinator, settings: Settings
+) -> None:
     settings.QUORATE = settings.QUORATE | {"MIN_SOFTWARE": "0.2.0"}
     set_versions(keyed, "0.2.0", "0.1.0", "0.2.0")
     assert intent(keyed.request(**sign_params())).min_software == "0.2.0"
@@ -82,7 +84,7 @@ def test_enough_new_nodes_go_on_without_the_old_one(keyed: SimulatedCoordinator,
         ({"type": "Refresh"}, ("0.2.0", "0.1.0", "0.2.0"), "Holder B (0.1.0)"),
     ],
 )
-def test_too_few_new_nodes_are_told_by_name(
+def test_a_request_with_too_few_upgraded_nodes_is_refused_and_names_the_old_ones(
     keyed: SimulatedCoordinator,
     settings: Settings,
     changes: dict[str, Any],
@@ -97,7 +99,9 @@ def test_too_few_new_nodes_are_told_by_name(
     )
 
 
-def test_a_passkey_of_windows_hello_waits_for_old_nodes(keyed: SimulatedCoordinator) -> None:
+def test_a_refresh_with_an_rs256_passkey_is_refused_until_all_nodes_are_upgraded(
+    keyed: SimulatedCoordinator,
+) -> None:
     """A node of version 0.1.0 refuses a roster that contains an RS256 passkey."""
     set_versions(keyed, "0.2.0", "0.1.0", "0.2.0")
     keyed.signers[0].new_card("passkey", Authenticator(RS256))
@@ -132,7 +136,7 @@ def test_an_old_node_is_never_sent_a_long_passkey_id(keyed):
     assert [len(sync_response_for(each).freezes) for each in (old, new)] == [0, 1]
 
 
-def test_keys_of_cobos_rule_need_nodes_that_know_it(keyed: SimulatedCoordinator) -> None:
+def test_the_ed25519_cobo_scheme_needs_enough_nodes_of_version_0_2_0(keyed: SimulatedCoordinator) -> None:
     set_versions(keyed, "0.2.0", "0.1.0", "0.1.0")
     assert request_error(keyed, **sign_params("ed25519-cobo")).message.startswith(
         "software_too_old: This request needs node version 0.2.0"
@@ -141,7 +145,7 @@ def test_keys_of_cobos_rule_need_nodes_that_know_it(keyed: SimulatedCoordinator)
     assert intent(keyed.request(**sign_params("ed25519-cobo"))).min_software == "0.2.0"
 
 
-def test_typed_data_needs_nodes_that_read_it(keyed: SimulatedCoordinator) -> None:
+def test_typed_data_needs_nodes_that_can_decode_it(keyed: SimulatedCoordinator) -> None:
     set_versions(keyed, "0.2.0", "0.1.0", "0.1.0")
     readable = SignBatch("ecdsa", "", (), (SignPayload("evm", usdc_transfer(), (0,)),))
     assert intent(keyed.request(**sign_params(batch=readable))).min_software == "0.1.0"
@@ -152,7 +156,7 @@ def test_typed_data_needs_nodes_that_read_it(keyed: SimulatedCoordinator) -> Non
     )
 
 
-def test_r35_old_nodes_are_told_by_name_before_a_policy_has_what_they_refuse(
+def test_r35_a_policy_with_newer_features_is_refused_and_the_outdated_nodes_are_named(
     keyed: SimulatedCoordinator,
 ) -> None:
     set_versions(keyed, "0.2.0", "0.1.0", "0.1.0")
@@ -171,7 +175,9 @@ def test_r35_old_nodes_are_told_by_name_before_a_policy_has_what_they_refuse(
 TIER = [{"above": {"ETH": "10", "SOL": "10"}, "approvals": 3}]
 
 
-def test_r35_nodes_that_count_too_few_approvals_are_left_out(keyed: SimulatedCoordinator) -> None:
+def test_r35_a_request_is_refused_if_outdated_nodes_would_require_too_few_approvals(
+    keyed: SimulatedCoordinator,
+) -> None:
     hidden_fee = sign_params(batch=UNDERSTATED["priority fee"])
     set_versions(keyed, "0.3.0", "0.2.0", "0.3.0")
     overwrite_policy(keyed, spending=[{**TIER[0], "approvals": 2}])
@@ -187,7 +193,9 @@ def test_r35_nodes_that_count_too_few_approvals_are_left_out(keyed: SimulatedCoo
     assert (intent(request).min_software, request.approvals_needed) == ("0.3.0", 3)
 
 
-def test_r35_nodes_that_count_too_many_approvals_still_take_part(keyed: SimulatedCoordinator) -> None:
+def test_r35_a_request_needs_the_higher_approval_count_that_an_outdated_node_expects(
+    keyed: SimulatedCoordinator,
+) -> None:
     overwrite_policy(keyed, spending=TIER)
     for oldest, approvals in (("0.2.0", 3), ("0.3.0", 2)):
         set_versions(keyed, "0.3.0", oldest, "0.3.0")
@@ -253,7 +261,7 @@ def test_r35_a_listed_call_lowers_the_tier_and_is_an_alarm_for_approvers(keyed: 
     quorate_verify.policy_shape(json.loads(request.policy), "policy")
 
 
-def test_every_protocol_has_its_version() -> None:
+def test_every_protocol_has_a_minimum_node_version() -> None:
     names = {
         *SCHEMES,
         *DEALING_PROTOCOLS,
@@ -290,7 +298,7 @@ def members(value: Json, known: set[str]) -> set[str]:
     return set(value).union(*(members(each, known) for name, each in value.items() if name in known))
 
 
-def test_what_0_1_0_does_not_know_has_its_version() -> None:
+def test_every_field_unknown_to_release_0_1_0_has_a_minimum_node_version() -> None:
     """R8: an older node refuses the whole document."""
     documents = {
         "intent": [wire.intent(type).to_json() for type in REQUEST_TYPES],

@@ -25,7 +25,7 @@ from vaults.services import HolderChoice
 # R12: what the vault's policy allows
 
 
-def test_r12_policy_says_who_may_ask(keyed: SimulatedCoordinator) -> None:
+def test_r12_only_roles_that_the_policy_lists_can_create_a_request(keyed: SimulatedCoordinator) -> None:
     operator = Actor.of_member(create_member(keyed, "olga"))
     overwrite_policy(keyed, creators={"Refresh": ["admin", "robot"]})
     assert request_error(keyed, type="Refresh", actor=operator).code is ErrorCode.FORBIDDEN
@@ -36,13 +36,13 @@ def test_r12_policy_says_who_may_ask(keyed: SimulatedCoordinator) -> None:
     assert keyed.request(type="Refresh", actor=admin).requester_member == admin.member
 
 
-def test_r12_auditors_never_ask(keyed: SimulatedCoordinator) -> None:
+def test_r12_auditors_cannot_create_requests(keyed: SimulatedCoordinator) -> None:
     assert request_error(
         keyed, type="Refresh", actor=Actor.of_member(create_member(keyed, "a", "auditor"))
     ).code is (ErrorCode.FORBIDDEN)
 
 
-def test_r12_more_approvals_than_the_protocol_needs(keyed: SimulatedCoordinator) -> None:
+def test_r12_policy_can_require_more_approvals_than_the_protocol_needs(keyed: SimulatedCoordinator) -> None:
     overwrite_policy(keyed, required_approvals=3)
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
     ask: dict[str, Any] = {"type": "KeyGenFromKeyGroup", "source_group_id": str(keyed.group.id)}
@@ -55,7 +55,9 @@ def test_r12_more_approvals_than_the_protocol_needs(keyed: SimulatedCoordinator)
     assert (request.approvals_needed, request.protocol_minimum) == (5, 4)
 
 
-def test_r12_more_approvals_than_there_are_holders(keyed: SimulatedCoordinator) -> None:
+def test_r12_request_is_refused_if_the_policy_needs_more_approvals_than_there_are_holders(
+    keyed: SimulatedCoordinator,
+) -> None:
     overwrite_policy(keyed, required_approvals=4)
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
     error = request_error(keyed, group=target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
@@ -84,7 +86,7 @@ def test_r14_requesters_own_nodes_do_not_count_among_source_holders(keyed: Simul
     assert request_error(keyed, group=target, **ask).code is ErrorCode.FORBIDDEN
 
 
-def test_r14_requester_who_owns_every_holder_asked(keyed: SimulatedCoordinator) -> None:
+def test_r14_requester_who_owns_every_voting_holder_is_refused(keyed: SimulatedCoordinator) -> None:
     alice = create_member(keyed, "alice")
     assign_nodes(alice, *keyed.signers)
     assert request_error(keyed, type="Refresh", actor=Actor.of_member(alice)).code is ErrorCode.FORBIDDEN
@@ -93,7 +95,9 @@ def test_r14_requester_who_owns_every_holder_asked(keyed: SimulatedCoordinator) 
 # R29: who could use the key afterwards
 
 
-def test_r29_operators_needed_counts_people_over_all_sets(keyed: SimulatedCoordinator) -> None:
+def test_r29_operators_needed_is_the_fewest_node_owners_who_can_use_any_share_set(
+    keyed: SimulatedCoordinator,
+) -> None:
     assert intent(TssRequest.objects.get()).operators_needed == 2
     dora, erin, frida = keyed.join("Dora", "Erin", "Frida")
     ask: dict[str, Any] = {"type": "KeyGenFromKeyGroup", "source_group_id": str(keyed.group.id)}
@@ -116,7 +120,9 @@ def test_r29_all_service_signers_are_one_operator(keyed: SimulatedCoordinator) -
     assert intent(request).operators_needed == 1
 
 
-def test_r28_retired_set_counts_until_enough_of_it_is_erased(keyed: SimulatedCoordinator) -> None:
+def test_r28_retired_share_set_limits_operators_needed_until_enough_shares_are_erased(
+    keyed: SimulatedCoordinator,
+) -> None:
     key_gen = TssRequest.objects.get().ceremonies.get()
     dora, erin = keyed.join("Dora", "Erin")
     holders = [HolderChoice(each.node_id) for each in (*keyed.signers, dora, erin)]
@@ -135,7 +141,9 @@ def test_r28_retired_set_counts_until_enough_of_it_is_erased(keyed: SimulatedCoo
     assert operators() == 4
 
 
-def test_r29_recovery_group_of_the_main_groups_members(keyed: SimulatedCoordinator) -> None:
+def test_r29_recovery_group_that_overlaps_the_main_group_needs_accept_overlap(
+    keyed: SimulatedCoordinator,
+) -> None:
     (dora,) = keyed.join("Dora")
     ask: dict[str, Any] = {"type": "KeyGenFromKeyGroup", "source_group_id": str(keyed.group.id)}
     overlapping: dict[str, Any] = {"type": "RecoveryGroup", "signers": [dora, *keyed.signers[:2]]}
@@ -151,7 +159,9 @@ def test_r29_recovery_group_of_the_main_groups_members(keyed: SimulatedCoordinat
     assert signing.state == "AwaitingApproval"
 
 
-def test_r29_policy_without_shared_nodes(keyed: SimulatedCoordinator) -> None:
+def test_r29_overlapping_group_gets_no_shares_if_the_policy_forbids_shared_nodes(
+    keyed: SimulatedCoordinator,
+) -> None:
     target = keyed.new_group(type="SigningGroup", signers=[*keyed.join("Dora"), keyed.signers[0]])
     overwrite_policy(keyed, shared_nodes=False)
     error = request_error(keyed, group=target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))

@@ -41,11 +41,13 @@ def test_refresh_keeps_members_and_threshold(keyed: SimulatedCoordinator) -> Non
     "change",
     [{"threshold": 3}, {"threshold": 2}, {"holders": [HolderChoice("x")]}, {"source_node_ids": ["x"]}],
 )
-def test_37_refresh_changes_nothing_else(keyed: SimulatedCoordinator, change: dict[str, Any]) -> None:
+def test_refresh_with_a_threshold_holders_or_source_nodes_is_refused(
+    keyed: SimulatedCoordinator, change: dict[str, Any]
+) -> None:
     assert request_error(keyed, type="Refresh", **change).code is ErrorCode.INVALID
 
 
-def test_refresh_while_a_holder_is_being_replaced(keyed: SimulatedCoordinator) -> None:
+def test_refresh_is_refused_while_a_holder_is_being_replaced(keyed: SimulatedCoordinator) -> None:
     (spare,) = keyed.join("Spare")
     replace_holder(keyed, keyed.signers[0], spare)
     assert request_error(keyed, type="Refresh").code is ErrorCode.WRONG_STATE
@@ -63,7 +65,7 @@ def test_group_without_shares_is_not_reshared(coordinator: SimulatedCoordinator,
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, TARGET)
 
 
-def test_reshare_names_the_new_roster(keyed: SimulatedCoordinator) -> None:
+def test_reshare_applies_the_requested_holders_names_and_threshold(keyed: SimulatedCoordinator) -> None:
     a, b, c = keyed.signers
     dora, erin = keyed.join("Dora", "Erin")
     replace_holder(keyed, b, dora)
@@ -124,7 +126,7 @@ def test_reshare_names_the_new_roster(keyed: SimulatedCoordinator) -> None:
         ),
     ],
 )
-def test_reshare_names_what_is_wrong(
+def test_invalid_reshare_is_refused_with_its_field_name(
     keyed: SimulatedCoordinator, change: Callable[[dict[str, Any]], Any], code: ErrorCode, field: str
 ) -> None:
     (dora,) = keyed.join("Dora")
@@ -143,12 +145,14 @@ def test_reshare_does_not_keep_a_lost_node(keyed: SimulatedCoordinator) -> None:
     )
 
 
-def test_source_of_a_reshare_is_its_target(keyed: SimulatedCoordinator, signing_group: Group) -> None:
+def test_refresh_with_another_group_as_its_source_is_refused(
+    keyed: SimulatedCoordinator, signing_group: Group
+) -> None:
     error = request_error(keyed, type="Refresh", source_group_id=str(signing_group.id))
     assert (error.code, error.field) == (ErrorCode.INVALID, SOURCE)
 
 
-def test_replacement_that_got_a_place_of_its_own_meanwhile(
+def test_pending_replacement_is_cleared_if_a_reshare_makes_that_node_a_holder(
     keyed: SimulatedCoordinator, recovery_group: Group
 ) -> None:
     """It was named while the Reshare that seats it ran; one node cannot take two places."""
@@ -162,7 +166,9 @@ def test_replacement_that_got_a_place_of_its_own_meanwhile(
     assert error.code is ErrorCode.WRONG_STATE
 
 
-def test_r12_main_group_stays_able_to_decide(keyed: SimulatedCoordinator) -> None:
+def test_r12_main_or_recovery_group_smaller_than_the_required_approvals_is_refused(
+    keyed: SimulatedCoordinator,
+) -> None:
     """The policy asks for three approvals; two holders could not even change it again."""
     overwrite_policy(keyed, required_approvals=3)
     holders = [HolderChoice(each.node_id) for each in keyed.signers[:2]]
@@ -177,7 +183,7 @@ def test_r12_main_group_stays_able_to_decide(keyed: SimulatedCoordinator) -> Non
     assert keyed.request(keyed.new_group(type="SigningGroup", signers=pair), **wish).state
 
 
-def test_a01_nodes_of_another_organisation_do_not_exist(keyed: SimulatedCoordinator) -> None:
+def test_node_of_another_organisation_is_refused_like_an_unknown_node(keyed: SimulatedCoordinator) -> None:
     elsewhere = enrol("elsewhere", vaults.create_organisation(actor=SYSTEM, name="Globex"))
     own = HolderChoice(keyed.signers[0].node_id)
     errors = [

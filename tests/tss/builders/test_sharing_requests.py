@@ -26,7 +26,9 @@ from vaults.errors import ErrorCode
 from vaults.models import Group, Node
 
 
-def test_key_gen_from_key_group(keyed: SimulatedCoordinator) -> None:
+def test_key_gen_from_key_group_names_the_source_share_set_and_voters_of_both_groups(
+    keyed: SimulatedCoordinator,
+) -> None:
     (erin,) = keyed.join("Erin")
     target = keyed.new_group(type="SigningGroup", signers=[erin, keyed.signers[0]])
     request = keyed.request(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
@@ -53,7 +55,7 @@ def test_key_gen_from_key_group(keyed: SimulatedCoordinator) -> None:
     assert (request.approvals_needed, request.protocol_minimum) == (3, 3)
 
 
-def test_key_gen_from_key_group_to_a_new_recovery_group_is_started_by_its_holders(
+def test_key_gen_from_key_group_makes_a_new_recovery_group_valid(
     keyed: SimulatedCoordinator,
 ) -> None:
     group = keyed.new_group(3, "RecoveryGroup", signers=keyed.join("D", "E", "F", "G"))
@@ -73,7 +75,7 @@ def test_r21_named_source_holders_are_exactly_the_eligible_ones(keyed: Simulated
     assert "Holder B" not in voter_roles(request)
 
 
-def test_eligible_are_those_online_in_order_of_preference(keyed: SimulatedCoordinator) -> None:
+def test_eligible_dealers_are_the_online_holders_in_order_of_preference(keyed: SimulatedCoordinator) -> None:
     """The service's holder first, then who routinely signs, then by index."""
     a, b, c = keyed.signers
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
@@ -111,7 +113,7 @@ def test_eligible_are_those_online_in_order_of_preference(keyed: SimulatedCoordi
         ),
     ],
 )
-def test_r21_source_holders_that_are_not_exactly_t_members(
+def test_r21_named_source_nodes_must_be_exactly_t_holders_of_the_source_group(
     keyed: SimulatedCoordinator, named: Callable[[SimulatedCoordinator], list[str]], field: str
 ) -> None:
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
@@ -125,27 +127,29 @@ def test_r21_source_holders_that_are_not_exactly_t_members(
     assert (error.code, error.field) == (ErrorCode.INVALID, field)
 
 
-# A08: sources and targets that do not fit
+# Sources and targets that do not fit
 
 
-def test_a08_key_gen_with_a_source(coordinator: SimulatedCoordinator) -> None:
+def test_key_gen_with_a_source_group_is_refused(coordinator: SimulatedCoordinator) -> None:
     error = request_error(coordinator, source_group_id=str(coordinator.group.id))
     assert (error.code, error.field) == (ErrorCode.INVALID, "source_key_share_holder_group")
 
 
 @pytest.mark.parametrize("type", ["KeyGenFromKeyGroup", "Recovery"])
-def test_a08_without_a_source(keyed: SimulatedCoordinator, type: str) -> None:
+def test_sharing_or_recovery_without_a_source_group_is_refused(
+    keyed: SimulatedCoordinator, type: str
+) -> None:
     error = request_error(keyed, type=type)
     assert (error.code, error.field) == (ErrorCode.MISSING, "source_key_share_holder_group")
 
 
 @pytest.mark.parametrize("type", ["KeyGenFromKeyGroup", "Recovery"])
-def test_a08_source_is_the_target(keyed: SimulatedCoordinator, type: str) -> None:
+def test_source_group_that_equals_the_target_is_refused(keyed: SimulatedCoordinator, type: str) -> None:
     error = request_error(keyed, type=type, source_group_id=str(keyed.group.id))
     assert (error.code, error.field) == (ErrorCode.INVALID, SOURCE)
 
 
-def test_a08_source_of_another_vault(keyed: SimulatedCoordinator) -> None:
+def test_source_group_of_another_vault_is_not_found(keyed: SimulatedCoordinator) -> None:
     other = vaults.create_vault(
         actor=keyed.actor, organisation=keyed.organisation, name="Other", type="Org-Controlled"
     )
@@ -157,13 +161,15 @@ def test_a08_source_of_another_vault(keyed: SimulatedCoordinator) -> None:
     )
 
 
-def test_a08_recovery_into_a_signing_group(keyed: SimulatedCoordinator, recovery_group: Group) -> None:
+def test_recovery_into_a_signing_group_is_refused(keyed: SimulatedCoordinator, recovery_group: Group) -> None:
     target = keyed.new_group(type="SigningGroup")
     error = request_error(keyed, group=target, type="Recovery", source_group_id=str(recovery_group.id))
     assert (error.code, error.field) == (ErrorCode.INVALID, TARGET)
 
 
-def test_a08_source_of_the_wrong_role(keyed: SimulatedCoordinator, recovery_group: Group) -> None:
+def test_source_group_with_the_wrong_role_is_refused(
+    keyed: SimulatedCoordinator, recovery_group: Group
+) -> None:
     target = keyed.new_group(type="SigningGroup")
     ask = {"type": "KeyGenFromKeyGroup", "source_group_id": str(recovery_group.id)}
     error = request_error(keyed, group=target, **ask)
@@ -173,7 +179,7 @@ def test_a08_source_of_the_wrong_role(keyed: SimulatedCoordinator, recovery_grou
     assert (error.code, error.field) == (ErrorCode.INVALID, SOURCE)
 
 
-def test_a08_source_without_shares(coordinator: SimulatedCoordinator) -> None:
+def test_source_group_without_shares_is_refused(coordinator: SimulatedCoordinator) -> None:
     target = coordinator.new_group(type="SigningGroup")
     error = request_error(
         coordinator, group=target, type="KeyGenFromKeyGroup", source_group_id=str(coordinator.group.id)
@@ -181,24 +187,28 @@ def test_a08_source_without_shares(coordinator: SimulatedCoordinator) -> None:
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, SOURCE)
 
 
-def test_a08_main_group_as_target_of_key_gen_from_key_group(keyed: SimulatedCoordinator) -> None:
+def test_main_group_is_refused_as_the_target_of_key_gen_from_key_group(keyed: SimulatedCoordinator) -> None:
     target = keyed.new_group(type="MainGroup")
     error = request_error(keyed, group=target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     assert (error.code, error.field) == (ErrorCode.INVALID, TARGET)
 
 
-def test_a08_target_that_has_shares(keyed: SimulatedCoordinator, signing_group: Group) -> None:
+def test_target_group_that_already_has_shares_is_refused(
+    keyed: SimulatedCoordinator, signing_group: Group
+) -> None:
     ask = {"type": "KeyGenFromKeyGroup", "source_group_id": str(keyed.group.id)}
     error = request_error(keyed, group=signing_group, **ask)
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, TARGET)
 
 
-def test_key_gen_into_a_second_main_group(keyed: SimulatedCoordinator) -> None:
+def test_key_gen_into_a_second_main_group_is_refused(keyed: SimulatedCoordinator) -> None:
     error = request_error(keyed, group=keyed.new_group())
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, TARGET)
 
 
-def test_deleted_groups_are_unknown(keyed: SimulatedCoordinator, signing_group: Group) -> None:
+def test_request_for_a_deleted_group_returns_not_found(
+    keyed: SimulatedCoordinator, signing_group: Group
+) -> None:
     guarded_group_changes.delete_group(actor=keyed.actor, group=signing_group)
     assert request_error(keyed, group=signing_group, type="Refresh").code is ErrorCode.NOT_FOUND
 
@@ -231,12 +241,16 @@ def test_recovery_puts_the_replacement_in_the_lost_holders_place(
     assert set(keyed.group.holders.values_list("status", flat=True)) == {"Valid"}
 
 
-def test_recovery_without_anybody_to_replace(keyed: SimulatedCoordinator, recovery_group: Group) -> None:
+def test_recovery_without_a_holder_to_replace_is_refused(
+    keyed: SimulatedCoordinator, recovery_group: Group
+) -> None:
     error = request_error(keyed, type="Recovery", source_group_id=str(recovery_group.id))
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, TARGET)
 
 
-def test_r26_recovery_into_another_main_group(keyed: SimulatedCoordinator, recovery_group: Group) -> None:
+def test_r26_recovery_into_a_new_main_group_notifies_and_retires_the_old_one(
+    keyed: SimulatedCoordinator, recovery_group: Group
+) -> None:
     members = keyed.join("G", "H", "I")
     target = keyed.new_group(signers=members)
     old = active_set_hash(keyed.group)
@@ -253,7 +267,9 @@ def test_r26_recovery_into_another_main_group(keyed: SimulatedCoordinator, recov
     assert keyed.group.retired_at is not None
 
 
-def test_lost_holders_do_not_deal(keyed: SimulatedCoordinator, recovery_group: Group) -> None:
+def test_holder_that_is_being_replaced_is_not_an_eligible_dealer(
+    keyed: SimulatedCoordinator, recovery_group: Group
+) -> None:
     a, b, c = keyed.signers
     (spare,) = keyed.join("Spare")
     replace_holder(keyed, c, spare)

@@ -50,7 +50,7 @@ def refuse_retry(coordinator: SimulatedCoordinator, request: TssRequest) -> str:
     return caught.value.message
 
 
-def test_r21_whom_a_failed_attempt_blames() -> None:
+def test_r21_proven_faults_mark_a_node_guilty_and_accusations_only_unreliable() -> None:
     """Who accuses another may be the cheat. Where shares are made it is there again, whoever deals."""
     dealing, signing = (Ceremony(changes_shares=each, dealers=["a", "b"]) for each in (True, False))
     b, pair = frozenset("b"), frozenset({frozenset("ab")})
@@ -73,7 +73,7 @@ def test_r21_whom_a_failed_attempt_blames() -> None:
     assert BlameHistory(unreliable=b).with_failure(dealing, proven) == BlameHistory(guilty=b)
 
 
-def test_r21_silent_dealer_is_replaced_without_asking(
+def test_r21_silent_dealer_is_replaced_in_an_automatic_retry(
     keyed: SimulatedCoordinator, side_group: Group, settings: Settings
 ) -> None:
     ceremony = keyed.started(side_group, **from_main(keyed))
@@ -120,7 +120,7 @@ def test_r21_guilty_dealer_is_left_out_before_a_silent_one(
     assert keyed.finish(fourth).state == "Succeeded"
 
 
-def test_r30_who_cannot_deal_receives_in_the_next_attempt(keyed: SimulatedCoordinator) -> None:
+def test_r30_quarantined_dealer_is_not_a_dealer_in_the_next_attempt(keyed: SimulatedCoordinator) -> None:
     ceremony = keyed.started(type="Refresh")
     behind = keyed.signer(ceremony.dealers[0])
     submit_refusal(behind, ceremony.request, "quarantined")
@@ -129,7 +129,7 @@ def test_r30_who_cannot_deal_receives_in_the_next_attempt(keyed: SimulatedCoordi
     assert behind.node_id not in keyed.start(request).dealers
 
 
-def test_silent_receiver_waits_for_people(
+def test_silent_receiver_fails_the_request_until_it_is_retried_manually(
     keyed: SimulatedCoordinator, side_group: Group, settings: Settings
 ) -> None:
     """No other node can replace a holder of the new group."""
@@ -144,7 +144,9 @@ def test_silent_receiver_waits_for_people(
     assert keyed.finish(second).state == "Succeeded"
 
 
-def test_guilty_receiver_cannot_be_retried(keyed: SimulatedCoordinator, side_group: Group) -> None:
+def test_request_cannot_be_retried_after_a_receiver_equivocates(
+    keyed: SimulatedCoordinator, side_group: Group
+) -> None:
     ceremony = keyed.started(side_group, **from_main(keyed))
     desk = keyed.others[0]
     desk.send(ceremony, 0, b"one")
@@ -156,7 +158,7 @@ def test_guilty_receiver_cannot_be_retried(keyed: SimulatedCoordinator, side_gro
 
 
 @pytest.mark.slow
-def test_dealer_without_a_stand_in_is_not_replaced(
+def test_silent_dealer_is_kept_if_no_other_holder_has_approved(
     coordinator: SimulatedCoordinator, settings: Settings
 ) -> None:
     """Exactly t holders approved: there is nobody else to deal."""
@@ -175,7 +177,9 @@ def test_dealer_without_a_stand_in_is_not_replaced(
     assert silent in coordinator.start(reload_request(request)).dealers
 
 
-def test_word_of_a_leaver_proves_nothing(keyed: SimulatedCoordinator, side_group: Group) -> None:
+def test_blame_in_an_abort_is_unproven_and_leaves_the_request_retryable(
+    keyed: SimulatedCoordinator, side_group: Group
+) -> None:
     """A receiver blames another one: a retry is for people to decide, and it is possible."""
     ceremony = keyed.started(side_group, **from_main(keyed))
     desk, server = keyed.others
@@ -186,7 +190,7 @@ def test_word_of_a_leaver_proves_nothing(keyed: SimulatedCoordinator, side_group
 
 
 @pytest.mark.slow
-def test_r20_attempts_run_out(coordinator: SimulatedCoordinator) -> None:
+def test_r20_request_cannot_be_retried_after_five_failed_attempts(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.approved()
     for attempt in range(1, 6):
         ceremony = coordinator.start(reload_request(request))
@@ -208,7 +212,7 @@ def test_expired_request_is_not_retryable(coordinator: SimulatedCoordinator) -> 
 
 
 @pytest.mark.slow
-def test_n22_ceremonies_of_one_vault_take_turns_and_of_two_vaults_run_at_once(
+def test_ceremonies_of_one_vault_take_turns_and_of_two_vaults_run_at_once(
     coordinator: SimulatedCoordinator,
 ) -> None:
     coordinator.succeeded()
@@ -229,7 +233,7 @@ def test_n22_ceremonies_of_one_vault_take_turns_and_of_two_vaults_run_at_once(
 
 
 @pytest.mark.slow
-def test_n22_request_that_waited_for_its_turn_runs_when_the_other_one_fails(
+def test_request_that_waited_for_its_turn_runs_when_the_other_one_fails(
     coordinator: SimulatedCoordinator,
 ) -> None:
     coordinator.succeeded()
@@ -242,7 +246,7 @@ def test_n22_request_that_waited_for_its_turn_runs_when_the_other_one_fails(
     assert coordinator.finish(coordinator.start(waiting)).state == "Succeeded"
 
 
-def test_n05_message_of_an_earlier_attempt_is_refused(coordinator: SimulatedCoordinator) -> None:
+def test_message_of_an_earlier_attempt_is_refused(coordinator: SimulatedCoordinator) -> None:
     alice = coordinator.signers[0]
     first = coordinator.started()
     alice.begin(first)

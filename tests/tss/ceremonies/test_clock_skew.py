@@ -26,7 +26,7 @@ def _reset_clock_jump(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(db_clock, "_last_jump", None)
 
 
-def test_silence_while_the_clock_was_set_is_none(
+def test_a_clock_jump_does_not_time_out_a_running_ceremony(
     coordinator: SimulatedCoordinator, settings: Settings
 ) -> None:
     ceremony = coordinator.started()
@@ -48,7 +48,7 @@ def test_silence_while_the_clock_was_set_is_none(
 
 
 @pytest.mark.parametrize("error", [HOUR, -HOUR])
-def test_a_machine_whose_clock_is_wrong(
+def test_leases_and_deadlines_ignore_a_wrong_local_clock(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch, error: timedelta
 ) -> None:
     """Its web process rings, and its worker judges."""

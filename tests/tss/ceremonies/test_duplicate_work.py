@@ -1,4 +1,4 @@
-"""Work that runs twice, concurrently, too late or partially has one effect (T01, T03, T04, T05).
+"""Work that runs twice, concurrently, too late or partially has one effect.
 
 The tests use separate connections, so that one writer does not see the other's uncommitted changes.
 """
@@ -56,7 +56,7 @@ def transitions(request: TssRequest, state: str) -> int:
     return RequestEvent.objects.filter(request=request, kind="transition", state=state).count()
 
 
-def test_t03_start_task_twice_at_once(coordinator: SimulatedCoordinator) -> None:
+def test_two_concurrent_start_tasks_start_one_ceremony(coordinator: SimulatedCoordinator) -> None:
     for _ in range(TIMES):
         request = coordinator.approved(coordinator.new_group())
         job = open_job(JobKind.START_CEREMONY)
@@ -68,7 +68,7 @@ def test_t03_start_task_twice_at_once(coordinator: SimulatedCoordinator) -> None
 
 
 @pytest.mark.usefixtures("keyed")
-def test_t03_drive_task_twice_at_once(coordinator: SimulatedCoordinator) -> None:
+def test_two_concurrent_drive_tasks_complete_the_request_once(coordinator: SimulatedCoordinator) -> None:
     for epoch in range(2, 2 + TIMES // 2):
         ceremony = coordinator.started(type="Refresh")
         coordinator.run(ceremony)
@@ -81,7 +81,9 @@ def test_t03_drive_task_twice_at_once(coordinator: SimulatedCoordinator) -> None
 
 
 @pytest.mark.usefixtures("keyed")
-def test_t03_sweep_task_twice_at_once(coordinator: SimulatedCoordinator) -> None:
+def test_two_concurrent_sweeps_expire_a_request_and_schedule_a_refresh_once(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """It expires, and asks for the Refresh that is due, once."""
     for number in range(1, 1 + TIMES):
         late = coordinator.request(coordinator.new_group(type="SigningGroup"), **from_main(coordinator))
@@ -97,7 +99,9 @@ def test_t03_sweep_task_twice_at_once(coordinator: SimulatedCoordinator) -> None
         TssRequest.objects.filter(type="Refresh").update(state="Cancelled")
 
 
-def test_t03_prune_task_twice_at_once(coordinator: SimulatedCoordinator) -> None:
+def test_two_concurrent_prune_tasks_delete_old_messages_without_error(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     coordinator.play(ceremony, rounds=1)
     coordinator.signers[0].abort(ceremony, 1, code="operator", message="stopped")
@@ -109,7 +113,7 @@ def test_t03_prune_task_twice_at_once(coordinator: SimulatedCoordinator) -> None
 
 
 @pytest.mark.parametrize("kind", list(JobKind))
-def test_t04_message_that_comes_again_while_its_task_works(
+def test_task_that_is_redelivered_while_it_runs_does_nothing(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch, kind: JobKind
 ) -> None:
     """The visibility timeout is shorter than the task: the broker gives the message to another worker."""
@@ -131,7 +135,7 @@ def test_t04_message_that_comes_again_while_its_task_works(
     assert_records_agree(request)
 
 
-def test_t04_worker_that_slept_past_its_turn_leaves_nothing(
+def test_worker_whose_lease_expired_does_not_repeat_the_transition(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its successor has done the work before it wakes in the middle of the step."""
@@ -178,7 +182,7 @@ def killed(*_: Any, **__: Any) -> None:
         (JobKind.DRIVE_CEREMONY, job_queue.JobLease, "finish"),
     ],
 )
-def test_t01_worker_killed_within_a_step(
+def test_step_of_a_killed_worker_is_completed_once_by_the_next_worker(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch, kind: JobKind, module: Any, name: str
 ) -> None:
     """Its turn runs out, and the next worker ends what it began: once."""
@@ -208,7 +212,7 @@ def test_t01_worker_killed_within_a_step(
 
 @pytest.mark.usefixtures("keyed")
 @pytest.mark.parametrize(("module", "name"), [(startup, "transition"), (publish, "recheck_requests")])
-def test_t05_connection_cut_within_a_step(
+def test_step_is_rolled_back_and_retried_if_its_connection_drops(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch, module: Any, name: str
 ) -> None:
     """Postgres ends the worker's session in the middle of its transaction: nothing of it stays."""
@@ -237,7 +241,7 @@ def test_t05_connection_cut_within_a_step(
 
 
 @pytest.mark.parametrize("kind", list(JobKind))
-def test_t05_connection_cut_after_commit_was_sent(
+def test_step_is_not_repeated_if_its_connection_drops_after_the_commit(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch, kind: JobKind
 ) -> None:
     """The worker sees an error, and yet the step is done: doing it again changes nothing."""
@@ -264,7 +268,7 @@ def test_t05_connection_cut_after_commit_was_sent(
     assert_records_agree(request)
 
 
-def test_t01_web_process_killed_between_last_message_and_bell(
+def test_sweeper_completes_a_ceremony_whose_final_wakeup_was_lost(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The sweeper finds the job: losing the bell costs time only."""
@@ -280,7 +284,7 @@ def test_t01_web_process_killed_between_last_message_and_bell(
 
 
 @pytest.mark.usefixtures("keyed")
-def test_last_prepared_against_the_deadline(
+def test_ceremony_stalls_if_the_last_holder_prepares_just_at_the_deadline(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The round is completed while the failure is being decided: it stalls, for somebody may activate now."""

@@ -52,7 +52,7 @@ def fresh(request: TssRequest) -> TssRequest:
 
 @pytest.mark.many
 @pytest.mark.parametrize("scheme", ["ed25519", "ed25519-cobo", "bip340", "ecdsa"])
-def test_who_signs_calls_once_less(push_network: PushNetwork, scheme: str) -> None:
+def test_an_early_start_saves_each_signer_the_first_round(push_network: PushNetwork, scheme: str) -> None:
     ids = [node.identity.node_id for node in push_network.coordinator.nodes.values()]
     # Of ECDSA only where it is certain who signs.
     chosen = ids[1:] if scheme == "ecdsa" else []
@@ -74,14 +74,14 @@ def test_who_signs_calls_once_less(push_network: PushNetwork, scheme: str) -> No
     assert [node.signing._early for node in push_network.coordinator.nodes.values()] == [{}] * 3
 
 
-def test_nobody_draws_for_ecdsa_in_vain(push_network: PushNetwork) -> None:
+def test_ecdsa_does_not_start_early_without_named_signers(push_network: PushNetwork) -> None:
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment", "ecdsa"))
     push_network.deliver()
     assert fresh(request).state == "Succeeded"
     assert not ceremony(request).early
 
 
-def test_any_two_that_approve_first_have_begun(push_network: PushNetwork) -> None:
+def test_the_first_two_holders_to_approve_sign_with_an_early_start(push_network: PushNetwork) -> None:
     for names in (("Alice", "Bob"), ("Alice", "Carol"), ("Carol", "Bob")):
         request = push_network.coordinator.ask("Sign", batch=text_batch(f"payment of {names}"))
         deliver_once(push_network, *names)
@@ -92,7 +92,7 @@ def test_any_two_that_approve_first_have_begun(push_network: PushNetwork) -> Non
         assert fresh(request).state == "Succeeded"
 
 
-def test_a_person_who_approves_later_begins_as_ever(push_network: PushNetwork) -> None:
+def test_a_manual_approval_leads_to_a_normal_start(push_network: PushNetwork) -> None:
     for name in ("Bob", "Carol"):
         (push_network.coordinator.folder / name / "policy.toml").write_text(ASK_POLICY)
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
@@ -110,7 +110,9 @@ def test_a_person_who_approves_later_begins_as_ever(push_network: PushNetwork) -
     assert set(Approval.objects.values_list("early", flat=True)) == {""}
 
 
-def test_what_waited_too_long_is_not_used(push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_expired_early_messages_are_not_used(
+    push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(early_round, "_MAX_AGE", timedelta(0))
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     push_network.deliver()
@@ -118,7 +120,9 @@ def test_what_waited_too_long_is_not_used(push_network: PushNetwork, monkeypatch
     assert not ceremony(request).early
 
 
-def test_r23_a_node_that_restarts_costs_an_attempt(push_network: PushNetwork) -> None:
+def test_r23_a_node_restart_fails_the_early_attempt_and_the_next_attempt_succeeds(
+    push_network: PushNetwork,
+) -> None:
     """It has no nonces any more, and draws no others for the same session."""
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice")
@@ -133,7 +137,7 @@ def test_r23_a_node_that_restarts_costs_an_attempt(push_network: PushNetwork) ->
     assert [(each.state, each.early, each.attempt) for each in others] == [("succeeded", False, 2)]
 
 
-def test_r13_what_comes_with_a_withdrawal_begins_nothing(
+def test_r13_early_messages_sent_with_a_withdrawal_do_not_make_the_node_a_signer(
     push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
@@ -181,7 +185,7 @@ def duplicate_messages(texts: list[str]) -> list[str]:
     [drop_messages, break_base64, append_nul, flip_last_bit, exceed_size, duplicate_messages],
     ids=lambda each: each.__name__,
 )
-def test_r22_what_the_mailbox_would_refuse_begins_nothing(
+def test_r22_invalid_early_messages_lead_to_a_normal_start(
     push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch, change: Callable[[list[str]], list[str]]
 ) -> None:
     # What comes with the first approval has to wait in the database.
@@ -239,7 +243,7 @@ def test_r13_a_prepared_session_does_not_begin_without_the_others_approvals(
     assert refusal_of_start(push_network, "Alice", event) == "missing_approval"
 
 
-def test_r13_a_prepared_session_hears_nothing_before_it_begins(push_network: PushNetwork) -> None:
+def test_r13_a_prepared_session_ignores_messages_before_its_start_order(push_network: PushNetwork) -> None:
     push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
     alice = push_network.coordinator.nodes["Alice"]
@@ -248,7 +252,7 @@ def test_r13_a_prepared_session_hears_nothing_before_it_begins(push_network: Pus
     assert alice.signing.rounds() == {}
 
 
-def test_r13_who_took_its_approval_back_does_not_begin(push_network: PushNetwork) -> None:
+def test_r13_a_node_that_withdrew_its_approval_refuses_the_early_start(push_network: PushNetwork) -> None:
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
     alice = push_network.coordinator.nodes["Alice"]
@@ -258,7 +262,7 @@ def test_r13_who_took_its_approval_back_does_not_begin(push_network: PushNetwork
     assert refusal_of_start(push_network, "Alice", pending_start(push_network, "Alice")) == "withdrawn"
 
 
-def test_n19_a_prepared_session_signs_nothing_else(push_network: PushNetwork) -> None:
+def test_a_prepared_session_sends_nothing_for_an_altered_intent(push_network: PushNetwork) -> None:
     """The session id follows from the messages; with the right one the request is another."""
     push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     deliver_once(push_network, "Alice", "Bob")
@@ -270,7 +274,7 @@ def test_n19_a_prepared_session_signs_nothing_else(push_network: PushNetwork) ->
 
 
 @pytest.mark.parametrize("attempt", [EARLY, 1])
-def test_65_r20_of_the_prepared_sessions_of_a_request_one_begins(
+def test_r20_only_one_prepared_session_of_a_request_can_start(
     push_network: PushNetwork, attempt: int
 ) -> None:
     """Neither another prepared one, nor the first attempt beside it."""
@@ -296,7 +300,7 @@ def test_65_r20_of_the_prepared_sessions_of_a_request_one_begins(
     assert len(alice.signing.rounds()) == 1
 
 
-def test_60_r20_r23_no_session_has_two_first_messages_of_a_node(push_network: PushNetwork) -> None:
+def test_r20_r23_no_session_has_two_first_messages_of_a_node(push_network: PushNetwork) -> None:
     """Whatever it is shown again, before and after a restart."""
     request = push_network.coordinator.ask("Sign", batch=text_batch("payment"))
     alice = push_network.coordinator.nodes["Alice"]
@@ -324,7 +328,7 @@ def test_60_r20_r23_no_session_has_two_first_messages_of_a_node(push_network: Pu
     assert fresh(request).state in ("Running", "Failed")
 
 
-def test_r24_what_never_begins_takes_no_room_and_is_forgotten(
+def test_r24_unused_prepared_sessions_are_limited_block_no_ceremony_and_expire(
     push_network: PushNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(node_signing, "_MAX_EARLY", 2)
@@ -353,6 +357,6 @@ def test_r24_what_never_begins_takes_no_room_and_is_forgotten(
     assert alice.signing._early == {}
 
 
-def test_r19_an_export_gives_nothing_out_ahead() -> None:
+def test_r19_the_export_protocol_has_no_early_round() -> None:
     """Its first message is the share."""
     assert not node_signing.SCHEMES["export/1"].early

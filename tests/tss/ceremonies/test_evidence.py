@@ -1,4 +1,4 @@
-"""Evidence from nodes is stored if it proves misbehaviour, and rejected otherwise (R22, N02, N03)."""
+"""Evidence from nodes is stored if it proves misbehaviour, and rejected otherwise (R22)."""
 
 from typing import Any
 
@@ -32,7 +32,7 @@ def evidence_refusal(signer: SimulatedSigner, value: dict[str, str]) -> str:
 
 
 @pytest.mark.parametrize("round", range(4))
-def test_n03_two_messages_of_one_sender_for_one_slot(
+def test_two_messages_of_one_sender_for_one_slot_are_stored_once_as_evidence(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, round: int
 ) -> None:
     """The reporter was shown one, another node the other; the mailbox has never seen both."""
@@ -49,7 +49,7 @@ def test_n03_two_messages_of_one_sender_for_one_slot(
 
 
 @pytest.mark.parametrize("round", range(1, 4))
-def test_n03_two_participants_heard_different_rounds(
+def test_different_echoes_of_two_participants_are_stored_as_split_view_evidence(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, round: int
 ) -> None:
     alice, bob, carol = coordinator.signers
@@ -59,7 +59,7 @@ def test_n03_two_participants_heard_different_rounds(
     assert Evidence.objects.get().kind == "split_view"
 
 
-def test_n02_participant_that_was_shown_another_roster_or_digest(
+def test_message_signed_for_an_unknown_session_is_accepted_as_split_view_evidence(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     """Its message is of a session that was never opened here, and signed with its own key."""
@@ -70,7 +70,7 @@ def test_n02_participant_that_was_shown_another_roster_or_digest(
     assert Evidence.objects.get().sender == 1
 
 
-def test_n05_message_of_another_ceremony_is_no_evidence(
+def test_message_of_another_ceremony_is_refused_as_evidence(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     alice, bob, _ = coordinator.signers
@@ -80,7 +80,7 @@ def test_n05_message_of_another_ceremony_is_no_evidence(
     assert evidence_refusal(alice, evidence_item(second, "split_view", own, replayed)) == "no_evidence"
 
 
-def test_what_an_honest_sender_can_have_signed_is_no_evidence(
+def test_messages_that_an_honest_sender_could_have_signed_are_refused_as_evidence(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     alice, bob, carol = coordinator.signers
@@ -110,14 +110,16 @@ def test_what_an_honest_sender_can_have_signed_is_no_evidence(
     assert current_rows().filter(act="denied").count() == 1
 
 
-def test_only_participants_report(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_evidence_from_a_node_outside_the_ceremony_is_refused(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     [outsider] = coordinator.join("Outsider")
     bob = coordinator.signers[1]
     pair = bob.envelope(ceremony, 0, b"one"), bob.envelope(ceremony, 0, b"two")
     assert evidence_refusal(outsider, evidence_item(ceremony, "equivocation", *pair)) == "unknown_session"
 
 
-def test_malformed_evidence(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_malformed_evidence_is_refused(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     alice = coordinator.signers[0]
     good = alice.envelope(ceremony, 0, b"one")
     with pytest.raises(WireError):
@@ -132,7 +134,9 @@ def test_malformed_evidence(coordinator: SimulatedCoordinator, ceremony: Ceremon
         )
 
 
-def test_evidence_after_the_end_is_kept_too(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_evidence_is_stored_even_after_the_ceremony_has_failed(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     alice, bob, _ = coordinator.signers
     alice.abort(ceremony, 0, code="equivocation", message="two messages")
     pair = bob.envelope(ceremony, 0, b"one"), bob.envelope(ceremony, 0, b"two")
@@ -141,7 +145,7 @@ def test_evidence_after_the_end_is_kept_too(coordinator: SimulatedCoordinator, c
     assert Evidence.objects.count() == 1
 
 
-def test_n03_rounds_that_the_protocol_does_not_have_fill_no_table(
+def test_evidence_for_a_round_outside_the_protocol_is_refused(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     """Anybody can sign two messages of its own for each round that an envelope can name."""

@@ -30,7 +30,9 @@ from wire.codec.fields import WireError
 pytestmark = pytest.mark.embedded
 
 
-def test_key_gen_from_request_to_root_keys(coordinator: SimulatedCoordinator) -> None:
+def test_successful_key_gen_stores_the_root_keys_and_makes_the_group_valid(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     assert reload_request(ceremony.request).state == "Running"
     coordinator.run(ceremony)
@@ -60,7 +62,7 @@ def test_key_gen_from_request_to_root_keys(coordinator: SimulatedCoordinator) ->
     assert audit.verify() is None
 
 
-def test_session_id_follows_from_the_rows(coordinator: SimulatedCoordinator) -> None:
+def test_session_id_is_derived_from_the_stored_request_and_attempt(coordinator: SimulatedCoordinator) -> None:
     ceremony = coordinator.started()
     context = get_dealing_context(Ceremony.objects.get())
     assert context.session_id().hex() == ceremony.session_id
@@ -69,7 +71,9 @@ def test_session_id_follows_from_the_rows(coordinator: SimulatedCoordinator) -> 
 
 
 @pytest.mark.slow
-def test_vault_that_has_a_root_key_meanwhile(coordinator: SimulatedCoordinator) -> None:
+def test_key_gen_fails_if_the_vault_got_a_root_key_from_another_request(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     coordinator.run(ceremony)
     RootKey.objects.create(vault=coordinator.vault, curve="ED25519", root_extended_public_key="other")
@@ -83,7 +87,7 @@ def test_vault_that_has_a_root_key_meanwhile(coordinator: SimulatedCoordinator) 
 
 
 class BadDealer(SimulatedSigner):
-    """Deals one share that its recipient cannot open (test 23)."""
+    """Deals one share that its recipient cannot open."""
 
     def envelope(self, ceremony: Ceremony, round: int, body: bytes, **changes: object) -> bytes:
         if round == 1:
@@ -134,7 +138,7 @@ def test_r22_a_complaint_that_came_early_is_judged_when_its_round_is_complete(
     assert Ceremony.objects.get(pk=ceremony.pk).state == "failed"
 
 
-def test_provable_blame_counts_more_than_the_leavers_word(coordinator: SimulatedCoordinator) -> None:
+def test_a_proven_violation_overrides_the_blame_in_an_abort(coordinator: SimulatedCoordinator) -> None:
     alice, victim, bad = coordinator.signers
     ceremony = coordinator.started()
     for signer in (alice, victim):
@@ -163,7 +167,7 @@ def test_silent_holders_are_named_after_the_round_timeout(
     assert stored.failed_node_ids == [signer.node_id for signer in coordinator.signers[1:]]
 
 
-def test_proof_counts_more_than_silence(coordinator: SimulatedCoordinator) -> None:
+def test_a_proven_violator_is_blamed_instead_of_a_silent_holder(coordinator: SimulatedCoordinator) -> None:
     alice, bob, _ = coordinator.signers
     ceremony = coordinator.started()
     alice.begin(ceremony)
@@ -191,7 +195,9 @@ def test_r25_the_certificate_is_made_from_the_messages(coordinator: SimulatedCoo
 
 
 @pytest.mark.slow
-def test_r25_messages_that_somebody_altered_make_no_key(coordinator: SimulatedCoordinator) -> None:
+def test_r25_altered_stored_messages_fail_the_request_and_create_no_key(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     coordinator.run(ceremony)
     row = Message.objects.filter(round=3).earliest("sender")
@@ -206,7 +212,9 @@ def test_r25_messages_that_somebody_altered_make_no_key(coordinator: SimulatedCo
 
 
 @pytest.mark.slow
-def test_r25_nobody_can_fail_a_ceremony_whose_messages_are_in(coordinator: SimulatedCoordinator) -> None:
+def test_r25_an_abort_refusal_or_deadline_cannot_fail_a_ceremony_with_all_its_messages(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     coordinator.run(ceremony)
     coordinator.signers[2].abort(ceremony, 3, code="operator", message="too late")
@@ -221,7 +229,9 @@ def test_r25_nobody_can_fail_a_ceremony_whose_messages_are_in(coordinator: Simul
     assert reload_request(ceremony.request).state == "Succeeded"
 
 
-def test_r15_deadline_ends_a_ceremony_that_still_moves(coordinator: SimulatedCoordinator) -> None:
+def test_r15_deadline_ends_a_ceremony_even_if_it_is_making_progress(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     Ceremony.objects.update(deadline=ceremony.started_at)
     coordinator.signers[0].begin(ceremony)
@@ -231,7 +241,9 @@ def test_r15_deadline_ends_a_ceremony_that_still_moves(coordinator: SimulatedCoo
     )
 
 
-def test_spoilt_rows_end_the_request_at_the_deadline(coordinator: SimulatedCoordinator) -> None:
+def test_corrupt_manifest_fails_the_request_at_the_deadline_after_retries(
+    coordinator: SimulatedCoordinator,
+) -> None:
     ceremony = coordinator.started()
     TssRequest.objects.update(manifest="{}")
     Ceremony.objects.update(deadline=ceremony.started_at)
@@ -246,7 +258,7 @@ def test_spoilt_rows_end_the_request_at_the_deadline(coordinator: SimulatedCoord
     assert stored.state_reason.startswith("the coordinator had an internal error")
 
 
-def test_spoilt_request_still_expires(coordinator: SimulatedCoordinator) -> None:
+def test_request_with_a_corrupt_manifest_still_expires(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.approved()
     TssRequest.objects.update(manifest="{}", expires_at=request.created_at)
     run_job(JobKind.START_CEREMONY, request.id)
@@ -254,7 +266,7 @@ def test_spoilt_request_still_expires(coordinator: SimulatedCoordinator) -> None
 
 
 @pytest.mark.slow
-def test_r24_one_ceremony_of_a_vault_at_a_time(
+def test_r24_second_key_gen_of_a_vault_waits_until_the_first_has_ended(
     coordinator: SimulatedCoordinator, django_capture_on_commit_callbacks: Any
 ) -> None:
     second_group = coordinator.new_group()
@@ -286,7 +298,9 @@ def test_request_whose_intent_no_longer_holds_is_unsatisfiable(coordinator: Simu
 
 
 @pytest.mark.slow
-def test_new_request_after_a_failure(coordinator: SimulatedCoordinator) -> None:
+def test_new_request_after_a_failed_key_gen_succeeds_with_a_new_session(
+    coordinator: SimulatedCoordinator,
+) -> None:
     first = coordinator.started()
     coordinator.signers[0].abort(first, 0, code="restarted", message="the node was restarted")
     second = coordinator.started()
@@ -299,7 +313,9 @@ def test_new_request_after_a_failure(coordinator: SimulatedCoordinator) -> None:
 
 
 @pytest.mark.slow
-def test_machine_restored_between_rounds_goes_on(coordinator: SimulatedCoordinator) -> None:
+def test_state_machine_restored_between_rounds_reaches_the_certificate(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """R23: the same bytes again; the mailbox takes them as the same message."""
     ceremony = coordinator.started()
     for signer in coordinator.signers:

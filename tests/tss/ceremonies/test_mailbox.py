@@ -1,9 +1,4 @@
-"""The mailbox stores only messages that their sender signed, and only one per slot (R22).
-
-The numbers in the test names are attacks from docs/development/testing.md: 1 wrong signature, 2 signer
-not in the roster, 3 altered header, 6 replay, 7 replay from elsewhere, 8 reflection, 9 not a member, 10 two
-messages in one slot, 11 reordering and duplicates, 14 oversize, 15 non-canonical encoding.
-"""
+"""The mailbox stores only messages that their sender signed, and only one per slot (R22)."""
 
 from typing import Any
 
@@ -46,7 +41,9 @@ def altered(data: bytes, **changes: Any) -> bytes:
     return replace(Envelope.parse(data), **changes).encode()
 
 
-def test_1_wrong_signature(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_message_with_a_wrong_signature_is_refused(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     alice = coordinator.signers[0]
     mallory = SimulatedSigner("Mallory", index=1)
     assert envelope_refusal(alice, mallory.envelope(ceremony, 0, b"hello")) == "bad_signature"
@@ -56,13 +53,17 @@ def test_1_wrong_signature(coordinator: SimulatedCoordinator, ceremony: Ceremony
     )
 
 
-def test_2_9_signer_outside_the_roster(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_message_from_a_node_outside_the_roster_is_refused(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     outsider = SimulatedSigner("Outsider", index=1)
     outsider.enrol(coordinator.organisation)
     assert envelope_refusal(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
 
 
-def test_3_altered_header_field(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_message_with_an_altered_header_field_is_refused(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     alice = coordinator.signers[0]
     data = alice.envelope(ceremony, 0, b"hello")
     assert envelope_refusal(alice, altered(data, type=ABORT)) == "bad_signature"
@@ -73,7 +74,7 @@ def test_3_altered_header_field(coordinator: SimulatedCoordinator, ceremony: Cer
     assert envelope_refusal(alice, altered(data, session_id=bytes(32))) == "unknown_session"
 
 
-def test_6_11_repeat_is_idempotent(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_repeated_message_is_stored_once(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     for _ in range(3):
         for signer in coordinator.signers:
             signer.send(ceremony, 0, b"hello")
@@ -82,7 +83,7 @@ def test_6_11_repeat_is_idempotent(coordinator: SimulatedCoordinator, ceremony: 
     assert not Evidence.objects.exists()
 
 
-def test_6_second_signature_of_the_same_content_is_no_evidence(
+def test_same_content_with_another_valid_signature_is_not_equivocation(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     """Ed25519 signing is deterministic by convention only: the content counts, not the signature."""
@@ -109,7 +110,9 @@ def test_6_second_signature_of_the_same_content_is_no_evidence(
     assert not Evidence.objects.exists()
 
 
-def test_7_message_of_another_session(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_message_for_a_closed_or_unknown_session_is_refused(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     alice = coordinator.signers[0]
     old = alice.envelope(ceremony, 0, b"hello")
     Ceremony.objects.update(state="failed")
@@ -120,7 +123,7 @@ def test_7_message_of_another_session(coordinator: SimulatedCoordinator, ceremon
     )
 
 
-def test_7_message_of_another_protocol_or_round(
+def test_message_with_a_wrong_protocol_round_or_recipient_is_refused(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     alice = coordinator.signers[0]
@@ -131,7 +134,7 @@ def test_7_message_of_another_protocol_or_round(
     assert envelope_refusal(alice, alice.envelope(ceremony, 0, b"x", recipient=2)) == "wrong_recipient"
 
 
-def test_n04_message_of_another_sender_is_dropped_and_put_down_to_who_handed_it_in(
+def test_message_of_another_sender_is_refused_and_audited_against_the_submitter(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     alice, bob = coordinator.signers[:2]
@@ -145,14 +148,14 @@ def test_n04_message_of_another_sender_is_dropped_and_put_down_to_who_handed_it_
     alice.send(ceremony, 0, b"hello")
 
 
-def test_8_reflected_message(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_reflected_message_is_refused(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     """A node submits another node's message, and a message that is addressed to its own sender."""
     alice, bob = coordinator.signers[:2]
     assert envelope_refusal(bob, alice.envelope(ceremony, 0, b"hello")) == "foreign_sender"
     assert envelope_refusal(alice, alice.envelope(ceremony, 0, b"hello", recipient=1)) == "malformed"
 
 
-def test_10_two_messages_in_one_slot_blame_the_sender(
+def test_two_messages_in_one_slot_blame_the_sender(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     bob = coordinator.signers[1]
@@ -173,7 +176,7 @@ def test_10_two_messages_in_one_slot_blame_the_sender(
     assert Envelope.parse(bytes(Message.objects.get().envelope)).body == b"for Alice"
 
 
-def test_10_two_messages_for_one_slot_in_one_call(
+def test_two_messages_for_one_slot_in_one_submission_blame_the_sender(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     bob = coordinator.signers[1]
@@ -184,7 +187,7 @@ def test_10_two_messages_for_one_slot_in_one_call(
     assert reload_request(ceremony.request).failed_node_ids == [bob.node_id]
 
 
-def test_10_a_large_message_also_fills_its_slot_once_and_only_while_the_ceremony_is_open(
+def test_a_large_message_also_fills_its_slot_once_and_only_while_the_ceremony_is_open(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     """Large messages reach Postgres in binary, in a round trip of their own."""
@@ -199,20 +202,22 @@ def test_10_a_large_message_also_fills_its_slot_once_and_only_while_the_ceremony
     assert envelope_refusal(alice, alice.envelope(ceremony, 1, body)) == "closed"
 
 
-def test_11_order_of_arrival_does_not_matter(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_order_of_arrival_does_not_matter(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     for signer in reversed(coordinator.signers):
         assert Ceremony.objects.get().round == 0
         signer.send(ceremony, 0, b"hello")
     assert Ceremony.objects.get().round == 1
 
 
-def test_14_oversize(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_oversized_message_is_refused(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     alice = coordinator.signers[0]
     alice.send(ceremony, 0, bytes(MAX_BODY))
     assert envelope_refusal(alice, bytes(MAX_ENVELOPE + 1)) == "too_large"
 
 
-def test_15_anything_but_the_one_encoding(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_message_with_a_noncanonical_encoding_is_refused(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     alice = coordinator.signers[0]
     data = alice.envelope(ceremony, 0, b"hello")
     assert envelope_refusal(alice, b"") == "malformed"
@@ -222,7 +227,7 @@ def test_15_anything_but_the_one_encoding(coordinator: SimulatedCoordinator, cer
     assert envelope_refusal(alice, data[:1] + b"\x07" + data[2:]) == "unknown_type"
 
 
-def test_roster_is_the_manifest_and_not_the_rows(
+def test_node_in_the_holder_rows_but_not_in_the_manifest_is_refused(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     """A node put into the group's rows behind the manifest's back stays outside."""
@@ -232,7 +237,7 @@ def test_roster_is_the_manifest_and_not_the_rows(
     assert envelope_refusal(outsider, outsider.envelope(ceremony, 0, b"hello")) == "unknown_session"
 
 
-def test_abort_ends_the_ceremony_in_the_leavers_words(
+def test_abort_fails_the_request_with_the_reason_and_blame_of_its_sender(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     """Only who signs can name nobody for an echo, or prove two announcements."""
@@ -247,7 +252,9 @@ def test_abort_ends_the_ceremony_in_the_leavers_words(
     )
 
 
-def test_abort_that_blames_nobody(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_abort_without_blame_fails_the_request_and_lists_no_failed_node(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     coordinator.signers[0].abort(ceremony, 0, code="restarted", message="the node was restarted")
     stored = reload_request(ceremony.request)
     assert (stored.state, stored.failed_node_ids) == ("Failed", [])
@@ -258,7 +265,7 @@ def test_abort_that_blames_nobody(coordinator: SimulatedCoordinator, ceremony: C
 
 
 @pytest.mark.slow
-def test_t01_abort_whose_consequence_was_lost(
+def test_abort_stored_before_a_crash_still_fails_the_request(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """If the coordinator dies after storing an abort, a resubmission or the driver fails the request."""
@@ -282,7 +289,7 @@ def test_t01_abort_whose_consequence_was_lost(
         assert (stored.state, stored.failed_node_ids) == ("Failed", [bob.node_id]), recover
 
 
-def test_t01_last_message_of_a_round_that_was_not_counted(
+def test_resending_the_last_message_after_a_crash_completes_the_round(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ceremony = coordinator.started()

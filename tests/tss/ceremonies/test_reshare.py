@@ -40,7 +40,7 @@ def recovery_group(coordinator: SimulatedCoordinator) -> Group:
     return group
 
 
-def test_key_gen_from_key_group(keyed: SimulatedCoordinator) -> None:
+def test_key_gen_from_key_group_gives_the_new_group_the_same_root_keys(keyed: SimulatedCoordinator) -> None:
     before = root_keys(keyed)
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     ceremony = keyed.started(group, **from_main(keyed))
@@ -106,7 +106,7 @@ def test_reshare_changes_members_threshold_names_and_totals(keyed: SimulatedCoor
     assert keyed.finish(ceremony).state == "Succeeded"
 
 
-def test_d01_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: SimulatedCoordinator) -> None:
+def test_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: SimulatedCoordinator) -> None:
     """The lost node takes no part; n > t."""
     alice, bob, lost = keyed.signers
     source = recovery_group(keyed)
@@ -131,7 +131,7 @@ def test_d01_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: Simulate
     assert active_share_set(group).previous_hash == active_share_set(source).certificate_hash
 
 
-def test_d02_recovery_into_another_main_group_retires_the_old_one(keyed: SimulatedCoordinator) -> None:
+def test_recovery_into_another_main_group_retires_the_old_one(keyed: SimulatedCoordinator) -> None:
     """n - t + 1 Main nodes are lost for good: nobody of the old Main group takes part."""
     source = recovery_group(keyed)
     before = root_keys(keyed)
@@ -147,7 +147,7 @@ def test_d02_recovery_into_another_main_group_retires_the_old_one(keyed: Simulat
     assert share_keys(new_main) == root_keys(keyed) == before
 
 
-def test_47_request_whose_source_was_superseded_is_unsatisfiable_at_once(keyed: SimulatedCoordinator) -> None:
+def test_request_whose_source_was_superseded_is_unsatisfiable_at_once(keyed: SimulatedCoordinator) -> None:
     group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     waiting = keyed.request(group, **from_main(keyed))
     approved_group = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk 2", "Server 2"))
@@ -229,7 +229,7 @@ def test_chain_of_certificates_leads_from_key_gen_to_the_sets_of_a_request(
     assert recovery.status == GroupStatus.VALID
 
 
-def test_events_of_a_reshare_tell_its_whole_life(keyed: SimulatedCoordinator) -> None:
+def test_refresh_records_approved_running_and_succeeded_transitions(keyed: SimulatedCoordinator) -> None:
     request = keyed.succeeded(type="Refresh")
     events = RequestEvent.objects.filter(request=request, kind="transition").order_by("version")
     assert [event.state for event in events] == ["Approved", "Running", "Succeeded"]

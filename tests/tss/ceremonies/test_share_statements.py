@@ -27,7 +27,7 @@ def test_r28_erased_share_is_recorded_once(keyed: SimulatedCoordinator, supersed
     assert current_rows().filter(act="share_set.erased").count() == 2
 
 
-def test_later_statement_of_a_kind_changes_nothing(
+def test_second_erasure_statement_does_not_overwrite_the_first(
     keyed: SimulatedCoordinator, superseded_key_gen: Ceremony
 ) -> None:
     alice = keyed.signers[0]
@@ -36,7 +36,9 @@ def test_later_statement_of_a_kind_changes_nothing(
     assert SetStatement.objects.get().signed["time"] == 1
 
 
-def test_r26_share_in_use_is_not_erased(keyed: SimulatedCoordinator, superseded_key_gen: Ceremony) -> None:
+def test_r26_erasure_statement_for_the_active_share_set_is_refused(
+    keyed: SimulatedCoordinator, superseded_key_gen: Ceremony
+) -> None:
     current = Ceremony.objects.select_related("request").get(request__type="Refresh")
     assert statement_refusal(keyed, current, "erased") == "not_superseded"
     assert statement_refusal(keyed, current, "abandoned") == "activated"
@@ -52,7 +54,9 @@ def statement_refusal(
     return code
 
 
-def test_r26_left_over_share_of_a_failed_attempt(keyed: SimulatedCoordinator) -> None:
+def test_r26_erasure_of_a_failed_attempts_share_is_accepted_only_after_a_later_success(
+    keyed: SimulatedCoordinator,
+) -> None:
     """Prepared, and then not: it is worth nothing once a set of its epoch has become final."""
     alice = keyed.signers[0]
     failed = keyed.started(type="Refresh")
@@ -65,7 +69,7 @@ def test_r26_left_over_share_of_a_failed_attempt(keyed: SimulatedCoordinator) ->
     assert SetStatement.objects.get().ceremony_id == failed.session_id
 
 
-def test_who_only_dealt_has_nothing_to_erase(keyed: SimulatedCoordinator) -> None:
+def test_erasure_statement_from_a_dealer_without_a_share_is_refused(keyed: SimulatedCoordinator) -> None:
     side = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     keyed.succeeded(side, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     made = Ceremony.objects.select_related("request").get(request__target_group=side)
@@ -76,7 +80,7 @@ def test_who_only_dealt_has_nothing_to_erase(keyed: SimulatedCoordinator) -> Non
     assert caught.value.code == "no_share"
 
 
-def test_statement_is_its_own_nodes_about_its_own_set(
+def test_forged_statement_or_one_for_another_node_or_share_set_is_refused(
     keyed: SimulatedCoordinator, superseded_key_gen: Ceremony
 ) -> None:
     alice, bob, _ = keyed.signers

@@ -39,7 +39,9 @@ pytestmark = [pytest.mark.embedded, pytest.mark.paired]
 
 @pytest.mark.many
 @pytest.mark.parametrize("scheme", PROTOCOLS)
-def test_what_was_approved_is_signed(keyed: SimulatedCoordinator, scheme: str) -> None:
+def test_approved_messages_get_valid_signatures_in_every_scheme(
+    keyed: SimulatedCoordinator, scheme: str
+) -> None:
     ceremony = keyed.started(**sign_params(scheme))
     assert (ceremony.protocol, ceremony.changes_shares) == (PROTOCOLS[scheme], False)
     request = keyed.sign(ceremony)
@@ -54,7 +56,9 @@ def test_what_was_approved_is_signed(keyed: SimulatedCoordinator, scheme: str) -
     assert {message.recipient for message in ceremony.messages.all()} == {0}
 
 
-def test_r27_the_intent_names_the_set_that_signs_and_who_may(keyed: SimulatedCoordinator) -> None:
+def test_r27_the_intent_names_the_active_share_set_and_the_eligible_signers(
+    keyed: SimulatedCoordinator,
+) -> None:
     request = keyed.request(**sign_params(source_node_ids=node_ids_of(*keyed.signers[1:])))
     asked = intent(request)
     assert asked.source == asked.target
@@ -104,7 +108,7 @@ ORDER = SECP256K1.order.to_bytes(32, "big")
     ],
     ids=["a tweak that is no scalar", "a digest of zeros", "a digest that is the order"],
 )
-def test_what_cannot_be_signed_is_refused_before_anybody_is_asked(
+def test_an_unsignable_batch_is_refused_before_a_request_is_created(
     keyed: SimulatedCoordinator, asked: SignBatch, field: str
 ) -> None:
     error = request_error(keyed, **sign_params(batch=asked))
@@ -112,13 +116,15 @@ def test_what_cannot_be_signed_is_refused_before_anybody_is_asked(
     assert not TssRequest.objects.filter(type="Sign").exists()
 
 
-def test_r14_who_asks_does_not_approve_alone(keyed: SimulatedCoordinator) -> None:
+def test_r14_a_requester_who_owns_two_of_the_three_holders_is_refused(keyed: SimulatedCoordinator) -> None:
     ann = create_member(keyed, "ann")
     assign_nodes(ann, keyed.signers[0], keyed.signers[1])
     assert request_error(keyed, **sign_params(actor=Actor.of_member(ann))).code == ErrorCode.FORBIDDEN
 
 
-def test_r24_many_sign_at_once_and_beside_a_refresh(keyed: SimulatedCoordinator) -> None:
+def test_r24_signing_ceremonies_run_concurrently_with_each_other_and_a_refresh(
+    keyed: SimulatedCoordinator,
+) -> None:
     first, second = (keyed.started(**sign_params()) for _ in range(2))
     refresh = keyed.started(type="Refresh")
     third = keyed.started(**sign_params("ed25519"))
@@ -129,7 +135,7 @@ def test_r24_many_sign_at_once_and_beside_a_refresh(keyed: SimulatedCoordinator)
     assert keyed.finish(refresh).state == "Succeeded"
 
 
-def test_the_last_approval_begins_it(keyed: SimulatedCoordinator) -> None:
+def test_the_last_required_approval_starts_the_signing_ceremony(keyed: SimulatedCoordinator) -> None:
     request, (first, second, third) = keyed.request(**sign_params()), keyed.signers
     first.decide(request)
     assert reload_request(request).state == "AwaitingApproval"
@@ -149,7 +155,7 @@ def test_the_last_approval_begins_it(keyed: SimulatedCoordinator) -> None:
 
 
 @pytest.mark.parametrize("step", ["_open_ceremony", "get_approvals"], ids=["first", "last"])
-def test_t01_an_approval_counts_whatever_keeps_the_ceremony_from_beginning(
+def test_an_approval_is_kept_if_starting_the_ceremony_fails(
     keyed: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:
     def fail(*_: object) -> None:
@@ -190,7 +196,7 @@ def test_r21_one_bad_holder_does_not_keep_the_others_from_signing(keyed: Simulat
     assert keyed.sign(ceremony).state == "Succeeded"
 
 
-def test_r21_a_session_that_failed_for_nobody_knows_whose_fault_is_tried_with_others(
+def test_r21_a_failure_without_a_known_culprit_is_retried_with_other_signers(
     keyed: SimulatedCoordinator,
 ) -> None:
     overwrite_policy(keyed, required_approvals=3)
@@ -205,7 +211,9 @@ def test_r21_a_session_that_failed_for_nobody_knows_whose_fault_is_tried_with_ot
     assert len(set(tried)) == 3
 
 
-def test_r21_two_announcements_prove_whose_fault_it_was(keyed: SimulatedCoordinator) -> None:
+def test_r21_two_different_signed_announcements_prove_their_signer_guilty(
+    keyed: SimulatedCoordinator,
+) -> None:
     overwrite_policy(keyed, required_approvals=3)
     request = keyed.approve(keyed.request(**sign_params("ecdsa")))
     ceremony = keyed.start(request)
@@ -225,7 +233,9 @@ def test_r21_two_announcements_prove_whose_fault_it_was(keyed: SimulatedCoordina
     assert keyed.sign(second).state == "Succeeded"
 
 
-def test_r21_whom_the_next_attempt_leaves_out(keyed: SimulatedCoordinator) -> None:
+def test_r21_the_next_attempt_excludes_guilty_signers_and_avoids_unreliable_ones(
+    keyed: SimulatedCoordinator,
+) -> None:
     """guilty: never again; unreliable: last; apart: not together, while others are left."""
     overwrite_policy(keyed, required_approvals=3)
     request = keyed.approve(keyed.request(**sign_params()))
@@ -255,7 +265,9 @@ def test_r21_whom_the_next_attempt_leaves_out(keyed: SimulatedCoordinator) -> No
     assert chosen() == "bc"
 
 
-def test_r21_what_the_accused_did_not_sign_proves_nothing(keyed: SimulatedCoordinator) -> None:
+def test_r21_announcements_that_the_accused_did_not_sign_leave_the_blame_unproven(
+    keyed: SimulatedCoordinator,
+) -> None:
     ceremony = keyed.started(**sign_params("ecdsa"))
     liar, accused = map(keyed.signer, ceremony.dealers)
     context, place = get_signing_context(ceremony), accused.place(ceremony)
@@ -265,18 +277,18 @@ def test_r21_what_the_accused_did_not_sign_proves_nothing(keyed: SimulatedCoordi
     assert (failed.blamed_node_ids, failed.proven) == ([accused.node_id], False)
 
 
-def test_r21_a_result_that_nobody_is_known_to_have_spoilt_blames_nobody() -> None:
+def test_r21_a_bad_signature_without_a_known_culprit_blames_no_node() -> None:
     verdict = blame.explain_protocol_abort(Ceremony(), UnknownFault("bad_signature", "the sum is none"))
     assert (verdict.blamed, verdict.proven) == ([], False)
 
 
-def test_r26_a_signature_prepares_no_shares() -> None:
+def test_r26_a_signing_ceremony_never_counts_as_having_prepared_shares() -> None:
     """Else nobody could sign again after a bad last message."""
     ceremony = Ceremony(protocol=PROTOCOLS["ecdsa"], changes_shares=False, round=3)
     assert not blame.have_all_prepared(ceremony)
 
 
-def test_r21_a_retry_takes_other_signers(keyed: SimulatedCoordinator, settings: Settings) -> None:
+def test_r21_a_retry_leaves_out_a_silent_signer(keyed: SimulatedCoordinator, settings: Settings) -> None:
     request = keyed.request(**sign_params())
     for signer in keyed.signers[:2]:
         signer.decide(request)
@@ -308,7 +320,9 @@ def test_r23_a_node_that_lost_its_session_signs_in_the_next_attempt(
     assert keyed.sign(keyed.start(request)).state == "Succeeded"
 
 
-def test_64_who_sends_a_bad_signature_share_is_named_and_left_out(keyed: SimulatedCoordinator) -> None:
+def test_sender_of_a_bad_signature_share_is_blamed_and_left_out_of_the_retry(
+    keyed: SimulatedCoordinator,
+) -> None:
     request = keyed.request(**sign_params())
     for signer in keyed.signers:
         signer.decide(request)
@@ -328,7 +342,9 @@ def test_64_who_sends_a_bad_signature_share_is_named_and_left_out(keyed: Simulat
     assert keyed.sign(second).state == "Succeeded"
 
 
-def test_r20_what_has_succeeded_is_never_run_again(keyed: SimulatedCoordinator) -> None:
+def test_r20_a_succeeded_ceremony_keeps_its_signatures_and_refuses_new_messages(
+    keyed: SimulatedCoordinator,
+) -> None:
     ceremony = keyed.started(**sign_params())
     request = keyed.sign(ceremony)
     before = signatures.serialize_signatures(request)
@@ -338,14 +354,14 @@ def test_r20_what_has_succeeded_is_never_run_again(keyed: SimulatedCoordinator) 
         keyed.participants(ceremony)[0].send(ceremony, 1, b"other")
 
 
-def test_a_message_for_one_has_no_place_in_a_broadcast_round(keyed: SimulatedCoordinator) -> None:
+def test_a_private_message_in_a_broadcast_round_is_refused(keyed: SimulatedCoordinator) -> None:
     ceremony = keyed.started(**sign_params())
     first, second = keyed.participants(ceremony)
     with pytest.raises(ItemRefused, match="addressed to all participants"):
         first.send(ceremony, 0, b"x", recipient=second.place(ceremony))
 
 
-def test_t08_a_node_of_older_software_leaves_the_request_to_the_others(keyed: SimulatedCoordinator) -> None:
+def test_a_node_of_older_software_leaves_the_request_to_the_others(keyed: SimulatedCoordinator) -> None:
     request = keyed.request(**sign_params())
     old = keyed.signers[0]
     submit_refusal(old, request, "unknown_type")

@@ -82,7 +82,9 @@ def test_only_the_deadline_ends_the_wait_for_the_last_activation(
     assert request.failed_node_ids == [coordinator.signers[2].node_id]
 
 
-def test_late_message_completes_it_by_itself(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_late_message_completes_a_stalled_ceremony_without_a_retry(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     request = stall(ceremony)
     carol = coordinator.signers[2]
     carol.receive(ceremony)
@@ -96,7 +98,7 @@ def test_late_message_completes_it_by_itself(coordinator: SimulatedCoordinator, 
     assert audit.verify() is None
 
 
-def test_late_message_completes_it_after_the_request_would_have_expired(
+def test_late_message_completes_a_stalled_ceremony_after_the_expiry_time(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     request = ceremony.request
@@ -108,7 +110,7 @@ def test_late_message_completes_it_after_the_request_would_have_expired(
     assert reload_request(request).state == "Succeeded"
 
 
-def test_retry_goes_on_with_the_same_ceremony(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_retry_resumes_the_stalled_ceremony(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
     request = stall(ceremony)
     services.retry_request(actor=coordinator.actor, request=request)
     # The request cannot be cancelled, because holders may already be using the new shares.
@@ -127,7 +129,7 @@ def test_retry_goes_on_with_the_same_ceremony(coordinator: SimulatedCoordinator,
 
 
 @pytest.mark.parametrize("decision", ["reject", "withdraw"])
-def test_nobody_can_stop_a_request_after_all_holders_have_prepared(
+def test_rejection_and_withdrawal_are_refused_after_all_holders_have_prepared(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, decision: str
 ) -> None:
     request = stall(ceremony)
@@ -144,7 +146,7 @@ def test_nobody_can_stop_a_request_after_all_holders_have_prepared(
     assert reload_request(request).state == "Succeeded"
 
 
-def test_member_that_leaves_now_stalls_it_and_may_come_back(
+def test_abort_after_all_have_prepared_stalls_the_ceremony_until_the_holder_returns(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     carol = coordinator.signers[2]
@@ -160,7 +162,7 @@ def test_member_that_leaves_now_stalls_it_and_may_come_back(
     assert reload_request(request).state == "Succeeded"
 
 
-def test_before_all_have_prepared_another_attempt_takes_its_place(db: None) -> None:
+def test_ceremony_that_fails_before_all_have_prepared_is_retried_as_a_new_attempt(db: None) -> None:
     """A round is served when it is complete: so nobody can have activated what is called failed here."""
     coordinator = cached_setup(SimulatedCoordinator.with_key)
     ceremony = coordinator.started(type="Refresh")
@@ -182,7 +184,7 @@ def test_before_all_have_prepared_another_attempt_takes_its_place(db: None) -> N
     assert coordinator.finish(second).state == "Succeeded"
 
 
-def test_stalled_ceremony_does_not_hold_the_vault(
+def test_stalled_ceremony_does_not_block_a_ceremony_of_another_group(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     stall(ceremony)
@@ -202,7 +204,7 @@ def recovery_group(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> Gro
     return group
 
 
-def test_what_another_set_took_the_place_of_is_never_completed(
+def test_stalled_ceremony_cannot_complete_after_another_share_set_became_active(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, recovery_group: Group
 ) -> None:
     carol = coordinator.signers[2]
@@ -218,7 +220,7 @@ def test_what_another_set_took_the_place_of_is_never_completed(
 
 
 @pytest.mark.parametrize("type", ["PolicyChange", "Recovery"])
-def test_late_message_completes_it_while_the_group_has_another_open_request(
+def test_late_message_completes_a_stalled_ceremony_despite_another_open_request(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, recovery_group: Group, type: str
 ) -> None:
     """There is one open request a group, so it may not become open again on its way to success."""
@@ -236,7 +238,7 @@ def test_late_message_completes_it_while_the_group_has_another_open_request(
 
 
 @pytest.mark.parametrize("type", ["Refresh", "Reshare"])
-def test_other_shares_of_the_group_are_refused_in_favour_of_a_retry(
+def test_refresh_and_reshare_are_refused_while_the_group_has_a_stalled_ceremony(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, type: str
 ) -> None:
     request = stall(ceremony)
@@ -249,7 +251,7 @@ def test_other_shares_of_the_group_are_refused_in_favour_of_a_retry(
     assert coordinator.request(type=type, **wish[type]).state == "AwaitingApproval"
 
 
-def test_shares_of_a_set_that_is_gone_do_not_stand_in_the_way(db: None) -> None:
+def test_stalled_ceremony_with_a_superseded_source_does_not_block_a_new_request(db: None) -> None:
     """A retry could not complete them, so a new request has to be possible."""
     coordinator = cached_setup(SimulatedCoordinator.with_key)
     target = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Dora", "Erin"))
@@ -263,7 +265,9 @@ def test_shares_of_a_set_that_is_gone_do_not_stand_in_the_way(db: None) -> None:
     assert coordinator.succeeded(target, **wish).state == "Succeeded"
 
 
-def test_bad_activation_cannot_be_retried(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> None:
+def test_request_cannot_be_retried_after_an_invalid_activation_message(
+    coordinator: SimulatedCoordinator, ceremony: Ceremony
+) -> None:
     carol = coordinator.signers[2]
     carol.send(ceremony, 3, b"nonsense")
     request = stall(ceremony)
@@ -280,7 +284,7 @@ def test_mailbox_of_a_stalled_ceremony_is_kept(coordinator: SimulatedCoordinator
     assert Message.objects.filter(ceremony=ceremony).count() == 11
 
 
-def test_abandoned_share_makes_room_for_another_attempt(
+def test_abandoning_a_share_fails_the_stalled_ceremony_and_allows_a_retry(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     alice, _, carol = coordinator.signers
@@ -302,7 +306,7 @@ def test_abandoned_share_makes_room_for_another_attempt(
     assert coordinator.finish(second).state == "Succeeded"
 
 
-def test_abandoned_share_comes_too_late_once_all_messages_are_in(
+def test_abandoning_a_share_has_no_effect_once_all_messages_have_arrived(
     coordinator: SimulatedCoordinator, ceremony: Ceremony
 ) -> None:
     """Whoever signs both, at the same moment: members may have the certificate by now."""

@@ -32,7 +32,7 @@ def create_key(*holders, vault="Savings", threshold=2, **options):
     return json.loads(out.getvalue()), err.getvalue()
 
 
-def test_vault_group_and_request_are_made_once(coordinator, names):
+def test_running_the_command_twice_creates_one_vault_group_and_request(coordinator, names):
     made, words = create_key(*names)
     request = TssRequest.objects.get(pk=made["tss_request_id"])
     assert (request.type, request.state) == ("KeyGen", State.AWAITING_APPROVAL)
@@ -54,7 +54,7 @@ def test_vault_group_and_request_are_made_once(coordinator, names):
     ] == counted
 
 
-def test_what_an_interrupted_run_left_is_used(coordinator, names):
+def test_the_vault_and_group_of_an_interrupted_run_are_reused(coordinator, names):
     vault = vaults.create_vault(
         actor=SYSTEM, organisation=coordinator.organisation, name="Savings", type="Org-Controlled"
     )
@@ -66,7 +66,7 @@ def test_what_an_interrupted_run_left_is_used(coordinator, names):
     assert again["key_share_holder_group_id"] == made["key_share_holder_group_id"]
 
 
-def test_a_failed_request_is_retried_where_that_can_help(coordinator, names):
+def test_a_retryable_failed_request_is_retried_unless_it_has_expired(coordinator, names):
     made, _ = create_key(*names)
     request = TssRequest.objects.filter(pk=made["tss_request_id"])
     request.update(state=State.FAILED, retryable=True)
@@ -77,7 +77,7 @@ def test_a_failed_request_is_retried_where_that_can_help(coordinator, names):
     assert late["key_share_holder_group_id"] != made["key_share_holder_group_id"]
 
 
-def test_nodes_refuse_the_group_of_a_request_that_failed_for_good(coordinator, names):
+def test_a_new_group_is_created_after_a_request_failed_permanently(coordinator, names):
     made, _ = create_key(*names)
     TssRequest.objects.filter(pk=made["tss_request_id"]).update(state=State.FAILED, retryable=False)
     again, _ = create_key(*names)
@@ -85,7 +85,7 @@ def test_nodes_refuse_the_group_of_a_request_that_failed_for_good(coordinator, n
     assert again["key_share_holder_group_id"] != made["key_share_holder_group_id"]
 
 
-def test_a_vault_with_a_key_keeps_its_holders(keyed, names):
+def test_other_holders_are_refused_for_a_vault_that_already_has_a_key(keyed, names):
     made, words = create_key(*names, vault=keyed.vault.name)
     assert made["state"] == State.SUCCEEDED
     assert "The key has been generated" in words
@@ -94,7 +94,7 @@ def test_a_vault_with_a_key_keeps_its_holders(keyed, names):
         create_key(*names[:2], vault=keyed.vault.name)
 
 
-def test_unknown_names_are_told_all_at_once_and_change_nothing(coordinator, names):
+def test_all_unknown_node_names_are_reported_together_and_no_vault_is_created(coordinator, names):
     vaults.create_enrolment_code(actor=SYSTEM, organisation=coordinator.organisation, name="dora")
     before = Vault.objects.count()
     with pytest.raises(CommandError) as caught:
@@ -135,7 +135,9 @@ def test_with_several_organisations_one_must_be_named(coordinator, names):
         ((0, 1, 0), 2, "holders: must not list the same node twice"),
     ],
 )
-def test_what_cannot_be_is_refused_before_there_is_a_vault(coordinator, names, holders, threshold, words):
+def test_invalid_holders_or_thresholds_are_refused_before_a_vault_is_created(
+    coordinator, names, holders, threshold, words
+):
     with pytest.raises(CommandError, match=words):
         create_key(*(names[index] for index in holders), threshold=threshold)
     assert not Vault.objects.filter(name="Savings").exists()

@@ -41,7 +41,7 @@ def test_each_foreign_key_begins_an_index_of_all_rows() -> None:
 
 @pytest.mark.slow
 @pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite changes no tables within a transaction")
-def test_they_come_back_with_the_way_back() -> None:
+def test_reversing_the_migration_restores_the_dropped_indexes() -> None:
     loader = MigrationExecutor(connection).loader
     migration = loader.get_migration("tss", "0014_fewer_indexes")
     before, now = loader.project_state(("tss", "0014_fewer_indexes"), at_end=False), indexes()
@@ -55,7 +55,7 @@ def test_they_come_back_with_the_way_back() -> None:
     assert indexes() == now
 
 
-def test_people_read_voters_and_decisions_in_their_order_and_not_in_that_of_an_index(
+def test_voters_and_approvals_are_returned_in_insertion_order(
     coordinator: SimulatedCoordinator,
 ) -> None:
     request = coordinator.request()

@@ -1,4 +1,4 @@
-"""D08: nothing deletes a vault or the data of its keys. Groups are only marked as retired (R16)."""
+"""Nothing deletes a vault or the data of its keys. Groups are only marked as retired (R16)."""
 
 import pytest
 from django.apps import apps
@@ -17,7 +17,7 @@ KEPT = (Vault, Group, Holder, RootKey, KeyShareGroup, ShareSet, Ceremony, TssReq
 
 
 @pytest.mark.django_db
-def test_d08_no_route_knows_how_to_delete() -> None:
+def test_every_route_refuses_the_delete_method() -> None:
     paths = {path for _, path in routes()}
     assert len(paths) > 15
     for path in paths:
@@ -25,7 +25,7 @@ def test_d08_no_route_knows_how_to_delete() -> None:
 
 
 @pytest.mark.django_db
-def test_d08_no_page_of_the_admin_deletes() -> None:
+def test_no_page_of_the_admin_deletes() -> None:
     request = RequestFactory().get("/admin/")
     request.user = User(username="root", is_active=True, is_staff=True, is_superuser=True)
     ours = [model for name in ("audit", "vaults", "tss") for model in apps.get_app_config(name).get_models()]
@@ -40,7 +40,9 @@ def test_d08_no_page_of_the_admin_deletes() -> None:
 @pytest.mark.usefixtures("keyed")
 @pytest.mark.django_db
 @pytest.mark.slow
-def test_d08_a_vault_with_a_key_stays_whole(coordinator: SimulatedCoordinator) -> None:
+def test_a_vault_with_a_key_cannot_be_deleted_and_a_retired_group_keeps_its_rows(
+    coordinator: SimulatedCoordinator,
+) -> None:
     before = stored()
     assert all(before.values())
     for row in (*Vault.objects.all(), *Group.objects.all()):

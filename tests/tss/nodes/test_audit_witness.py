@@ -1,4 +1,4 @@
-"""The coordinator sends its audit checkpoints to nodes and stores their countersignatures (D07)."""
+"""The coordinator sends its audit checkpoints to nodes and stores their countersignatures."""
 
 from typing import Any
 
@@ -44,7 +44,7 @@ def add_audit_events(count: int = 3) -> None:
         audit.record(actor="user:1", act="thing.done", subject=f"thing:{number}", detail={})
 
 
-def test_a_node_follows_the_log_and_its_word_is_kept(
+def test_a_node_follows_the_checkpoints_and_its_witness_statements_are_stored(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     alice = coordinator.signers[0]
@@ -67,7 +67,7 @@ def test_a_node_follows_the_log_and_its_word_is_kept(
     assert audit.verify() is None
 
 
-def test_d07_a_rewritten_log_is_noticed_by_the_node_and_verify(coordinator: SimulatedCoordinator) -> None:
+def test_a_rewritten_log_is_noticed_by_the_node_and_verify(coordinator: SimulatedCoordinator) -> None:
     alice = coordinator.signers[0]
     audit.checkpoint()
     seen, _ = fetch_checkpoint(alice)
@@ -90,7 +90,9 @@ def test_d07_a_rewritten_log_is_noticed_by_the_node_and_verify(coordinator: Simu
     assert FORK in row.detail
 
 
-def test_words_that_do_not_count_are_refused(coordinator: SimulatedCoordinator) -> None:
+def test_foreign_altered_and_malformed_witness_statements_are_refused(
+    coordinator: SimulatedCoordinator,
+) -> None:
     alice, bob = coordinator.signers[:2]
     checkpoint = audit.checkpoint()
     assert checkpoint is not None

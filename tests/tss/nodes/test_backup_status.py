@@ -1,4 +1,4 @@
-"""The backup status that nodes report and users see. The D06 warning appears before a backup is needed."""
+"""The backup status that nodes report and users see. A warning appears before a backup is needed."""
 
 import re
 from datetime import timedelta
@@ -56,7 +56,9 @@ def test_enough_backups_of_the_shares_in_use_make_a_vault_recoverable(keyed: Sim
     assert not backup_status.serialize_backup_status(keyed.vault)["recoverable"]
 
 
-def test_the_key_is_proved_once_enough_holders_proved_backups_of_one_set(keyed: SimulatedCoordinator) -> None:
+def test_recovery_counts_as_tested_once_enough_holders_tested_backups_of_one_share_set(
+    keyed: SimulatedCoordinator,
+) -> None:
     first, second, third = keyed.signers
     made = now_ms() - 9 * DAY_MS
     before = active_set_hash(keyed.group)
@@ -76,14 +78,16 @@ def test_the_key_is_proved_once_enough_holders_proved_backups_of_one_set(keyed: 
     assert ["manifest" in each["sql"] for each in queries] == [False]
 
 
-def test_only_a_holder_can_say_so_and_only_of_sets_that_exist(keyed: SimulatedCoordinator) -> None:
+def test_a_backup_report_from_a_non_holder_or_for_an_unknown_share_set_is_ignored(
+    keyed: SimulatedCoordinator,
+) -> None:
     (stranger,) = keyed.join("Stranger")
     report_backup(stranger, [active_set_hash(keyed.group)])
     report_backup(keyed.signers[0], ["ab" * 32])
     assert not ShareBackup.objects.exists()
 
 
-def test_each_backup_and_drill_is_audited_once(keyed: SimulatedCoordinator) -> None:
+def test_each_backup_and_restore_test_is_audited_once(keyed: SimulatedCoordinator) -> None:
     signer, made = keyed.signers[0], now_ms()
     for _ in range(3):
         report_backup(signer, [active_set_hash(keyed.group)], made=made, drilled=made)
@@ -91,7 +95,7 @@ def test_each_backup_and_drill_is_audited_once(keyed: SimulatedCoordinator) -> N
     assert sorted(acts.values_list("act", flat=True)) == ["node.backed_up", "node.drilled"]
 
 
-def test_a_backup_from_the_future_is_none(keyed: SimulatedCoordinator) -> None:
+def test_a_backup_report_dated_in_the_future_is_ignored(keyed: SimulatedCoordinator) -> None:
     """A clock that ran ahead must not make it look fresh for years."""
     report_backup(
         keyed.signers[0], [active_set_hash(keyed.group)], made=now_ms() + DAY_MS, drilled=now_ms() + DAY_MS
@@ -99,7 +103,7 @@ def test_a_backup_from_the_future_is_none(keyed: SimulatedCoordinator) -> None:
     assert not ShareBackup.objects.exists()
 
 
-def test_d06_a_password_that_nobody_tries_is_red_before_it_matters(keyed: SimulatedCoordinator) -> None:
+def test_pages_flag_backups_whose_restore_test_is_missing_or_overdue(keyed: SimulatedCoordinator) -> None:
     assign_nodes(create_member(keyed, "ann", "approver"), keyed.signers[0])
     browser = browser_of("ann")
 
@@ -144,7 +148,9 @@ def test_the_page_of_nodes_tells_the_age_of_each_newest_backup(keyed: SimulatedC
     assert ages() == ["1 day ago", "3 days ago 1 share not backed up", "none 1 share not backed up"]
 
 
-def test_metrics_say_what_is_missing(keyed: SimulatedCoordinator) -> None:
+def test_metrics_count_unrecoverable_vaults_missing_backups_and_overdue_restore_tests(
+    keyed: SimulatedCoordinator,
+) -> None:
     def figures() -> dict[str, float]:
         samples = [sample for metric in metrics.collect() for sample in metric.samples]
         return {f"{each.name} {each.labels.get('recoverable', '')}".strip(): each.value for each in samples}

@@ -32,7 +32,9 @@ def certificates_sent(signer: SimulatedSigner, epochs: dict[str, int]) -> list[C
     return path
 
 
-def test_n07_node_that_went_back_is_shown_the_set_in_use(keyed: SimulatedCoordinator) -> None:
+def test_node_with_an_old_epoch_receives_the_certificate_of_the_active_share_set(
+    keyed: SimulatedCoordinator,
+) -> None:
     keyed.succeeded(type="Refresh")
     alice, group_id = keyed.signers[0], str(keyed.group.id)
     for epochs in ({group_id: 1}, {}):
@@ -41,7 +43,7 @@ def test_n07_node_that_went_back_is_shown_the_set_in_use(keyed: SimulatedCoordin
     assert certificates_sent(alice, {group_id: 2}) == []
 
 
-def test_n24_node_that_was_left_out_learns_by_what_its_share_was_retired(keyed: SimulatedCoordinator) -> None:
+def test_removed_holder_receives_the_certificate_that_retired_its_share(keyed: SimulatedCoordinator) -> None:
     alice, bob, carol = keyed.signers
     holders = [HolderChoice(each.node_id) for each in (alice, bob)]
     keyed.succeeded(type="Reshare", holders=holders, threshold=2)
@@ -51,7 +53,9 @@ def test_n24_node_that_was_left_out_learns_by_what_its_share_was_retired(keyed: 
     assert certificates_sent(carol, {}) == []
 
 
-def test_old_main_learns_by_which_group_it_was_replaced(keyed: SimulatedCoordinator) -> None:
+def test_old_main_group_holder_receives_the_certificate_of_the_new_main_group(
+    keyed: SimulatedCoordinator,
+) -> None:
     recovery = keyed.new_group(type="RecoveryGroup", signers=keyed.join("E", "F"))
     keyed.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     new_main = keyed.new_group(signers=keyed.join("New A", "New B"))
@@ -66,7 +70,9 @@ def test_old_main_learns_by_which_group_it_was_replaced(keyed: SimulatedCoordina
     assert SetStatement.objects.count() == 1
 
 
-def test_node_that_names_a_group_of_others_is_shown_nothing(keyed: SimulatedCoordinator) -> None:
+def test_node_that_names_a_group_of_another_organisation_receives_no_certificate(
+    keyed: SimulatedCoordinator,
+) -> None:
     """Also where it knows the id: certificates hold root keys, chain codes and everybody's keys."""
     recovery = keyed.new_group(type="RecoveryGroup", signers=keyed.join("E", "F"))
     keyed.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
@@ -77,14 +83,18 @@ def test_node_that_names_a_group_of_others_is_shown_nothing(keyed: SimulatedCoor
     assert certificates_sent(stranger, {str(keyed.group.id): 1}) == []
 
 
-def test_who_only_dealt_is_not_shown_the_set_that_it_dealt(keyed: SimulatedCoordinator) -> None:
+def test_dealer_outside_the_target_group_does_not_receive_its_certificate(
+    keyed: SimulatedCoordinator,
+) -> None:
     side = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
     keyed.succeeded(side, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     assert certificates_sent(keyed.signers[0], {str(keyed.group.id): 1}) == []
     assert certificates_sent(keyed.others[0], {})
 
 
-def test_node_that_has_no_use_for_it_is_not_called_back_at_once(keyed: SimulatedCoordinator) -> None:
+def test_repeated_sync_with_the_same_old_epoch_does_not_return_immediately(
+    keyed: SimulatedCoordinator,
+) -> None:
     keyed.succeeded(type="Refresh")
     alice, ask = keyed.signers[0], SyncCursor(frozenset(), {}, {str(keyed.group.id): 1})
     throttle.reset()
@@ -92,7 +102,7 @@ def test_node_that_has_no_use_for_it_is_not_called_back_at_once(keyed: Simulated
     assert not sync_response.build_sync_response(alice.row, ask)
 
 
-def test_n07_node_that_went_back_is_shown_it_at_once(keyed: SimulatedCoordinator) -> None:
+def test_node_whose_epoch_went_back_gets_a_response_despite_the_throttle(keyed: SimulatedCoordinator) -> None:
     """Though it has asked the same within the minute, before the Refresh."""
     alice, group_id = keyed.signers[0], str(keyed.group.id)
     for epoch in (1, 2):
@@ -104,7 +114,7 @@ def test_n07_node_that_went_back_is_shown_it_at_once(keyed: SimulatedCoordinator
     assert sync_response.build_sync_response(alice.row, SyncCursor(frozenset(), {}, {group_id: 1}))
 
 
-def test_failed_ceremony_is_told_again_but_wakes_a_waiting_node_once(
+def test_failed_ceremony_is_reported_in_each_sync_but_wakes_a_waiting_node_once(
     coordinator: SimulatedCoordinator,
 ) -> None:
     """R26: who has prepared keeps the session; it is no reason to answer every poll at once."""
@@ -125,7 +135,7 @@ def test_failed_ceremony_is_told_again_but_wakes_a_waiting_node_once(
     assert sync_response.build_sync_response(alice.row, early)
 
 
-def test_woken_call_brings_what_a_ceremony_waits_for_and_the_next_one_the_rest(
+def test_woken_sync_returns_ceremony_data_first_and_new_requests_in_the_next_sync(
     coordinator: SimulatedCoordinator,
 ) -> None:
     ceremony = coordinator.started()
@@ -140,7 +150,7 @@ def test_woken_call_brings_what_a_ceremony_waits_for_and_the_next_one_the_rest(
     assert sync_response.build_sync_response(coordinator.signers[0].row, running, again=True).requests
 
 
-def test_d03_database_that_is_older_than_the_nodes_starts_nothing(keyed: SimulatedCoordinator) -> None:
+def test_no_ceremony_starts_while_the_database_is_behind_the_nodes(keyed: SimulatedCoordinator) -> None:
     """It is restored from a dump made before the last Refresh: epoch 2 is not made a second time."""
     alice, group_id = keyed.signers[0], str(keyed.group.id)
     other = keyed.new_group(type="SigningGroup", signers=keyed.join("Desk", "Server"))
@@ -178,7 +188,9 @@ def test_d03_database_that_is_older_than_the_nodes_starts_nothing(keyed: Simulat
     assert current_rows().filter(act="share_set.missing").count() == 1
 
 
-def test_d03_it_goes_on_when_the_rows_have_the_set(keyed: SimulatedCoordinator) -> None:
+def test_request_starts_once_the_database_has_the_epoch_that_nodes_report(
+    keyed: SimulatedCoordinator,
+) -> None:
     keyed.succeeded(type="Refresh")
     request = keyed.approved(type="Refresh")
     claim = ReportedSet.objects.create(group=keyed.group, node=keyed.signers[0].row, epoch=3)
@@ -189,7 +201,7 @@ def test_d03_it_goes_on_when_the_rows_have_the_set(keyed: SimulatedCoordinator) 
     assert keyed.finish(keyed.start(request)).state == "Succeeded"
 
 
-def test_n07_node_that_is_behind_is_noted_until_it_has_caught_up(keyed: SimulatedCoordinator) -> None:
+def test_node_that_is_behind_is_noted_until_it_has_caught_up(keyed: SimulatedCoordinator) -> None:
     """Restored from a backup of before the Refresh, or from one of before the key."""
     keyed.succeeded(type="Refresh")
     alice, bob, carol = keyed.signers
@@ -206,7 +218,7 @@ def test_n07_node_that_is_behind_is_noted_until_it_has_caught_up(keyed: Simulate
     assert noted() == {bob.node_id: 0}
 
 
-def test_n07_restored_node_has_proved_nothing_until_it_does_so_again(keyed: SimulatedCoordinator) -> None:
+def test_cached_proofs_of_a_restored_node_are_discarded_once(keyed: SimulatedCoordinator) -> None:
     """Though it stays behind until a Refresh: it is shown the whole past once, not with every request."""
     keyed.succeeded(type="Refresh")
     alice = keyed.signers[0].row
@@ -219,13 +231,13 @@ def test_n07_restored_node_has_proved_nothing_until_it_does_so_again(keyed: Simu
         assert ProvedSet.objects.count() == left
 
 
-def test_d03_only_a_holder_of_the_group_is_heard(keyed: SimulatedCoordinator) -> None:
+def test_epoch_reported_by_a_node_outside_the_group_is_ignored(keyed: SimulatedCoordinator) -> None:
     [outsider] = keyed.join("Outsider")
     reported_epochs.compare_epochs(outsider.row, {str(keyed.group.id): 9})
     assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
-def test_d03_holder_that_is_being_replaced_cannot_forbid_it(
+def test_holder_that_reports_a_false_epoch_cannot_block_its_own_replacement(
     keyed: SimulatedCoordinator, recovery_group: Group
 ) -> None:
     liar, [spare] = keyed.signers[0], keyed.join("Spare")
@@ -240,7 +252,7 @@ def test_d03_holder_that_is_being_replaced_cannot_forbid_it(
     assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
-def test_d03_claim_about_a_deleted_group_stops_nothing(
+def test_epoch_reported_for_a_deleted_group_does_not_block_the_vault(
     keyed: SimulatedCoordinator, signing_group: Group
 ) -> None:
     reported_epochs.compare_epochs(keyed.signers[0].row, {str(signing_group.id): 9})
@@ -249,7 +261,9 @@ def test_d03_claim_about_a_deleted_group_stops_nothing(
     assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
-def test_d03_set_that_is_being_made_is_no_news(keyed: SimulatedCoordinator) -> None:
+def test_epoch_of_a_running_ceremony_does_not_mark_the_database_as_behind(
+    keyed: SimulatedCoordinator,
+) -> None:
     """The nodes may have the certificate before it is here."""
     ceremony = keyed.started(type="Refresh")
     keyed.run(ceremony)
@@ -257,7 +271,7 @@ def test_d03_set_that_is_being_made_is_no_news(keyed: SimulatedCoordinator) -> N
     assert reported_epochs.explain_database_behind(keyed.vault.id) == ""
 
 
-def test_r28_replaced_node_is_told(keyed: SimulatedCoordinator) -> None:
+def test_r28_replaced_node_receives_the_certificate_of_the_recovery(keyed: SimulatedCoordinator) -> None:
     recovery = keyed.new_group(type="RecoveryGroup", signers=keyed.join("E", "F"))
     keyed.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     lost, [spare] = keyed.signers[2], keyed.join("Spare")

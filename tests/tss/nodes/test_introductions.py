@@ -26,7 +26,9 @@ def stored_refusal(node: SignerNode, request: TssRequest) -> str:
     return record.code if record.verdict == REFUSED else ""
 
 
-def test_r5_two_people_compare_and_the_third_need_not(db: None, template: Path, tmp_path: Path) -> None:
+def test_r5_a_node_accepts_an_unpinned_peer_that_two_pinned_holders_introduced(
+    db: None, template: Path, tmp_path: Path
+) -> None:
     coordinator = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     coordinator.join("Dave", pinned=False)
     alice, bob, carol, dave = coordinator.nodes.values()

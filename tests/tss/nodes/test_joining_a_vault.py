@@ -23,7 +23,9 @@ def fetch_anchor(coordinator: CoordinatorWithRealNodes, name: str, vault_id: str
     return coordinator.nodes[name].transport.fetch_vault_origin(vault_id)
 
 
-def test_r6_twelve_words_are_enough_to_join(coordinator: CoordinatorWithRealNodes) -> None:
+def test_r6_a_new_node_joins_a_vault_by_comparing_only_the_vault_fingerprint(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
     """Though the vault has other rules and shares by now than on its first day."""
     coordinator.succeed("PolicyChange", policy={"required_approvals": 3})
     coordinator.join("Dave")
@@ -43,7 +45,9 @@ def test_r6_twelve_words_are_enough_to_join(coordinator: CoordinatorWithRealNode
     assert dave.anchor(vault_id) == coordinator.nodes["Alice"].anchor(vault_id)
 
 
-def test_r6_another_beginning_has_other_words_or_is_none(coordinator: CoordinatorWithRealNodes) -> None:
+def test_r6_an_altered_trust_anchor_is_refused_or_has_another_fingerprint(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
     vault_id, other = str(coordinator.vault.id), "00000000-0000-4000-8000-000000000001"
     good = fetch_anchor(coordinator, "Alice", vault_id)
     for wrong, vault in (

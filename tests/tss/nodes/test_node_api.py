@@ -48,7 +48,7 @@ from wire.node_api.node_request_signature import sign_request
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 
 
-def test_request_is_offered_until_it_is_known(coordinator: SimulatedCoordinator) -> None:
+def test_request_is_offered_until_the_node_lists_it_as_known(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     alice = coordinator.signers[0]
     answer = sync(alice)
@@ -77,14 +77,14 @@ def test_request_is_offered_until_it_is_known(coordinator: SimulatedCoordinator)
     assert non_empty_fields(sync(alice)) == {}
 
 
-def test_p08_a_node_is_not_told_how_others_requests_have_ended(coordinator: SimulatedCoordinator) -> None:
+def test_a_node_is_not_told_how_others_requests_have_ended(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     [stranger] = coordinator.join("Mallory")
     services.cancel_request(actor=coordinator.actor, request=request)
     assert non_empty_fields(sync(stranger, known=[request.digest])) == {}
 
 
-def test_whole_key_gen_through_the_node_api(coordinator: SimulatedCoordinator) -> None:
+def test_key_gen_succeeds_through_the_node_api(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     for signer in coordinator.signers:
         decision = signer.decision(request)
@@ -125,7 +125,7 @@ def test_whole_key_gen_through_the_node_api(coordinator: SimulatedCoordinator) -
     }
 
 
-def test_what_fails_after_the_commit_fails_nobody(
+def test_broker_failure_after_the_commit_does_not_fail_the_sync(
     coordinator: SimulatedCoordinator, caplog: pytest.LogCaptureFixture
 ) -> None:
     """As where the broker's library lacks a package: the call cannot even be tried."""
@@ -140,7 +140,9 @@ def test_what_fails_after_the_commit_fails_nobody(
     assert "No such transport: nowhere" in caplog.text
 
 
-def test_round_is_served_only_when_all_have_spoken(coordinator: SimulatedCoordinator) -> None:
+def test_round_is_served_only_after_every_participant_has_sent_its_message(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """The node itself, too: nobody holds all `prepared` signatures of a round that is not complete here."""
     ceremony = coordinator.started()
     alice, bob, carol = coordinator.signers
@@ -235,7 +237,7 @@ def test_another_tenants_node_sees_nothing(coordinator: SimulatedCoordinator) ->
         (b"[" * 40 + b"]" * 40, "body"),
     ],
 )
-def test_a01_malformed_call_names_the_field(
+def test_malformed_sync_request_is_refused_with_its_field_name(
     coordinator: SimulatedCoordinator, content: bytes, field: str
 ) -> None:
     status, answer = asyncio.run(post_as_node(coordinator.signers[0], SYNC, content))
@@ -254,12 +256,14 @@ def test_a01_malformed_call_names_the_field(
     ],
     ids=lambda signed: next(iter(signed)),
 )
-def test_call_signature_covers_the_call(coordinator: SimulatedCoordinator, signed: dict[str, Any]) -> None:
+def test_signature_over_another_body_path_method_or_time_is_refused(
+    coordinator: SimulatedCoordinator, signed: dict[str, Any]
+) -> None:
     status, answer = asyncio.run(post_as_node(coordinator.signers[0], SYNC, sync_body(), **signed))
     assert (status, answer["error_code"]) == (401, 2023)
 
 
-def test_unknown_node_and_borrowed_name(coordinator: SimulatedCoordinator) -> None:
+def test_unknown_node_and_node_using_the_id_of_another_get_401(coordinator: SimulatedCoordinator) -> None:
     stranger = SimulatedSigner("Stranger")
     status, answer = asyncio.run(post_as_node(stranger, SYNC, sync_body()))
     assert (status, answer["error_code"]) == (401, 2024)
@@ -269,7 +273,7 @@ def test_unknown_node_and_borrowed_name(coordinator: SimulatedCoordinator) -> No
     assert (status, answer["error_code"]) == (401, 2023)
 
 
-def test_missing_headers_and_other_methods(coordinator: SimulatedCoordinator) -> None:
+def test_missing_headers_return_401_and_get_returns_405(coordinator: SimulatedCoordinator) -> None:
     async def run() -> list[tuple[int, Any]]:
         client = AsyncClient()
         bare = await client.post(SYNC, data=sync_body(), content_type="application/json")
@@ -281,7 +285,9 @@ def test_missing_headers_and_other_methods(coordinator: SimulatedCoordinator) ->
     assert (wrong[0], wrong[1]["error_code"]) == (405, 2002)
 
 
-def test_enrolment(coordinator: SimulatedCoordinator) -> None:
+def test_enrolment_is_idempotent_and_its_code_works_for_only_one_node(
+    coordinator: SimulatedCoordinator,
+) -> None:
     dora = SimulatedSigner("Dora")
     code = vaults.create_enrolment_code(actor=SYSTEM, organisation=coordinator.organisation, name="Dora")
     content = canonical_bytes({"code": code, "holder_card": dora.card.to_json(), "software": "0.1.0"})
@@ -300,7 +306,9 @@ def test_enrolment(coordinator: SimulatedCoordinator) -> None:
     assert (denied.actor, "used by another node" in denied.detail) == (f"node:{eve.node_id}", True)
 
 
-def test_r5_a_node_is_shown_whom_it_may_meet(coordinator: SimulatedCoordinator) -> None:
+def test_r5_peer_list_has_only_nodes_of_the_same_organisation_and_service_signers(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """Cards of its organisation and of the service, as their nodes signed them; no other organisation's."""
 
     def shown(signer: Any) -> dict[str, Any]:
@@ -328,7 +336,9 @@ def test_r5_a_node_is_shown_whom_it_may_meet(coordinator: SimulatedCoordinator) 
     assert asyncio.run(post_as_node(alice, PEERS, canonical_bytes({"all": True})))[1]["field"] == "all"
 
 
-def test_presence_is_noted_and_not_at_every_call(coordinator: SimulatedCoordinator) -> None:
+def test_last_seen_time_is_recorded_but_not_rewritten_on_every_sync(
+    coordinator: SimulatedCoordinator,
+) -> None:
     alice = coordinator.signers[0]
     sync(alice)
     first = alice.row.last_seen_at
@@ -386,7 +396,7 @@ def test_poll_wakes_for_the_last_message_of_a_round(coordinator: SimulatedCoordi
     assert seconds < 2
 
 
-def test_lost_ring_costs_time_only(
+def test_poll_finds_a_new_request_even_if_its_wakeup_is_lost(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(long_poll, "_RECHECK_S", 0.5)
@@ -442,7 +452,9 @@ def test_polls_that_wait_hold_no_threads(coordinator: SimulatedCoordinator) -> N
     assert len(asyncio.run(waiting())) <= before + 1
 
 
-def test_oldest_poll_of_a_node_makes_room(coordinator: SimulatedCoordinator) -> None:
+def test_oldest_polls_of_a_node_return_early_when_it_exceeds_its_poll_limit(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """A node cannot hold more than a few polls, whatever it does; other nodes do not notice."""
     alice, bob, _ = coordinator.signers
 
@@ -466,7 +478,7 @@ def test_oldest_poll_of_a_node_makes_room(coordinator: SimulatedCoordinator) -> 
     assert alice.node_id not in long_poll._polls
 
 
-def test_a06_text_that_no_database_stores(coordinator: SimulatedCoordinator) -> None:
+def test_text_with_a_nul_character_is_refused(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     alice = coordinator.signers[0]
     status, answer = asyncio.run(post_as_node(alice, SYNC, sync_body(software="0.1\x00")))
@@ -477,13 +489,13 @@ def test_a06_text_that_no_database_stores(coordinator: SimulatedCoordinator) -> 
     assert reload_request(request).state == "AwaitingApproval"
 
 
-def test_a_round_of_many_sessions_fits_into_a_call(coordinator: SimulatedCoordinator) -> None:
+def test_a_sync_with_66_messages_is_processed_item_by_item(coordinator: SimulatedCoordinator) -> None:
     """33 ECDSA requests with three signers; nodes of 0.1.0 send all that they have."""
     errors = sync(coordinator.signers[0], messages=["AA=="] * 66)["errors"]
     assert [error["item"] for error in errors] == [f"messages[{position}]" for position in range(66)]
 
 
-def test_no_more_starts_than_a_node_may_name(
+def test_node_gets_no_start_order_above_its_ceremony_limit(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sync_response, "MAX_CEREMONIES", 1)
@@ -508,7 +520,7 @@ def test_a_change_of_shares_does_not_wait_behind_signatures(keyed: SimulatedCoor
     assert start["session_id"] == refresh.session_id
 
 
-def test_poll_without_news_answers_after_its_time(coordinator: SimulatedCoordinator) -> None:
+def test_poll_without_updates_returns_empty_after_its_wait_time(coordinator: SimulatedCoordinator) -> None:
     began = time.monotonic()
     assert non_empty_fields(sync(coordinator.signers[0], wait_ms=300)) == {}
     assert 0.3 <= time.monotonic() - began < 5

@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.django_db(transaction=True)]
 
 
 @pytest.mark.usefixtures("keyed")
-def test_whole_reshare_through_the_node_api(coordinator: SimulatedCoordinator) -> None:
+def test_key_gen_from_key_group_succeeds_through_the_node_api(coordinator: SimulatedCoordinator) -> None:
     """Who deals is told, with the certificates that lead there; what is erased afterwards is taken."""
     side = coordinator.new_group(type="SigningGroup", signers=coordinator.join("Desk", "Server"))
     desk = coordinator.others[0]
@@ -75,7 +75,9 @@ def test_evidence_comes_before_the_messages_of_the_same_call(coordinator: Simula
 
 
 @pytest.mark.usefixtures("keyed")
-def test_told_only_holder_sees_the_request_and_its_end(coordinator: SimulatedCoordinator) -> None:
+def test_holder_that_is_being_replaced_is_notified_of_the_request_and_its_end(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """R17: the holder that is being replaced has no vote, and is told."""
     recovery = coordinator.new_group(type="RecoveryGroup", signers=coordinator.join("E", "F"))
     coordinator.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(coordinator.group.id))

@@ -41,7 +41,9 @@ async def listen(signer: SimulatedSigner) -> AsyncIterator[Any]:
             yield json.loads(line)
 
 
-def test_a_node_is_told_to_look_first_and_then_what_happens(coordinator: SimulatedCoordinator) -> None:
+def test_a_stream_starts_with_a_sync_prompt_and_then_delivers_pushed_events(
+    coordinator: SimulatedCoordinator,
+) -> None:
     alice = coordinator.signers[0]
 
     async def run() -> list[Any]:
@@ -63,7 +65,7 @@ def test_a_node_is_told_to_look_first_and_then_what_happens(coordinator: Simulat
     assert asyncio.run(run()) == [LOOK, LOOK, {"closed": []}]
 
 
-def test_a_silent_stream_gives_signs_of_life_and_ends(
+def test_an_idle_stream_sends_heartbeats_and_ends_after_its_maximum_duration(
     coordinator: SimulatedCoordinator, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings.QUORATE = settings.QUORATE | {"STREAM_S": 0.2}
@@ -79,7 +81,7 @@ def test_a_silent_stream_gives_signs_of_life_and_ends(
     assert all(each in ({}, LOOK) for each in others)
 
 
-def test_a_site_that_is_told_to_stop_ends_its_streams(coordinator: SimulatedCoordinator) -> None:
+def test_sigterm_ends_the_open_node_streams(coordinator: SimulatedCoordinator) -> None:
     """The server waits for them, and would for minutes."""
     heard: list[int] = []
     before = signal.signal(signal.SIGTERM, lambda number, _frame: heard.append(number))
@@ -104,7 +106,9 @@ def test_a_site_that_is_told_to_stop_ends_its_streams(coordinator: SimulatedCoor
     assert heard == [signal.SIGTERM]
 
 
-def test_strangers_hear_nothing(coordinator: SimulatedCoordinator) -> None:
+def test_a_stream_request_with_an_unknown_node_wrong_signature_or_extra_field_is_refused(
+    coordinator: SimulatedCoordinator,
+) -> None:
     assert asyncio.run(post_as_node(SimulatedSigner("Nobody"), STREAM, b"{}"))[0] == 401
     assert asyncio.run(post_as_node(coordinator.signers[0], STREAM, b"{}", path=ITEMS))[0] == 401
     assert (
@@ -113,7 +117,9 @@ def test_strangers_hear_nothing(coordinator: SimulatedCoordinator) -> None:
     )
 
 
-def test_several_nodes_hand_in_at_once(coordinator: SimulatedCoordinator) -> None:
+def test_a_bad_item_in_concurrent_submissions_fails_only_for_its_sender(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """One bad item is told to whom it is from, and stops nobody."""
     request = coordinator.request()
     alice, _, carol = coordinator.signers
@@ -132,7 +138,7 @@ def test_several_nodes_hand_in_at_once(coordinator: SimulatedCoordinator) -> Non
     assert set(Approval.objects.values_list("node", flat=True)) == {alice.node_id, carol.node_id}
 
 
-def test_the_end_of_a_signature_goes_with_what_follows_or_soon_by_itself(
+def test_a_success_event_is_sent_with_the_next_event_or_alone_after_a_short_delay(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     end = push_events.build_success_events("00", TssRequest(digest="ab", state="Succeeded"), ["node"])["node"]

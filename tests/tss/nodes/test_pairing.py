@@ -107,7 +107,7 @@ def test_r37_one_pairing_is_enough_to_replace_a_lost_holder(existing):
 
 
 @pytest.mark.slow
-def test_r37_the_dealers_join_the_call_of_a_new_group(existing):
+def test_r37_the_dealers_take_part_in_the_pairing_of_a_new_group(existing):
     existing.join("Erin", pinned=False)
     main, group = Group.objects.get(), existing.group("Dave", "Erin", type="RecoveryGroup")
     assert fetch_proposals(existing.nodes["Dave"]) == []
@@ -119,7 +119,7 @@ def test_r37_the_dealers_join_the_call_of_a_new_group(existing):
 
 
 @pytest.mark.slow
-def test_a_holder_who_is_being_removed_is_not_needed_on_the_call(existing):
+def test_a_holder_who_is_being_removed_is_not_needed_for_pairing(existing):
     holders = [HolderChoice(node_id(existing, name)) for name in ("Alice", "Bob", "Dave")]
     request = existing.ask("Reshare", Group.objects.get(), holders=holders, threshold=2)
     assert request.voters.filter(name="Carol", source=True).exists()
@@ -127,7 +127,7 @@ def test_a_holder_who_is_being_removed_is_not_needed_on_the_call(existing):
     assert existing.run(request).state == "Succeeded"
 
 
-def test_a_restart_before_everybody_has_joined_costs_the_others_nothing(new):
+def test_pairing_survives_a_node_restart_before_all_nodes_have_joined(new):
     alice, _ = start(new, "Alice"), start(new, "Bob")
     alice.advance()
     assert [entry.name for entry in alice.missing] == ["Carol"]
@@ -144,7 +144,7 @@ def test_a_later_restart_stops_only_the_nodes_that_have_revealed_their_nonce(new
     assert agree([start(new, name) for name in NAMES]) != first
 
 
-def test_a_commitment_of_a_closed_page_does_not_spoil_the_next_call(new):
+def test_a_stale_commitment_from_a_closed_page_does_not_block_the_next_pairing(new):
     start(new, "Alice")
     PairingSlot.objects.update(seen_at=timezone.now() - timedelta(minutes=3))
     agree([start(new, name) for name in reversed(NAMES)])

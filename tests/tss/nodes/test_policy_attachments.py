@@ -77,7 +77,7 @@ def withhold(vault_id, hash):
 
 
 @pytest.mark.paired
-def test_a_node_fetches_the_book_once_and_a_receipt_carries_it(coordinator, monkeypatch):
+def test_a_node_fetches_the_address_book_once_and_a_receipt_includes_it(coordinator, monkeypatch):
     adopt(coordinator)
     alice = coordinator.nodes["Alice"]
     coordinator.succeed("Sign", current_main_group(coordinator), batch=PAYMENT)
@@ -110,7 +110,9 @@ def test_a_node_fetches_the_book_once_and_a_receipt_carries_it(coordinator, monk
     [None, OTHER.encode(), LARGE.encode()[:-9], LARGE.encode() + b" " * MAX_ATTACHMENT_BYTES, b"{}"],
     ids=["withheld", "swapped", "truncated", "oversized", "empty"],
 )
-def test_r12_a_node_approves_no_change_until_it_has_the_real_book(coordinator, monkeypatch, content):
+def test_r12_a_node_approves_no_change_until_it_has_the_matching_address_book(
+    coordinator, monkeypatch, content
+):
     alice = coordinator.nodes["Alice"]
     monkeypatch.setattr(
         alice.transport, "fetch_attachment", (lambda *_: content.decode()) if content else withhold
@@ -128,9 +130,7 @@ def test_r12_a_node_approves_no_change_until_it_has_the_real_book(coordinator, m
 
 
 @pytest.mark.story
-def test_r35_a_restored_node_signs_nothing_without_the_book_but_can_repair_the_vault(
-    coordinator, monkeypatch
-):
+def test_r35_a_restored_node_without_the_address_book_can_refresh_but_not_sign(coordinator, monkeypatch):
     adopt(coordinator)
     alice = restore_from_backup(coordinator, "Alice")
     monkeypatch.setattr(alice.transport, "fetch_attachment", withhold)
@@ -141,7 +141,7 @@ def test_r35_a_restored_node_signs_nothing_without_the_book_but_can_repair_the_v
     assert record_on(coordinator, "Alice", request).code == ""
 
 
-def test_a_restored_node_has_the_books_that_it_approved_without_the_coordinator(coordinator, monkeypatch):
+def test_a_node_restores_its_approved_address_books_from_its_backup(coordinator, monkeypatch):
     adopt(coordinator)
     record_on(coordinator, "Alice", coordinator.ask("PolicyChange", policy={"book": OTHER.to_json()}))
     coordinator.nodes["Alice"].store.attachments.add(
@@ -159,7 +159,7 @@ def test_a_restored_node_has_the_books_that_it_approved_without_the_coordinator(
     )
 
 
-def test_r12_a_restored_node_fetches_the_book_of_a_change_that_it_approved(coordinator):
+def test_r12_a_restored_node_fetches_the_address_book_of_a_change_that_it_approved(coordinator):
     change = coordinator.ask("PolicyChange", policy={"book": LARGE.to_json()})
     record_on(coordinator, "Alice", change)
     cancel_request(actor=SYSTEM, request=change)
@@ -169,7 +169,7 @@ def test_r12_a_restored_node_fetches_the_book_of_a_change_that_it_approved(coord
     assert record_on(coordinator, "Alice", request).code == ""
 
 
-def test_r10_an_approver_sees_the_real_difference_on_the_node(coordinator):
+def test_r10_the_node_shows_an_approver_the_actual_address_book_changes(coordinator):
     adopt(coordinator)
     (coordinator.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
     new = replace(OTHER, payees=(*many_recipients(600)[1:], OTHER.payees[-1]))
@@ -190,7 +190,7 @@ def test_r10_an_approver_sees_the_real_difference_on_the_node(coordinator):
 
 
 @pytest.mark.story
-def test_r6_a_new_holder_fetches_only_the_current_book(coordinator):
+def test_r6_a_new_holder_fetches_only_the_current_address_book(coordinator):
     vault_id = str(coordinator.vault.id)
     first_anchor = coordinator.nodes["Alice"].anchor(vault_id)
     adopt(coordinator, OTHER)
@@ -206,7 +206,7 @@ def test_r6_a_new_holder_fetches_only_the_current_book(coordinator):
     assert dave.transport.fetched == [LARGE.hash]
 
 
-def test_d03_nodes_restore_the_books_that_an_older_dump_lacks(coordinator):
+def test_nodes_restore_the_address_books_that_an_older_dump_lacks(coordinator):
     dump = transaction.savepoint()
     first = adopt(coordinator, OTHER)
     adopt(coordinator)
@@ -229,7 +229,7 @@ def test_d03_nodes_restore_the_books_that_an_older_dump_lacks(coordinator):
 
 
 @pytest.mark.story
-def test_a_node_that_missed_the_vote_fetches_the_book_with_the_change(coordinator):
+def test_a_node_that_missed_the_vote_fetches_the_address_book_with_the_change(coordinator):
     carol = coordinator.nodes.pop("Carol")
     adopt(coordinator)
     coordinator.nodes["Carol"] = carol
@@ -238,7 +238,7 @@ def test_a_node_that_missed_the_vote_fetches_the_book_with_the_change(coordinato
 
 
 @pytest.mark.story
-def test_invented_books_cannot_fill_the_disk_or_displace_an_approved_book(coordinator, monkeypatch):
+def test_unapproved_address_books_cannot_fill_the_disk_or_displace_an_approved_one(coordinator, monkeypatch):
     adopt(coordinator)
     (coordinator.folder / "Alice" / "policy.toml").write_text(ASK_POLICY)
     monkeypatch.setattr(attachment_store, "MAX_UNAPPROVED_BYTES", 1)
@@ -254,7 +254,7 @@ def test_invented_books_cannot_fill_the_disk_or_displace_an_approved_book(coordi
     assert [has(book.hash) for book in (LARGE, *books)] == [True, False, True]
 
 
-def test_approving_the_key_of_an_invented_vault_does_not_keep_its_book_for_ever(coordinator):
+def test_approving_a_key_gen_does_not_protect_its_address_book_from_deletion(coordinator):
     coordinator.vault = create_vault(
         actor=SYSTEM, organisation=coordinator.organisation, name="New", type="Org-Controlled"
     )
@@ -267,7 +267,7 @@ def test_approving_the_key_of_an_invented_vault_does_not_keep_its_book_for_ever(
     assert not attachments.has(LARGE.hash)
 
 
-def test_an_old_node_of_any_group_is_named_and_a_small_book_stays_inline(coordinator):
+def test_a_large_address_book_needs_upgraded_nodes_and_a_small_one_stays_inline(coordinator):
     coordinator.join("Dave")
     dave = coordinator.nodes["Dave"]
     dave.pin_anchor(
@@ -284,14 +284,14 @@ def test_an_old_node_of_any_group_is_named_and_a_small_book_stays_inline(coordin
     assert not PolicyAttachment.objects.exists()
 
 
-def test_a_cancelled_change_is_resubmitted_with_its_book(coordinator):
+def test_a_cancelled_change_is_resubmitted_with_its_address_book(coordinator):
     request = coordinator.ask("PolicyChange", policy={"book": LARGE.to_json()})
     cancel_request(actor=SYSTEM, request=request)
     request.refresh_from_db()
     assert resubmit_request(actor=SYSTEM, request=request).new_policy == request.new_policy
 
 
-def test_r35_a_signed_transfer_is_still_verified_when_the_book_arrives_late(coordinator):
+def test_r35_a_signed_transfer_is_still_verified_when_the_address_book_arrives_late(coordinator):
     adopt(coordinator)
     alice, client = restore_from_backup(coordinator, "Alice"), ApiClient()
     request = coordinator.ask("Sign", current_main_group(coordinator), batch=PAYMENT)
@@ -314,7 +314,7 @@ def test_r35_a_signed_transfer_is_still_verified_when_the_book_arrives_late(coor
 
 
 @pytest.mark.story
-def test_r35_a_required_memo_holds_from_the_policy_change_to_the_receipt(coordinator):
+def test_r35_a_required_memo_is_enforced_by_nodes_and_shown_in_the_receipt(coordinator):
     tiers = [{"above": {"SOL": "10"}, "approvals": 3}]
     coordinator.succeed("PolicyChange", policy={"book": library_transactions.BOOK_JSON, "spending": tiers})
     for name in coordinator.nodes:

@@ -74,7 +74,7 @@ def test_r12_former_holders_are_counted_after_a_change_of_holders(
     assert state(coordinator).startswith("in force")
 
 
-def test_d03_nodes_hand_back_a_change_that_no_request_has_used_yet(
+def test_nodes_restore_a_policy_change_that_no_request_has_used_yet(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
     request = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
@@ -101,7 +101,9 @@ def test_an_older_node_is_not_told_of_policy_news(coordinator: CoordinatorWithRe
     assert alice.transport.answer.policy_news == (str(coordinator.vault.id),)
 
 
-def test_only_a_holder_sends_its_own_statement(coordinator: CoordinatorWithRealNodes) -> None:
+def test_a_policy_statement_is_accepted_only_from_the_holder_that_signed_it(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
     coordinator.join("Dora")
     alice, dora = coordinator.nodes["Alice"], coordinator.nodes["Dora"]
     genuine = alice.store.policy_status.get(str(coordinator.vault.id)).statement

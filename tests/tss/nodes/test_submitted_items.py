@@ -39,7 +39,7 @@ pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 
 @pytest.mark.paired
 @pytest.mark.parametrize("scheme", ["bip340", "ecdsa"])
-def test_a_signature_is_made_of_submitted_items(keyed: SimulatedCoordinator, scheme: str) -> None:
+def test_signing_completes_through_submitted_items_alone(keyed: SimulatedCoordinator, scheme: str) -> None:
     request = keyed.request(**sign_params(scheme))
     assert [vote(each, request) for each in keyed.signers] == [[], [], []]
     ceremony = request.ceremonies.get()
@@ -81,12 +81,14 @@ def test_requests_that_are_read_anew_together_get_their_own_approvals(keyed: Sim
     assert_records_agree(first)
 
 
-def test_a_step_on_a_request_that_is_gone_says_so() -> None:
+def test_a_step_on_a_deleted_request_raises_does_not_exist() -> None:
     with pytest.raises(TssRequest.DoesNotExist):
         lifecycle.retry_on_conflict("0" * 32, print)
 
 
-def test_what_was_cancelled_elsewhere_takes_no_approval(keyed: SimulatedCoordinator) -> None:
+def test_an_approval_is_refused_if_another_process_just_cancelled_the_request(
+    keyed: SimulatedCoordinator,
+) -> None:
     request, (alice, bob, _) = keyed.request(**sign_params()), keyed.signers
     vote(alice, request)
     with before_the_lock(lambda: services.cancel_request(actor=keyed.actor, request=request)):
@@ -97,7 +99,7 @@ def test_what_was_cancelled_elsewhere_takes_no_approval(keyed: SimulatedCoordina
     )
 
 
-def test_a_version_that_was_given_anew_is_not_taken_for_the_known_one(keyed: SimulatedCoordinator) -> None:
+def test_a_cached_request_is_reloaded_if_a_restore_reused_its_version(keyed: SimulatedCoordinator) -> None:
     """As after a restore."""
     request, (alice, bob, _) = keyed.request(**sign_params()), keyed.signers
     vote(alice, request)
@@ -119,7 +121,7 @@ def test_a_group_that_was_retired_meanwhile_signs_nothing(keyed: SimulatedCoordi
     assert reload_request(request).state == "Unsatisfiable"
 
 
-def test_p15_a_withdrawal_replaces_an_approval(keyed: SimulatedCoordinator) -> None:
+def test_a_withdrawal_replaces_an_approval(keyed: SimulatedCoordinator) -> None:
     request, (alice, bob, _) = keyed.request(**sign_params()), keyed.signers
     vote(alice, request)
     assert vote(alice, request, "withdraw") == []
@@ -168,7 +170,7 @@ def test_nodes_fetch_a_round_that_is_too_large_to_push(
     assert reload_request(ceremony.request).state == "Succeeded"
 
 
-def test_a_ceremony_that_failed_elsewhere_takes_no_message(keyed: SimulatedCoordinator) -> None:
+def test_a_message_is_refused_after_another_process_failed_the_ceremony(keyed: SimulatedCoordinator) -> None:
     ceremony, rounds = start_signing(keyed)
     supervisor.fail_ceremony(
         Ceremony.objects.get(pk=ceremony.pk), actor=SYSTEM, reason="over", blamed=[], final=True
@@ -178,7 +180,7 @@ def test_a_ceremony_that_failed_elsewhere_takes_no_message(keyed: SimulatedCoord
     assert not ceremony.messages.exists()
 
 
-def test_leaving_comes_too_late_also_where_the_last_message_came_elsewhere(
+def test_an_abort_is_ignored_after_another_process_stored_the_last_message(
     keyed: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ceremony, rounds = start_signing(keyed)
@@ -193,7 +195,7 @@ def test_leaving_comes_too_late_also_where_the_last_message_came_elsewhere(
     assert reload_request(ceremony.request).state == "Succeeded"
 
 
-def test_r22_two_messages_for_a_slot_are_evidence_wherever_the_first_came(
+def test_r22_a_second_message_for_a_slot_is_evidence_even_if_another_process_stored_the_first(
     keyed: SimulatedCoordinator,
 ) -> None:
     ceremony, rounds = start_signing(keyed)
@@ -203,14 +205,14 @@ def test_r22_two_messages_for_a_slot_are_evidence_wherever_the_first_came(
     assert ceremony.evidence.count() == 1
 
 
-def test_a_ceremony_that_is_gone_takes_no_message(keyed: SimulatedCoordinator) -> None:
+def test_a_message_for_a_deleted_ceremony_is_refused(keyed: SimulatedCoordinator) -> None:
     ceremony, rounds = start_signing(keyed)
     signer, envelope = rounds.in_order[0]
     ceremony.delete()
     assert submit_items(signer, messages=[envelope]) == ["unknown_session"]
 
 
-def test_a_node_that_is_enrolled_no_more_is_told_so(keyed: SimulatedCoordinator) -> None:
+def test_items_from_a_node_that_is_no_longer_enrolled_are_refused(keyed: SimulatedCoordinator) -> None:
     request, [stranger] = keyed.request(**sign_params()), keyed.join("Dora")
     assert vote(stranger, request) == ["unknown_digest"]
     with connection.constraint_checks_disabled(), connection.cursor() as cursor:
@@ -222,7 +224,9 @@ def test_a_node_that_is_enrolled_no_more_is_told_so(keyed: SimulatedCoordinator)
 
 
 @pytest.mark.slow
-def test_t05_a_process_fails_before_each_statement_of_a_signature(keyed: SimulatedCoordinator) -> None:
+def test_signing_succeeds_by_resubmission_after_a_failure_at_any_sql_statement(
+    keyed: SimulatedCoordinator,
+) -> None:
     """The node then submits the same item again."""
 
     def until_taken(signer: SimulatedSigner, **items: Any) -> int:

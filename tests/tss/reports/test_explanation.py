@@ -29,7 +29,7 @@ def mark_nodes_online() -> None:
     Node.objects.update(last_seen_at=timezone.now())
 
 
-def test_missing_approvals_by_name_and_side(keyed: SimulatedCoordinator) -> None:
+def test_missing_approvals_are_listed_by_holder_name_and_group(keyed: SimulatedCoordinator) -> None:
     mark_nodes_online()
     dora, erin = keyed.join("Dora", "Erin")
     mark_nodes_online()
@@ -48,7 +48,9 @@ def test_missing_approvals_by_name_and_side(keyed: SimulatedCoordinator) -> None
     assert to_target["node_ids"] == [erin.node_id]
 
 
-def test_no_name_is_missing_while_a_request_changes(coordinator: SimulatedCoordinator) -> None:
+def test_stale_request_with_all_approvals_is_explained_as_about_to_continue(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """Whoever reads it at that moment has the old state, and the votes of today."""
     request = coordinator.request()
     before = reload_request(request)
@@ -57,7 +59,7 @@ def test_no_name_is_missing_while_a_request_changes(coordinator: SimulatedCoordi
     assert summary == "The request has all required approvals and will continue shortly."
 
 
-def test_nodes_that_are_away_old_or_refuse(coordinator: SimulatedCoordinator) -> None:
+def test_offline_outdated_and_refusing_nodes_are_each_named(coordinator: SimulatedCoordinator) -> None:
     a, b, c = coordinator.signers
     request = coordinator.request()
     Node.objects.filter(pk=b.node_id).update(last_seen_at=timezone.now(), software="0.0.9")
@@ -89,14 +91,14 @@ def test_a_node_without_the_trust_anchor_is_told_to_join_and_not_to_approve(
     assert explanation_of(request)["next"].startswith("Approve")
 
 
-def test_expiry_is_named(coordinator: SimulatedCoordinator) -> None:
+def test_summary_states_when_the_request_expires_or_expired(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     assert request.expires_at.strftime("%Y-%m-%d %H:%M:%S UTC") in explanation_of(request)["summary"]
     TssRequest.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
     assert "The request expired at" in explanation_of(request)["summary"]
 
 
-def test_approved_request_that_waits_for_another_ceremony(keyed: SimulatedCoordinator) -> None:
+def test_approved_request_names_the_ceremony_that_keeps_its_vault_busy(keyed: SimulatedCoordinator) -> None:
     target = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
     mark_nodes_online()
     sharing = keyed.approved(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
@@ -140,7 +142,9 @@ def test_failed_request_says_whether_a_retry_helps_and_whom_it_leaves_out(
 
 
 @pytest.mark.parametrize("end", ["reject", "cancel", "expire"])
-def test_request_that_ended_before_it_ran(coordinator: SimulatedCoordinator, end: str) -> None:
+def test_rejected_cancelled_or_expired_request_shows_its_reason_and_waits_for_nothing(
+    coordinator: SimulatedCoordinator, end: str
+) -> None:
     request = coordinator.request()
     if end == "reject":
         coordinator.signers[0].decide(request, "reject", reason="no")
@@ -169,7 +173,7 @@ def test_r28_success_says_what_is_left_of_the_old_shares(keyed: SimulatedCoordin
     assert answer["erasure"][0]["not_erased"] == [keyed.signers[2].node_id]
 
 
-def test_r28_lost_node_that_holds_shares_elsewhere(
+def test_r28_recovery_lists_the_other_groups_in_which_the_lost_node_holds_shares(
     keyed: SimulatedCoordinator, signing_group: Group, recovery_group: Group
 ) -> None:
     lost, (spare,) = keyed.signers[0], keyed.join("Spare")
@@ -186,7 +190,7 @@ def test_damaged_documents_are_explained(coordinator: SimulatedCoordinator) -> N
     assert "corrupt" in explanation_of(request)["summary"]
 
 
-def test_timeline_tells_everything_in_order(keyed: SimulatedCoordinator) -> None:
+def test_timeline_lists_approvals_transitions_and_rounds_in_time_order(keyed: SimulatedCoordinator) -> None:
     key_gen = TssRequest.objects.get()
     keyed.succeeded(type="Refresh")
     keyed.signers[0].state(key_gen.ceremonies.get(), "erased")
@@ -213,7 +217,7 @@ def test_timeline_tells_everything_in_order(keyed: SimulatedCoordinator) -> None
     assert [entry["name"] for entry in entries if entry["kind"] == "approved"] == ["Holder A", "Holder B"]
 
 
-def test_the_attempt_of_a_sign_begins_after_its_last_approval(keyed: SimulatedCoordinator) -> None:
+def test_timeline_shows_a_signing_attempt_after_its_last_approval(keyed: SimulatedCoordinator) -> None:
     ceremony = keyed.started(**sign_params())
     ceremony.started_at -= timedelta(seconds=1)
     ceremony.save()
@@ -225,7 +229,7 @@ def test_the_attempt_of_a_sign_begins_after_its_last_approval(keyed: SimulatedCo
     ]
 
 
-def test_intent_dossier_leads_from_the_key_gen_to_the_request(keyed: SimulatedCoordinator) -> None:
+def test_intent_documents_include_the_certificate_chain_from_the_key_gen(keyed: SimulatedCoordinator) -> None:
     key_gen = TssRequest.objects.get()
     first = active_set_hash(keyed.group)
     refresh = keyed.succeeded(type="Refresh")
@@ -259,7 +263,7 @@ def _hash(text: str) -> bytes:
 
 
 @pytest.mark.slow
-def test_certificate_is_being_checked(coordinator: SimulatedCoordinator) -> None:
+def test_request_waits_for_its_certificate_after_the_last_round(coordinator: SimulatedCoordinator) -> None:
     ceremony = coordinator.started()
     coordinator.run(ceremony)
     assert waiting_codes(explanation_of(ceremony.request)) == ["certificate"]

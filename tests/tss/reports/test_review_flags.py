@@ -1,4 +1,4 @@
-"""A15: approvals and requests are flagged if their user has since been disabled or demoted."""
+"""Approvals and requests are flagged if their user has since been disabled or demoted."""
 
 from typing import Any
 
@@ -37,7 +37,7 @@ def demote(person: Member) -> None:
 
 
 @pytest.mark.parametrize(("leave", "code"), [(disable, "approver_disabled"), (demote, "approver_demoted")])
-def test_a15_a_pending_approval_is_flagged_and_stands(
+def test_an_approval_of_a_disabled_or_demoted_member_is_flagged_but_still_counts(
     coordinator: SimulatedCoordinator, bob: Member, leave: Any, code: str
 ) -> None:
     request = coordinator.request()
@@ -54,7 +54,7 @@ def test_a15_a_pending_approval_is_flagged_and_stands(
     assert flags_of(request) == [(code, [coordinator.signers[1].node_id])]
 
 
-def test_a15_what_has_not_approved_or_has_ended_is_not_flagged(
+def test_no_flag_is_shown_before_the_member_approves_or_after_the_request_ends(
     coordinator: SimulatedCoordinator, bob: Member
 ) -> None:
     request = coordinator.request()
@@ -68,7 +68,9 @@ def test_a15_what_has_not_approved_or_has_ended_is_not_flagged(
 
 
 @pytest.mark.slow
-def test_a15_the_page_says_it(coordinator: SimulatedCoordinator, bob: Member) -> None:
+def test_the_request_page_warns_of_an_approval_by_a_disabled_member(
+    coordinator: SimulatedCoordinator, bob: Member
+) -> None:
     request = coordinator.request()
     coordinator.signers[1].decide(request)
     create_member(coordinator, "cleo", "approver")
@@ -83,7 +85,9 @@ def test_a15_the_page_says_it(coordinator: SimulatedCoordinator, bob: Member) ->
         )
 
 
-def test_a15_the_one_who_asked(coordinator: SimulatedCoordinator) -> None:
+def test_a_request_is_flagged_if_its_requester_is_disabled_or_its_key_revoked(
+    coordinator: SimulatedCoordinator,
+) -> None:
     person = create_member(coordinator, "dan")
     key = services.generate_api_key(
         actor=SYSTEM,

@@ -1,4 +1,4 @@
-"""T05: when the database drops a connection during a change of a request, all or none of it happens.
+"""When the database drops a connection during a change of a request, all or none of it happens.
 
 The tests need Postgres: they call `pg_terminate_backend` before each statement in turn.
 """
@@ -74,7 +74,9 @@ def cut_everywhere(act: Callable[[], object], unchanged: Callable[[], None]) -> 
     raise AssertionError
 
 
-def test_t05_creation(coordinator: SimulatedCoordinator) -> None:
+def test_a_dropped_connection_during_request_creation_leaves_no_partial_rows(
+    coordinator: SimulatedCoordinator,
+) -> None:
     def unchanged() -> None:
         assert not TssRequest.objects.exists()
         assert not Voter.objects.exists()
@@ -83,7 +85,9 @@ def test_t05_creation(coordinator: SimulatedCoordinator) -> None:
     assert_records_agree(TssRequest.objects.get())
 
 
-def test_t05_last_approval(coordinator: SimulatedCoordinator) -> None:
+def test_a_dropped_connection_during_the_last_approval_changes_nothing(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request = coordinator.request()
     *first, last = coordinator.signers
     for signer in first:
@@ -102,7 +106,9 @@ def test_t05_last_approval(coordinator: SimulatedCoordinator) -> None:
     assert_records_agree(request)
 
 
-def test_t05_cancel(coordinator: SimulatedCoordinator) -> None:
+def test_a_dropped_connection_during_a_cancellation_changes_nothing(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request = coordinator.approved()
 
     def unchanged() -> None:

@@ -138,7 +138,9 @@ def advance_node_clocks(monkeypatch: pytest.MonkeyPatch, milliseconds: int) -> N
     monkeypatch.setattr(node_store, "clock", lambda: now_ms() + milliseconds)
 
 
-def test_r16_a_group_stops_at_once_and_erases_after_the_grace_period(coordinator, monkeypatch):
+def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_grace_period(
+    coordinator, monkeypatch
+):
     signing = group()
     payment = coordinator.ask("Sign", signing, batch=text_batch("before"))
     documents = RequestDocuments.from_json(proofs.build_documents(payment))
@@ -205,7 +207,7 @@ def test_r16_a_deleted_group_is_erased_on_a_node_that_missed_later_changes(coord
     assert (explain_request(request)["waiting_for"], shares(coordinator, "Erin", signing)) == ([], GONE)
 
 
-def test_r16_a_hostile_coordinator_erases_nothing(coordinator, monkeypatch):
+def test_r16_nodes_refuse_an_erase_with_a_forged_or_expired_proof(coordinator, monkeypatch):
     signing, recovery = group(), group("RecoveryGroup")
     good, other = complete_undelivered(coordinator, signing), complete_undelivered(coordinator, recovery)
     documents, proof, intent = good.documents, good.proof, parse_intent(good.documents.intent)
@@ -241,7 +243,7 @@ def test_r16_a_hostile_coordinator_erases_nothing(coordinator, monkeypatch):
     assert erasure_refusal(coordinator, good) == "key_proof_expired"
 
 
-def test_r16_a_sign_request_does_not_give_the_proof(coordinator):
+def test_r16_a_signature_from_a_sign_request_is_refused_as_a_key_proof(coordinator):
     """The root key signs the very bytes that the proof is bound to."""
     good = complete_undelivered(coordinator, group())
     intent = parse_intent(good.documents.intent)
@@ -323,7 +325,7 @@ def test_r16_erase_is_enabled_only_when_the_nodes_of_all_groups_know_it(coordina
 
 
 @pytest.mark.story
-def test_d03_a_restored_database_takes_the_erase_back(coordinator):
+def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
     dump = transaction.savepoint()
     request = coordinator.succeed("Erase", group())
     transaction.savepoint_rollback(dump)
@@ -424,7 +426,7 @@ def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
 
 @pytest.mark.story
 @pytest.mark.parametrize("obstacle", ["page of proofs", "unknown epoch"])
-def test_an_erase_comes_with_the_first_response_because_a_later_one_may_be_too_late(
+def test_an_erase_is_delivered_in_the_first_sync_even_if_more_syncs_are_needed(
     coordinator, monkeypatch, obstacle
 ):
     signing, erin = group(), coordinator.nodes["Erin"]

@@ -51,7 +51,7 @@ def test_policy_change_names_its_predecessor(keyed: SimulatedCoordinator) -> Non
         ({"colour": "red"}, "policy.colour"),
     ],
 )
-def test_policy_change_names_what_is_wrong(
+def test_invalid_policy_change_is_refused_with_its_field_name(
     keyed: SimulatedCoordinator, change: dict[str, Any], field: str
 ) -> None:
     error = request_error(keyed, type="PolicyChange", target_group_id="", policy=change)
@@ -89,7 +89,7 @@ def test_r16_recovery_group_decides_where_the_main_group_is_lost(
 
 
 @pytest.mark.parametrize("original_main", ["", "deleted"])
-def test_role_change_says_what_becomes_of_the_old_main_group(
+def test_role_change_without_a_valid_original_main_is_refused(
     keyed: SimulatedCoordinator, signing_group: Group, original_main: str
 ) -> None:
     error = request_error(keyed, group=signing_group, type="RoleChange", original_main=original_main)
@@ -155,7 +155,7 @@ def test_governance_change_waits_while_a_ceremony_of_the_vault_runs(
     assert reload_request(request).state == "Succeeded"
 
 
-def test_every_member_is_asked_although_one_is_being_replaced(keyed: SimulatedCoordinator) -> None:
+def test_holder_that_is_being_replaced_can_still_vote_on_a_policy_change(keyed: SimulatedCoordinator) -> None:
     """Nodes do not know who is: for them all holders of the set have a vote."""
     replace_holder(keyed, keyed.signers[1], keyed.join("Spare")[0])
     request = keyed.request(type="PolicyChange", target_group_id="", policy={"erase_grace": 0})
@@ -163,7 +163,7 @@ def test_every_member_is_asked_although_one_is_being_replaced(keyed: SimulatedCo
 
 
 @pytest.mark.parametrize("type", ["PolicyChange", "RoleChange"])
-def test_r21_nobody_picks_who_may_vote_on_a_governance_change(
+def test_r21_requester_cannot_choose_the_voters_of_a_governance_change(
     keyed: SimulatedCoordinator, signing_group: Group, type: str
 ) -> None:
     wish: dict[str, Any] = {

@@ -66,12 +66,14 @@ def counts() -> tuple[int, ...]:
     )
 
 
-def test_table_is_the_design() -> None:
+def test_transition_table_has_exactly_the_expected_transitions() -> None:
     assert {(str(a), str(b)) for a, targets in TRANSITIONS.items() for b in targets} == ALLOWED
 
 
 @pytest.mark.parametrize(("before", "after"), PAIRS)
-def test_each_pair_of_states(coordinator: SimulatedCoordinator, before: str, after: str) -> None:
+def test_allowed_transitions_are_recorded_and_all_others_are_refused(
+    coordinator: SimulatedCoordinator, before: str, after: str
+) -> None:
     request = in_state(coordinator, before)
     events, outbox, audit, due = counts()
     if (before, after) not in ALLOWED:
@@ -99,14 +101,16 @@ def test_r20_a_sixth_attempt_is_refused(coordinator: SimulatedCoordinator) -> No
         transition(request=reload_request(request), to=State.APPROVED, actor=SYSTEM)
 
 
-def test_r26_going_on_with_the_same_ceremony_is_no_new_attempt(coordinator: SimulatedCoordinator) -> None:
+def test_r26_resuming_the_same_ceremony_does_not_count_as_a_new_attempt(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request = in_state(coordinator, "Failed")
     TssRequest.objects.filter(pk=request.pk).update(attempt=5)
     transition(request=reload_request(request), to=State.APPROVED, actor=SYSTEM, same_attempt=True)
     assert (reload_request(request).state, reload_request(request).attempt) == ("Approved", 5)
 
 
-def test_what_its_holders_have_proved_happens_in_every_state(coordinator: SimulatedCoordinator) -> None:
+def test_a_proven_success_overrides_a_cancellation(coordinator: SimulatedCoordinator) -> None:
     """A restored coordinator may have cancelled the request before the proof arrives."""
     request = in_state(coordinator, "Cancelled")
     transition(request=request, to=State.SUCCEEDED, actor=SYSTEM, proven=True)
@@ -121,7 +125,7 @@ def test_a_failure_says_whether_a_retry_can_help(coordinator: SimulatedCoordinat
     assert serialize_request(reload_request(request))["retryable"] is False
 
 
-def test_leaving_approved_ends_its_job(coordinator: SimulatedCoordinator) -> None:
+def test_a_request_that_leaves_the_approved_state_has_no_open_job(coordinator: SimulatedCoordinator) -> None:
     for state in ("AwaitingApproval", "Cancelled", "Unsatisfiable"):
         request = coordinator.request(coordinator.new_group())
         transition(request=request, to=State.APPROVED, actor=SYSTEM)
@@ -130,7 +134,9 @@ def test_leaving_approved_ends_its_job(coordinator: SimulatedCoordinator) -> Non
         assert job_queue.count_open_jobs() == 0
 
 
-def test_what_follows_in_a_transaction_reads_what_has_changed(coordinator: SimulatedCoordinator) -> None:
+def test_a_batched_transition_is_visible_to_later_reads_in_its_transaction(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request = coordinator.request()
     with atomic(), batched_writes():
         transition(request=request, to=State.APPROVED, actor=SYSTEM)
@@ -138,7 +144,7 @@ def test_what_follows_in_a_transaction_reads_what_has_changed(coordinator: Simul
         assert job_queue.list_due_jobs() == [(JobKind.START_CEREMONY, request.id)]
 
 
-def test_a_request_is_held_for_no_longer_than_its_step(coordinator: SimulatedCoordinator) -> None:
+def test_a_transition_after_a_locked_step_is_visible_immediately(coordinator: SimulatedCoordinator) -> None:
     """What a step changes may wait for its end; what comes after it is read at once."""
     request = coordinator.request()
     lock_and_retry([request], list)
@@ -147,7 +153,9 @@ def test_a_request_is_held_for_no_longer_than_its_step(coordinator: SimulatedCoo
         assert reload_request(request).state == "Cancelled"
 
 
-def test_audit_rows_of_several_requests_come_after_all_their_rows(coordinator: SimulatedCoordinator) -> None:
+def test_batched_audit_events_are_written_in_order_when_the_outermost_block_ends(
+    coordinator: SimulatedCoordinator,
+) -> None:
     first, second = coordinator.request(), coordinator.request(coordinator.new_group())
     audited = current_rows().count()
     with batched_writes():
@@ -174,11 +182,11 @@ def test_audit_rows_of_a_block_that_failed_are_not_written(coordinator: Simulate
 
 
 @pytest.mark.parametrize("state", sorted(State.values))
-def test_compatible_status(state: str) -> None:
+def test_each_state_maps_to_its_cobo_status(state: str) -> None:
     assert compatible_status(state) == STATUS[state]
 
 
-def test_second_swap_of_one_version_is_stale(coordinator: SimulatedCoordinator) -> None:
+def test_update_from_an_outdated_version_raises_stale_row_error(coordinator: SimulatedCoordinator) -> None:
     first = coordinator.request()
     second = reload_request(first)
     transition(request=first, to=State.CANCELLED, actor=SYSTEM)
@@ -190,7 +198,7 @@ def test_second_swap_of_one_version_is_stale(coordinator: SimulatedCoordinator) 
     assert counts() == before
 
 
-def test_a_note_leaves_its_rows_and_the_state_alone(coordinator: SimulatedCoordinator) -> None:
+def test_recording_an_event_raises_the_version_and_keeps_the_state(coordinator: SimulatedCoordinator) -> None:
     request, other = coordinator.request(), coordinator.request(coordinator.new_group())
     stale, (events, outbox, audit, due) = reload_request(request), counts()
     record_event(request=request, kind="approved", actor=SYSTEM, detail={})
@@ -207,7 +215,7 @@ def test_a_note_leaves_its_rows_and_the_state_alone(coordinator: SimulatedCoordi
     assert [each.act for each in acts] == ["tss_request.created", "tss_request.approved"]
 
 
-def test_a_step_is_done_again_while_others_are_faster(coordinator: SimulatedCoordinator) -> None:
+def test_a_step_is_retried_on_conflicts_up_to_a_limit(coordinator: SimulatedCoordinator) -> None:
     left = [StaleRowError(), StaleRowError()]
 
     def step(request: TssRequest) -> str:
@@ -222,7 +230,9 @@ def test_a_step_is_done_again_while_others_are_faster(coordinator: SimulatedCoor
         retry_on_conflict(request.id, step)
 
 
-def test_a_step_is_done_again_where_a_row_is_another_than_it_read(coordinator: SimulatedCoordinator) -> None:
+def test_a_locked_step_is_retried_if_its_row_changed_after_it_was_read(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """Not every database can lock one."""
     request, tries = coordinator.request(), []
 
@@ -272,7 +282,9 @@ def test_audit_failure_undoes_the_transition(
         (["Unsatisfiable"], ["created", "failed"]),
     ],
 )
-def test_events_for_consumers(coordinator: SimulatedCoordinator, path: list[str], types: list[str]) -> None:
+def test_each_transition_emits_the_matching_outbox_event(
+    coordinator: SimulatedCoordinator, path: list[str], types: list[str]
+) -> None:
     request = coordinator.request()
     for state in path:
         transition(request=request, to=State(state), actor=SYSTEM)

@@ -1,4 +1,4 @@
-"""A request that becomes unsatisfiable ends in the transaction of the change that caused it (P12, P13)."""
+"""A request that becomes unsatisfiable ends in the transaction of the change that caused it."""
 
 import pytest
 from django.db import transaction
@@ -41,33 +41,39 @@ def change_policy(coordinator: SimulatedCoordinator) -> None:
 
 
 @pytest.mark.parametrize("approve", [False, True])
-def test_47_source_set_is_superseded(keyed: SimulatedCoordinator, approve: bool) -> None:
+def test_request_becomes_unsatisfiable_when_its_source_share_set_is_superseded(
+    keyed: SimulatedCoordinator, approve: bool
+) -> None:
     request = sharing_request(keyed, "Dora", "Erin", approve=approve)
     keyed.succeeded(type="Refresh")
     assert_ended(request, "the key shares of the source group have changed")
 
 
 @pytest.mark.parametrize("approve", [False, True])
-def test_p12_policy_changes_after_approvals(keyed: SimulatedCoordinator, approve: bool) -> None:
+def test_request_becomes_unsatisfiable_when_the_policy_changes(
+    keyed: SimulatedCoordinator, approve: bool
+) -> None:
     request = sharing_request(keyed, "Dora", "Erin", approve=approve)
     change_policy(keyed)
     assert_ended(request, "the vault policy has changed")
 
 
-def test_p12_the_change_itself_and_what_has_ended_stay(keyed: SimulatedCoordinator) -> None:
+def test_policy_change_leaves_a_cancelled_request_unchanged(keyed: SimulatedCoordinator) -> None:
     request = sharing_request(keyed, "Dora", "Erin")
     services.cancel_request(actor=keyed.actor, request=request)
     change_policy(keyed)
     assert reload_request(request).state == "Cancelled"
 
 
-def test_p13_holder_is_replaced_while_a_refresh_waits(keyed: SimulatedCoordinator) -> None:
+def test_waiting_refresh_becomes_unsatisfiable_when_a_holder_is_replaced(keyed: SimulatedCoordinator) -> None:
     request = keyed.request(type="Refresh")
     replace_holder(keyed, keyed.signers[0], keyed.join("Spare")[0])
     assert_ended(request, "is now being replaced")
 
 
-def test_p13_source_holders_are_replaced_until_too_few_are_left(keyed: SimulatedCoordinator) -> None:
+def test_request_becomes_unsatisfiable_when_too_few_source_holders_are_left(
+    keyed: SimulatedCoordinator,
+) -> None:
     request = sharing_request(keyed, "Dora", "Erin")
     spares = keyed.join("Spare 1", "Spare 2")
     replace_holder(keyed, keyed.signers[0], spares[0])
@@ -76,7 +82,9 @@ def test_p13_source_holders_are_replaced_until_too_few_are_left(keyed: Simulated
     assert_ended(request, "2 of 3 holders of the source group, but only 1 can still be counted")
 
 
-def test_p13_replacement_is_taken_back(keyed: SimulatedCoordinator, recovery_group: Group) -> None:
+def test_recovery_becomes_unsatisfiable_when_its_replacement_is_undone_or_changed(
+    keyed: SimulatedCoordinator, recovery_group: Group
+) -> None:
     b, (spare, other) = keyed.signers[1], keyed.join("Spare", "Other")
     replace_holder(keyed, b, spare)
     request = keyed.request(type="Recovery", source_group_id=str(recovery_group.id))
@@ -88,7 +96,7 @@ def test_p13_replacement_is_taken_back(keyed: SimulatedCoordinator, recovery_gro
     assert_ended(request, "is no longer being replaced by")
 
 
-def test_p13_another_holder_is_lost_while_a_recovery_waits(
+def test_waiting_recovery_becomes_unsatisfiable_when_another_holder_is_lost(
     keyed: SimulatedCoordinator, recovery_group: Group
 ) -> None:
     spares = keyed.join("Spare 1", "Spare 2")
@@ -98,7 +106,7 @@ def test_p13_another_holder_is_lost_while_a_recovery_waits(
     assert_ended(request, "is now being replaced")
 
 
-def test_r26_recovery_takes_the_main_group_away_from_others(
+def test_r26_recovery_makes_open_requests_of_the_old_main_group_unsatisfiable(
     keyed: SimulatedCoordinator, recovery_group: Group
 ) -> None:
     request = sharing_request(keyed, "Dora", "Emil")
@@ -109,7 +117,7 @@ def test_r26_recovery_takes_the_main_group_away_from_others(
     assert_ended(refresh, "the target group")
 
 
-def test_r16_promotion_takes_the_main_group_away_from_others(
+def test_r16_promotion_makes_open_requests_of_the_old_main_group_unsatisfiable(
     keyed: SimulatedCoordinator, signing_group: Group
 ) -> None:
     request = sharing_request(keyed, "Emil", "Fritz")
@@ -125,7 +133,7 @@ def test_group_of_an_open_request_is_not_deleted(keyed: SimulatedCoordinator) ->
     assert reload_request(request).state == "AwaitingApproval"
 
 
-def test_requests_of_other_vaults_stay(keyed: SimulatedCoordinator) -> None:
+def test_policy_change_leaves_requests_of_other_vaults_open(keyed: SimulatedCoordinator) -> None:
     other = vaults.create_vault(
         actor=keyed.actor, organisation=keyed.organisation, name="Other", type="Org-Controlled"
     )
@@ -134,7 +142,7 @@ def test_requests_of_other_vaults_stay(keyed: SimulatedCoordinator) -> None:
     assert reload_request(request).state == "AwaitingApproval"
 
 
-def test_start_ends_what_the_recheck_missed(
+def test_start_job_ends_an_unsatisfiable_request_that_the_recheck_missed(
     keyed: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The worker was killed, or the request was made at that very moment: the start looks again."""
@@ -147,7 +155,9 @@ def test_start_ends_what_the_recheck_missed(
     assert_ended(request, "the key shares of the source group have changed")
 
 
-def test_recheck_is_undone_with_its_cause(keyed: SimulatedCoordinator) -> None:
+def test_unsatisfiable_state_is_rolled_back_with_the_change_that_caused_it(
+    keyed: SimulatedCoordinator,
+) -> None:
     request = keyed.request(type="Refresh")
     (spare,) = keyed.join("Spare")
     with transaction.atomic():
@@ -158,7 +168,7 @@ def test_recheck_is_undone_with_its_cause(keyed: SimulatedCoordinator) -> None:
     assert_records_agree(request)
 
 
-def test_recheck_looks_again_when_somebody_was_faster(
+def test_recheck_retries_after_a_concurrent_decision(
     keyed: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     request = keyed.request(type="Refresh")
@@ -176,7 +186,7 @@ def test_recheck_looks_again_when_somebody_was_faster(
     assert_ended(request, "is now being replaced")
 
 
-def test_damaged_documents_end_the_request_and_nothing_else(keyed: SimulatedCoordinator) -> None:
+def test_corrupt_documents_make_only_their_own_request_unsatisfiable(keyed: SimulatedCoordinator) -> None:
     damaged, other = sharing_request(keyed, "Dora", "Erin"), sharing_request(keyed, "Emil", "Fritz")
     TssRequest.objects.filter(pk=damaged.pk).update(intent="{}")
     services.recheck_requests(keyed.vault)

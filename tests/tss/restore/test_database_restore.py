@@ -1,4 +1,4 @@
-"""D03: a database that was restored from an old dump recovers the lost history from the nodes.
+"""A database that was restored from an old dump recovers the lost history from the nodes.
 
 The rows are rolled back to a savepoint, and the real nodes are not.
 """
@@ -50,7 +50,9 @@ def group_that_signs(coordinator: CoordinatorWithRealNodes) -> Group:
 
 
 @pytest.mark.story
-def test_d03_dump_of_before_a_month(coordinator: CoordinatorWithRealNodes) -> None:
+def test_one_node_restores_the_holder_policy_and_group_changes_that_a_dump_lacks(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
     """Another holder, a policy, a group, another Main group: one node has it all, and the vault goes on."""
     old_main = current_main_group(coordinator)
     dump = transaction.savepoint()
@@ -82,7 +84,7 @@ def test_d03_dump_of_before_a_month(coordinator: CoordinatorWithRealNodes) -> No
 
 
 @pytest.mark.story
-def test_d03_dump_of_before_a_policy_change(coordinator: CoordinatorWithRealNodes) -> None:
+def test_nodes_restore_a_policy_change_that_the_dump_lacks(coordinator: CoordinatorWithRealNodes) -> None:
     dump = transaction.savepoint()
     coordinator.succeed("PolicyChange", policy={"required_approvals": 3})
     sync_with_sign(coordinator)
@@ -100,7 +102,7 @@ def test_d03_dump_of_before_a_policy_change(coordinator: CoordinatorWithRealNode
     assert coordinator.run(sync_with_sign(coordinator)).approvals.count() == 3
 
 
-def test_d03_policy_change_that_no_node_has_verified_is_lost(
+def test_policy_change_that_no_node_has_verified_is_lost(
     coordinator: CoordinatorWithRealNodes, monkeypatch
 ) -> None:
     # The database goes back before the nodes have fetched the change.
@@ -128,7 +130,9 @@ def test_d03_policy_change_that_no_node_has_verified_is_lost(
     assert coordinator.run(sync_with_sign(coordinator)).state == "Succeeded"
 
 
-def test_d03_dump_of_before_a_first_key(coordinator: CoordinatorWithRealNodes) -> None:
+def test_nodes_restore_a_first_key_only_if_its_group_is_in_the_dump(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
     """Its group is in the dump: else nobody whom these rows know would prove it."""
     coordinator.vault = vaults.create_vault(
         actor=SYSTEM, organisation=coordinator.organisation, name="Second", type="Org-Controlled"
@@ -145,7 +149,9 @@ def test_d03_dump_of_before_a_first_key(coordinator: CoordinatorWithRealNodes) -
     assert set(upload_history(coordinator)) == {"unknown_group"}
 
 
-def test_d03_ceremony_that_was_open_in_the_dump(coordinator: CoordinatorWithRealNodes) -> None:
+def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
     request = coordinator.ask("Refresh", current_main_group(coordinator))
     while not Ceremony.objects.filter(state="open").exists():
         coordinator.step(request)
@@ -169,7 +175,7 @@ def test_d03_ceremony_that_was_open_in_the_dump(coordinator: CoordinatorWithReal
     assert alice.store.sessions.not_closed() == []
 
 
-def test_d03_a_cancelled_request_stays_cancelled(coordinator: CoordinatorWithRealNodes) -> None:
+def test_a_cancelled_request_stays_cancelled(coordinator: CoordinatorWithRealNodes) -> None:
     """R13: a holder submits its late approval as part of a past request."""
     request = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
     nodes = list(coordinator.nodes.values())
@@ -194,7 +200,9 @@ def test_d03_a_cancelled_request_stays_cancelled(coordinator: CoordinatorWithRea
     assert_records_agree(request)
 
 
-def test_d03_who_decides_holds_the_shares(coordinator: CoordinatorWithRealNodes) -> None:
+def test_uploaded_history_is_refused_if_its_voters_do_not_hold_the_shares(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
     """A holder that names itself and its friends the roster has every vote, and changes nothing."""
     honest = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
     coordinator.join("Mallory")
@@ -248,7 +256,9 @@ FORGED: dict[str, Change] = {
 }
 
 
-def test_d03_a_node_proves_nothing_by_its_word(coordinator: CoordinatorWithRealNodes) -> None:
+def test_uploaded_history_is_accepted_only_with_valid_proof_and_only_once(
+    coordinator: CoordinatorWithRealNodes,
+) -> None:
     current_main_group(coordinator).holders.filter(index=1).update(name="Treasurer", signer=True)
     dump = transaction.savepoint()
     request = coordinator.succeed("Refresh", current_main_group(coordinator))
@@ -282,7 +292,7 @@ def test_d03_a_node_proves_nothing_by_its_word(coordinator: CoordinatorWithRealN
     assert current_rows().count() == rows
 
 
-def test_d03_decision_that_the_dump_lacks_is_handed_in_again(coordinator: CoordinatorWithRealNodes) -> None:
+def test_decision_that_the_dump_lacks_is_submitted_again(coordinator: CoordinatorWithRealNodes) -> None:
     request = coordinator.ask("Refresh", current_main_group(coordinator))
     dump = transaction.savepoint()
     alice = coordinator.nodes["Alice"]
@@ -298,7 +308,7 @@ def test_d03_decision_that_the_dump_lacks_is_handed_in_again(coordinator: Coordi
     assert request.approvals.get().decision == REJECT
 
 
-def test_node_goes_on_with_a_site_that_takes_nothing_back(
+def test_node_tolerates_a_missing_or_failing_history_endpoint(
     coordinator: CoordinatorWithRealNodes, monkeypatch: Any
 ) -> None:
     alice = coordinator.nodes["Alice"]

@@ -28,7 +28,9 @@ from wire.policy.vault_policy import VaultPolicy
 pytestmark = pytest.mark.embedded
 
 
-def test_new_request(coordinator: SimulatedCoordinator) -> None:
+def test_new_request_has_a_matching_intent_and_digest_and_needs_all_approvals(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request = reload_request(coordinator.request(description="First key"))
     intent, manifest = parse_intent(request.intent), parse_manifest(request.manifest)
     assert re.fullmatch(r"\d{32}", request.id)
@@ -69,14 +71,14 @@ def test_new_request(coordinator: SimulatedCoordinator) -> None:
         ({"description": "e\u0301"}, ErrorCode.INVALID, "description"),
     ],
 )
-def test_bad_input_names_the_field(
+def test_invalid_request_is_refused_with_its_field_name(
     coordinator: SimulatedCoordinator, changes: dict[str, object], code: ErrorCode, field: str
 ) -> None:
     error = request_error(coordinator, **changes)
     assert (error.code, error.field) == (code, field)
 
 
-def test_group_of_another_vault_is_unknown(coordinator: SimulatedCoordinator) -> None:
+def test_group_of_another_vault_returns_not_found(coordinator: SimulatedCoordinator) -> None:
     other = vaults.create_vault(
         actor=coordinator.actor, organisation=coordinator.organisation, name="Other", type="Org-Controlled"
     )
@@ -88,13 +90,13 @@ def test_key_gen_needs_a_main_group(coordinator: SimulatedCoordinator) -> None:
     assert request_error(coordinator, group=group).code is ErrorCode.INVALID
 
 
-def test_second_open_request_of_a_group(coordinator: SimulatedCoordinator) -> None:
+def test_second_open_request_of_a_group_is_refused(coordinator: SimulatedCoordinator) -> None:
     coordinator.request()
     error = request_error(coordinator)
     assert (error.code, error.field) == (ErrorCode.WRONG_STATE, "target_key_share_holder_group_id")
 
 
-def test_database_allows_one_open_request_a_group(coordinator: SimulatedCoordinator) -> None:
+def test_database_allows_only_one_open_request_per_group(coordinator: SimulatedCoordinator) -> None:
     """Whoever looked first: the constraint decides."""
     request = coordinator.request()
     second = reload_request(request)
@@ -112,7 +114,7 @@ def test_r12_database_allows_no_request_with_too_few_approvals(
         TssRequest.objects.filter(pk=request.pk).update(approvals_needed=needed, protocol_minimum=minimum)
 
 
-def test_taken_request_id_is_drawn_again(
+def test_colliding_request_id_is_regenerated(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     first = coordinator.request()
@@ -132,14 +134,14 @@ class _Clock:
         return self.moment
 
 
-def test_vault_with_an_active_main_group(coordinator: SimulatedCoordinator) -> None:
+def test_key_gen_is_refused_if_the_vault_has_an_active_main_group(coordinator: SimulatedCoordinator) -> None:
     second = coordinator.new_group()
     Group.objects.filter(pk=coordinator.group.pk).update(status="Valid")
     assert request_error(coordinator, group=second).code is ErrorCode.WRONG_STATE
     assert request_error(coordinator).code is ErrorCode.WRONG_STATE
 
 
-def test_r14_requester_who_owns_every_holder(coordinator: SimulatedCoordinator) -> None:
+def test_r14_requester_who_owns_every_holder_is_refused(coordinator: SimulatedCoordinator) -> None:
     user = User.objects.create(username="alice")
     alice = vaults.add_member(
         actor=SYSTEM, organisation=coordinator.organisation, user=user, role="operator", name="Alice"
@@ -151,7 +153,9 @@ def test_r14_requester_who_owns_every_holder(coordinator: SimulatedCoordinator) 
     assert coordinator.request(actor=actor).requester_member == alice
 
 
-def test_r14_the_services_own_signer_is_no_other_person(coordinator: SimulatedCoordinator) -> None:
+def test_r14_service_signer_does_not_count_as_an_independent_approver(
+    coordinator: SimulatedCoordinator,
+) -> None:
     user = User.objects.create(username="alice")
     alice = vaults.add_member(
         actor=SYSTEM, organisation=coordinator.organisation, user=user, role="operator", name="Alice"
@@ -163,7 +167,7 @@ def test_r14_the_services_own_signer_is_no_other_person(coordinator: SimulatedCo
     assert coordinator.request().id
 
 
-def test_service_signer_that_was_disabled(coordinator: SimulatedCoordinator) -> None:
+def test_request_with_a_disabled_service_signer_is_refused(coordinator: SimulatedCoordinator) -> None:
     Node.objects.filter(pk=coordinator.signers[0].node_id).update(organisation=None, kind="Cobo")
     vaults.set_service_signer(actor=SYSTEM, organisation=coordinator.organisation, enabled=False)
     assert request_error(coordinator).code is ErrorCode.FORBIDDEN
@@ -171,7 +175,9 @@ def test_service_signer_that_was_disabled(coordinator: SimulatedCoordinator) -> 
     assert coordinator.request().id
 
 
-def test_cancel_while_awaiting_and_while_approved(coordinator: SimulatedCoordinator) -> None:
+def test_request_can_be_cancelled_while_awaiting_approval_or_approved(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request = coordinator.request()
     assert services.cancel_request(actor=coordinator.actor, request=request).state == "Cancelled"
     approved = coordinator.approved()
@@ -180,7 +186,7 @@ def test_cancel_while_awaiting_and_while_approved(coordinator: SimulatedCoordina
     assert job_queue.count_open_jobs() == 0
 
 
-def test_cancel_is_refused_once_it_runs_or_has_ended(coordinator: SimulatedCoordinator) -> None:
+def test_running_or_ended_request_cannot_be_cancelled(coordinator: SimulatedCoordinator) -> None:
     ceremony = coordinator.started()
     with pytest.raises(ServiceError) as caught:
         services.cancel_request(actor=coordinator.actor, request=ceremony.request)
@@ -195,7 +201,7 @@ def overdue(request: TssRequest) -> TssRequest:
     return reload_request(request)
 
 
-def test_sweeper_expires_what_waits(coordinator: SimulatedCoordinator) -> None:
+def test_sweeper_expires_a_waiting_request_only_when_it_is_overdue(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     services.expire_overdue()
     assert reload_request(request).state == "AwaitingApproval"
@@ -204,7 +210,7 @@ def test_sweeper_expires_what_waits(coordinator: SimulatedCoordinator) -> None:
     assert reload_request(request).state == "Expired"
 
 
-def test_t06_one_request_that_cannot_expire_does_not_stop_the_sweeper(
+def test_one_request_that_cannot_expire_does_not_stop_the_sweeper(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     broken, good = coordinator.request(), coordinator.request(coordinator.new_group())

@@ -29,7 +29,9 @@ def replacement_error(coordinator: SimulatedCoordinator, request: TssRequest, **
     return caught.value
 
 
-def test_the_same_payment_with_higher_fees(keyed: SimulatedCoordinator) -> None:
+def test_a_speed_up_repeats_the_payment_with_the_same_nonce_and_higher_fees(
+    keyed: SimulatedCoordinator,
+) -> None:
     legacy = replace(PAYMENT, type=0, nonce=9, tip=0, gas_price=1)
     stuck = signed_payment(keyed, replace(PAYMENT, tip=0).encode(), b"a text", legacy.encode())
     made, (first, second) = replace_payment(keyed, stuck, rise=10)
@@ -40,7 +42,9 @@ def test_the_same_payment_with_higher_fees(keyed: SimulatedCoordinator) -> None:
     assert second == replace(legacy, gas_price=2)
 
 
-def test_nothing_is_paid_in_its_place(keyed: SimulatedCoordinator) -> None:
+def test_a_cancellation_is_an_empty_transfer_to_the_sender_with_the_same_nonce(
+    keyed: SimulatedCoordinator,
+) -> None:
     stuck = signed_payment(keyed, PAYMENT.encode(), HANDING_OVER.encode())
     made, (first, second) = replace_payment(keyed, stuck, call_off=True)
     assert conflict_keys(intent(made)).keys() == conflict_keys(intent(stuck)).keys()
@@ -51,7 +55,7 @@ def test_nothing_is_paid_in_its_place(keyed: SimulatedCoordinator) -> None:
     assert second == replace(first, nonce=8)
 
 
-def test_only_blobs_take_the_place_of_blobs_and_for_twice_the_fees(keyed: SimulatedCoordinator) -> None:
+def test_a_blob_replacement_keeps_its_blobs_and_needs_twice_the_fees(keyed: SimulatedCoordinator) -> None:
     stuck = signed_payment(keyed, BLOBS.encode())
     assert replacement_error(keyed, stuck, rise=99).field == "rise"
     _, (payment,) = replace_payment(keyed, stuck, call_off=True)
@@ -59,7 +63,7 @@ def test_only_blobs_take_the_place_of_blobs_and_for_twice_the_fees(keyed: Simula
     assert (payment.gas_price, payment.tip, payment.blob_price) == (80 * 10**9, 2 * 10**9, 14)
 
 
-def test_bitcoins_are_paid_once_more_with_the_same_coins(keyed: SimulatedCoordinator) -> None:
+def test_a_bitcoin_replacement_spends_the_same_coins_with_a_higher_fee(keyed: SimulatedCoordinator) -> None:
     root = ExtendedPublicKey.parse(
         keyed.vault.root_keys.get(curve="SECP256K1").root_extended_public_key, "secp256k1"
     )
@@ -84,7 +88,9 @@ def test_bitcoins_are_paid_once_more_with_the_same_coins(keyed: SimulatedCoordin
     assert "has no change output" in replacement_error(keyed, stuck((10**7, PAYROLL))).message
 
 
-def test_what_cannot_be_replaced(keyed: SimulatedCoordinator) -> None:
+def test_replacing_a_text_or_unsigned_request_or_using_an_invalid_rise_is_refused(
+    keyed: SimulatedCoordinator,
+) -> None:
     stuck, text = signed_payment(keyed, PAYMENT.encode()), signed_payment(keyed, b"a text")
     assert "Only transactions on EVM chains and Bitcoin" in replacement_error(keyed, text).message
     for rise in (9, 10_001):

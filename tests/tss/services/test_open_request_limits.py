@@ -69,7 +69,7 @@ def small_limits(monkeypatch):
         ("Recovery", 500, 900, 164),
     ],
 )
-def test_each_request_has_room_up_to_its_limit(type, of_vault, count, mebibytes):
+def test_each_request_type_is_admitted_up_to_its_count_and_size_limit(type, of_vault, count, mebibytes):
     load = limits.NodeLoad(count - 1, (mebibytes << 20) - 1, Counter(vault=of_vault))
     assert load.has_room(type, "vault")
     assert not replace(load, count=count).has_room(type, "vault")
@@ -133,7 +133,7 @@ def test_a_full_node_fetches_the_oldest_request_instead_of_taking_a_pushed_one(
 
 
 @pytest.mark.slow
-def test_n06_a_node_enforces_the_limits_whatever_the_coordinator_presents(
+def test_a_node_enforces_the_limits_whatever_the_coordinator_presents(
     push_network, small_limits, monkeypatch
 ):
     coordinator, alice = push_network.coordinator, push_network.coordinator.nodes["Alice"]

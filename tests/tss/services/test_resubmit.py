@@ -42,7 +42,7 @@ def test_a_policy_change_that_forbids_export_is_resubmitted(keyed: SimulatedCoor
     assert cancel_and_resubmit(keyed, request).new_policy == request.new_policy
 
 
-def test_a_role_change_goes_to_the_recovery_group_again(
+def test_a_resubmitted_role_change_keeps_the_recovery_group_as_its_source(
     keyed: SimulatedCoordinator, signing_group: Group, recovery_group: Group
 ) -> None:
     request = keyed.request(
@@ -51,7 +51,7 @@ def test_a_role_change_goes_to_the_recovery_group_again(
     assert cancel_and_resubmit(keyed, request).source_group_id == recovery_group.id
 
 
-def test_a_role_change_goes_to_the_main_group_again(
+def test_a_resubmitted_role_change_keeps_the_main_group_as_its_source(
     keyed: SimulatedCoordinator, signing_group: Group
 ) -> None:
     request = keyed.request(signing_group, type="RoleChange", original_main="retired")

@@ -61,7 +61,7 @@ def test_final_failure_is_not_retried(coordinator: SimulatedCoordinator) -> None
 
 
 @pytest.mark.slow
-def test_r20_five_attempts_are_all(coordinator: SimulatedCoordinator) -> None:
+def test_r20_retry_is_refused_after_five_attempts(coordinator: SimulatedCoordinator) -> None:
     request = failed_request(coordinator)
     for attempt in range(2, 6):
         services.retry_request(actor=coordinator.actor, request=request)
@@ -78,20 +78,22 @@ def test_expired_request_is_not_retried(coordinator: SimulatedCoordinator) -> No
     assert "expired" in retry_error(coordinator, request)
 
 
-def test_p12_intent_that_no_longer_holds_is_not_retried(coordinator: SimulatedCoordinator) -> None:
+def test_retry_is_refused_after_the_vault_policy_has_changed(coordinator: SimulatedCoordinator) -> None:
     request = failed_request(coordinator)
     overwrite_policy(coordinator, erase_grace=0)
     assert "the vault policy has changed" in retry_error(coordinator, request)
 
 
-def test_group_with_another_open_request(coordinator: SimulatedCoordinator) -> None:
+def test_retry_is_refused_while_the_group_has_another_open_request(coordinator: SimulatedCoordinator) -> None:
     request = failed_request(coordinator)
     coordinator.request()
     assert "another open request" in retry_error(coordinator, request)
 
 
 @pytest.mark.slow
-def test_r26_retry_goes_on_with_what_all_have_prepared(coordinator: SimulatedCoordinator) -> None:
+def test_r26_retry_resumes_the_same_ceremony_once_all_holders_have_prepared(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """It is no new attempt, and neither policy, expiry nor a cancel stops it."""
     ceremony = coordinator.started()
     coordinator.play(ceremony, rounds=2)

@@ -1,4 +1,4 @@
-"""Scheduled Refresh: exactly one request per period, however many sweepers run (T06)."""
+"""Scheduled Refresh: exactly one request per period, however many sweepers run."""
 
 from datetime import timedelta
 
@@ -30,7 +30,7 @@ def refreshes() -> list[TssRequest]:
     return list(TssRequest.objects.filter(type="Refresh").order_by("created_at"))
 
 
-def test_due_refresh_is_asked_for_once(group_due_for_refresh: SimulatedCoordinator) -> None:
+def test_due_refresh_is_requested_once(group_due_for_refresh: SimulatedCoordinator) -> None:
     tasks.sweep()
     (request,) = refreshes()
     requester = intent(request).requester
@@ -45,7 +45,7 @@ def test_due_refresh_is_asked_for_once(group_due_for_refresh: SimulatedCoordinat
     assert reload_request(request).state == "Succeeded"
 
 
-def test_the_vault_is_held_before_the_group(group_due_for_refresh: SimulatedCoordinator) -> None:
+def test_the_vault_is_locked_before_the_group(group_due_for_refresh: SimulatedCoordinator) -> None:
     """As by whoever changes the group's shares: else each would wait for the other."""
     with CaptureQueriesContext(connection) as queries:
         scheduled_refresh.request_due_refreshes()
@@ -54,13 +54,13 @@ def test_the_vault_is_held_before_the_group(group_due_for_refresh: SimulatedCoor
     assert len(refreshes()) == 1
 
 
-def test_nothing_is_asked_for_before_it_is_due(keyed: SimulatedCoordinator) -> None:
+def test_no_refresh_is_requested_before_it_is_due(keyed: SimulatedCoordinator) -> None:
     vaults.schedule_refresh(actor=keyed.actor, group=keyed.group, every_days=1)
     tasks.sweep()
     assert refreshes() == []
 
 
-def test_t06_sweeper_that_read_the_group_before_another_moved_on(
+def test_sweeper_with_a_stale_group_row_requests_no_second_refresh(
     group_due_for_refresh: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     stale = Group.objects.select_related("vault__organisation").get(pk=group_due_for_refresh.group.pk)
@@ -69,7 +69,7 @@ def test_t06_sweeper_that_read_the_group_before_another_moved_on(
     assert len(refreshes()) == 1
 
 
-def test_t06_long_stop_asks_for_one_refresh(group_due_for_refresh: SimulatedCoordinator) -> None:
+def test_many_missed_periods_cause_only_one_refresh(group_due_for_refresh: SimulatedCoordinator) -> None:
     Group.objects.update(next_refresh_at=timezone.now() - timedelta(days=300))
     for _ in range(3):
         tasks.sweep()
@@ -88,14 +88,16 @@ def test_group_with_an_open_request_waits_for_the_next_period(
     assert Group.objects.get(pk=group_due_for_refresh.group.pk).next_refresh_at > timezone.now()  # type: ignore[operator]
 
 
-def test_r12_policy_that_forbids_robots_to_ask(group_due_for_refresh: SimulatedCoordinator) -> None:
+def test_r12_refresh_is_skipped_if_the_policy_forbids_it_to_service_accounts(
+    group_due_for_refresh: SimulatedCoordinator,
+) -> None:
     overwrite_policy(group_due_for_refresh, creators={"Refresh": ["admin"]})
     tasks.sweep()
     assert refreshes() == []
     assert current_rows().filter(act="group.refresh_skipped").count() == 1
 
 
-def test_retired_group_is_left_alone(group_due_for_refresh: SimulatedCoordinator) -> None:
+def test_retired_group_gets_no_scheduled_refresh(group_due_for_refresh: SimulatedCoordinator) -> None:
     Group.objects.filter(pk=group_due_for_refresh.group.pk).update(retired_at=timezone.now())
     tasks.sweep()
     assert refreshes() == []

@@ -1,4 +1,7 @@
-"""A vault with years of history: what its nodes are sent, and who can sign. `bin/years` simulates one."""
+"""A vault with years of history: what its nodes are sent, and who can sign.
+
+`bin/campaign years` simulates one.
+"""
 
 import statistics
 import time
@@ -53,7 +56,7 @@ def join(coordinator: CoordinatorWithRealNodes, name: str, **anchor: bytes) -> T
     return coordinator.ask("Reshare", main_group(), holders=holders, threshold=2)
 
 
-def test_old_vault_is_shown_in_pages_and_only_once(
+def test_long_history_is_sent_in_pages_and_only_to_nodes_that_lack_it(
     vault: CoordinatorWithRealNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Who joins is shown everything, who was there what is new."""
@@ -155,7 +158,9 @@ def restore(coordinator: CoordinatorWithRealNodes, name: str, path: Path) -> Sig
 
 @pytest.mark.campaign
 @pytest.mark.timeout(4 * 3600)
-def test_vault_of_two_thousand_refreshes(vault: CoordinatorWithRealNodes) -> None:
+def test_signing_cost_stays_flat_and_nodes_can_join_after_2000_refreshes(
+    vault: CoordinatorWithRealNodes,
+) -> None:
     with connection.cursor() as cursor:
         # Who joins verifies a thousand certificates for a minute, and all of this is one transaction.
         cursor.execute("SET LOCAL idle_in_transaction_session_timeout = 0")

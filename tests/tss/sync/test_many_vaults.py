@@ -177,7 +177,9 @@ def test_a_sync_lists_only_the_groups_that_another_process_has_changed(real_coor
 
 
 @pytest.mark.parametrize("arrives", [False, True])
-def test_the_copy_is_repaired_after_a_failed_request(real_coordinator, monkeypatch, arrives):
+def test_the_coordinators_copy_of_node_epochs_is_repaired_after_a_failed_sync(
+    real_coordinator, monkeypatch, arrives
+):
     monkeypatch.setattr("signers.workflow.epoch_tracker.MAX_EPOCHS", 1)
     alice = real_coordinator.nodes["Alice"]
     settle(alice)
@@ -197,7 +199,7 @@ def test_the_copy_is_repaired_after_a_failed_request(real_coordinator, monkeypat
     assert copied_epochs(alice) == alice.store.shares.epochs()
 
 
-def test_d03_a_restored_database_asks_again_and_finds_that_it_is_behind(real_coordinator):
+def test_a_restored_database_requests_node_epochs_and_detects_that_it_is_behind(real_coordinator):
     alice = real_coordinator.nodes["Alice"]
     settle(alice)
     dump = transaction.savepoint()
@@ -210,7 +212,7 @@ def test_d03_a_restored_database_asks_again_and_finds_that_it_is_behind(real_coo
     assert reported_epochs.list_nodes_ahead(real_coordinator.vault.pk) == [alice.identity.node_id]
 
 
-def test_n07_a_restored_node_is_asked_for_the_vaults_that_it_has_lost(real_coordinator, tmp_path):
+def test_a_restored_node_receives_the_certificates_of_vaults_that_it_has_lost(real_coordinator, tmp_path):
     settle(real_coordinator.nodes["Alice"])
     shutil.copytree(real_coordinator.folder / "Alice", tmp_path / "backup")
     [lost] = add_vaults(real_coordinator, 1)
@@ -231,7 +233,7 @@ def test_n07_a_restored_node_is_asked_for_the_vaults_that_it_has_lost(real_coord
     assert alice.transport.answer.certificates
 
 
-def test_a_restarted_node_is_not_asked_again(real_coordinator, monkeypatch):
+def test_a_restarted_node_does_not_resend_its_epochs(real_coordinator, monkeypatch):
     monkeypatch.setattr("signers.workflow.epoch_tracker.MAX_EPOCHS", 1)
     add_vaults(real_coordinator, 2)
     settle(real_coordinator.nodes["Alice"])
@@ -242,7 +244,7 @@ def test_a_restarted_node_is_not_asked_again(real_coordinator, monkeypatch):
     assert [body["epochs"] for body in bodies] == [{}, {}]
 
 
-def test_n24_a_node_that_was_left_out_gets_the_certificate_with_its_next_sync(real_coordinator):
+def test_a_node_that_was_left_out_gets_the_certificate_with_its_next_sync(real_coordinator):
     settle(*real_coordinator.nodes.values())
     carol = real_coordinator.nodes.pop("Carol")
     holders = [HolderChoice(node.identity.node_id) for node in real_coordinator.nodes.values()]

@@ -124,7 +124,9 @@ def test_lost_events_are_recovered_by_polling(push_network: PushNetwork) -> None
     assert states(push_network.coordinator.run(request)) == ["Succeeded"]
 
 
-def test_who_has_something_to_prove_first_is_told_to_look(push_network: PushNetwork) -> None:
+def test_nodes_with_an_unverified_policy_change_get_a_sync_prompt_instead_of_the_request(
+    push_network: PushNetwork,
+) -> None:
     """The policy change is a governance change that no node has verified yet."""
     coordinator = push_network.coordinator
     coordinator.succeed("PolicyChange", policy={"erase_grace": 1000})

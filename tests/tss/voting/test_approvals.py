@@ -36,7 +36,7 @@ def test_every_holder_must_approve(coordinator: SimulatedCoordinator) -> None:
     )
 
 
-def test_exact_repeat_changes_nothing(coordinator: SimulatedCoordinator) -> None:
+def test_repeating_the_same_decision_changes_nothing(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     coordinator.signers[0].decide(request)
     version = reload_request(request).version
@@ -45,7 +45,7 @@ def test_exact_repeat_changes_nothing(coordinator: SimulatedCoordinator) -> None
     assert Approval.objects.count() == 1
 
 
-def test_exact_repeat_after_the_end_changes_nothing(coordinator: SimulatedCoordinator) -> None:
+def test_repeating_the_last_approval_leaves_the_request_approved(coordinator: SimulatedCoordinator) -> None:
     """A node that did not receive the response submits the last approval again."""
     request = coordinator.approved()
     coordinator.signers[2].decide(request)
@@ -61,7 +61,9 @@ def test_second_different_decision_is_refused(coordinator: SimulatedCoordinator)
     assert decision_refusal(alice, later) == "already_decided"
 
 
-def test_an_approval_and_its_withdrawal_in_one_call(coordinator: SimulatedCoordinator) -> None:
+def test_an_approval_and_its_withdrawal_in_one_submission_leave_only_the_withdrawal(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """A node that was offline submits both decisions at once."""
     request, alice = coordinator.request(), coordinator.signers[0]
     values = [alice.decision(request), alice.decision(request, "withdraw")]
@@ -110,8 +112,10 @@ def test_r9_signature_covers_every_field(coordinator: SimulatedCoordinator, fiel
     assert not Approval.objects.exists()
 
 
-def test_node_key_swapped_at_the_coordinator_does_not_count(coordinator: SimulatedCoordinator) -> None:
-    """A12: the key is the manifest's; the node row says something else."""
+def test_decision_signed_with_a_key_swapped_into_the_node_row_is_refused(
+    coordinator: SimulatedCoordinator,
+) -> None:
+    """The key is the manifest's; the node row says something else."""
     request = coordinator.request()
     alice, mallory = coordinator.signers[0], SimulatedSigner("Mallory")
     row = alice.row
@@ -128,7 +132,9 @@ def test_decision_of_another_holder_is_refused(coordinator: SimulatedCoordinator
     )
 
 
-def test_node_outside_the_group_learns_nothing(coordinator: SimulatedCoordinator) -> None:
+def test_decision_of_a_node_outside_the_group_is_refused_as_an_unknown_digest(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request = coordinator.request()
     outsider = SimulatedSigner("Outsider")
     outsider.enrol(coordinator.organisation)
@@ -153,7 +159,9 @@ def test_approval_after_expiry_expires_the_request(coordinator: SimulatedCoordin
 
 
 @pytest.mark.parametrize("shift", [-200_000, 200_000], ids=["before the request", "in the future"])
-def test_time_outside_the_request(coordinator: SimulatedCoordinator, shift: int) -> None:
+def test_decision_dated_before_the_request_or_in_the_future_is_refused(
+    coordinator: SimulatedCoordinator, shift: int
+) -> None:
     request = coordinator.request()
     alice = coordinator.signers[0]
     time = milliseconds(request.created_at) + shift
@@ -161,7 +169,9 @@ def test_time_outside_the_request(coordinator: SimulatedCoordinator, shift: int)
 
 
 @pytest.mark.parametrize("shift", [-60_000, 60_000], ids=["slow", "fast"])
-def test_a_clock_may_be_a_minute_off(coordinator: SimulatedCoordinator, shift: int) -> None:
+def test_decision_with_one_minute_of_clock_skew_is_accepted(
+    coordinator: SimulatedCoordinator, shift: int
+) -> None:
     request = coordinator.request()
     alice = coordinator.signers[0]
     value = alice.decision(request, time=milliseconds(request.created_at) + shift)
@@ -195,7 +205,9 @@ def submit_refusal(signer: SimulatedSigner, request: TssRequest, message: str = 
     node_decisions.accept_refusal(node=signer.row, value=value)
 
 
-def test_refusal_of_a_waiting_request_is_shown_and_binds_nobody(coordinator: SimulatedCoordinator) -> None:
+def test_refusal_of_a_waiting_request_is_recorded_once_and_leaves_it_open(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request = coordinator.request()
     submit_refusal(coordinator.signers[0], request)
     submit_refusal(coordinator.signers[0], request)

@@ -74,7 +74,7 @@ def test_an_approval_is_pushed_to_its_holders_node_and_wakes_no_other(coordinato
 
 
 @pytest.mark.parametrize("passkey_first", [True, False])
-def test_r7_a_vote_counts_with_both_signatures(
+def test_r7_a_vote_counts_only_with_both_the_passkey_and_the_node_signature(
     coordinator: SimulatedCoordinator, passkey_first: bool
 ) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
@@ -106,7 +106,7 @@ def test_a_passkey_is_not_needed_where_the_card_says_node(coordinator: Simulated
 
 
 @pytest.mark.slow
-def test_r9_the_vote_of_a_ceremony_with_a_passkey_succeeds(coordinator: SimulatedCoordinator) -> None:
+def test_r9_a_key_gen_with_a_passkey_vote_succeeds(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     coordinator.signers[0].touch(request)
     coordinator.approve(request)
@@ -119,7 +119,7 @@ def test_r9_the_vote_of_a_ceremony_with_a_passkey_succeeds(coordinator: Simulate
     )
 
 
-def test_p01_p18_the_same_vote_again_changes_nothing(coordinator: SimulatedCoordinator) -> None:
+def test_the_same_vote_again_changes_nothing(coordinator: SimulatedCoordinator) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     vote = alice.passkey_vote(request)
     alice.submit_vote(vote.to_json())
@@ -133,7 +133,9 @@ def test_p01_p18_the_same_vote_again_changes_nothing(coordinator: SimulatedCoord
     assert Approval.objects.count() == 1
 
 
-def test_a_vote_stands_and_falls_with_what_belongs_to_it(coordinator: SimulatedCoordinator) -> None:
+def test_a_passkey_vote_is_rolled_back_if_its_counter_callback_fails(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     value, counters = alice.passkey_vote(request).to_json(), list[int]()
 
@@ -150,7 +152,7 @@ def test_a_vote_stands_and_falls_with_what_belongs_to_it(coordinator: SimulatedC
     assert Approval.objects.count() == 1
 
 
-def test_p02_a_vote_for_another_request_is_refused_and_raises_an_alarm(
+def test_a_vote_for_another_request_is_refused_and_raises_an_alarm(
     coordinator: SimulatedCoordinator,
 ) -> None:
     request, other = coordinator.request(), coordinator.request(coordinator.new_group())
@@ -162,7 +164,7 @@ def test_p02_a_vote_for_another_request_is_refused_and_raises_an_alarm(
     assert request.id in row.detail
 
 
-def test_p03_a_holder_votes_once_whatever_the_device(coordinator: SimulatedCoordinator) -> None:
+def test_a_holder_votes_once_whatever_the_device(coordinator: SimulatedCoordinator) -> None:
     alice, second = coordinator.signers[0], Authenticator()
     assert alice.passkey is not None
     both = replace(alice.card, version=3, credentials=(*alice.card.credentials, second.credential()))
@@ -175,7 +177,7 @@ def test_p03_a_holder_votes_once_whatever_the_device(coordinator: SimulatedCoord
     assert vote_refusal(alice, alice.passkey_vote(request, "reject").to_json()) == "already_decided"
 
 
-def test_p05_after_the_expiry_nothing_counts(coordinator: SimulatedCoordinator) -> None:
+def test_a_passkey_vote_after_the_expiry_is_refused(coordinator: SimulatedCoordinator) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     vote = alice.passkey_vote(request, time=10**15)
     assert vote_refusal(alice, vote.to_json()) == "passkey_out_of_time"
@@ -184,7 +186,9 @@ def test_p05_after_the_expiry_nothing_counts(coordinator: SimulatedCoordinator) 
     assert reload_request(request).state == "Expired"
 
 
-def test_p08_strangers_and_other_holders_are_refused(coordinator: SimulatedCoordinator) -> None:
+def test_a_passkey_vote_from_an_outsider_or_for_another_holder_is_refused(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request, (alice, bob, _) = coordinator.request(), coordinator.signers
     outsider = SimulatedSigner("Outsider", passkey=alice.passkey)
     outsider.enrol(coordinator.organisation)
@@ -193,7 +197,7 @@ def test_p08_strangers_and_other_holders_are_refused(coordinator: SimulatedCoord
     assert vote_refusal(bob, bob.passkey_vote(request, by=alice.passkey).to_json()) == "unknown_credential"
 
 
-def test_p08_r14_the_requesters_own_vote_does_not_count_among_source_holders(
+def test_r14_the_requesters_own_vote_does_not_count_among_source_holders(
     keyed: SimulatedCoordinator,
 ) -> None:
     requester, alice = create_member(keyed, "rita"), keyed.signers[0]
@@ -213,7 +217,7 @@ def test_p08_r14_the_requesters_own_vote_does_not_count_among_source_holders(
         ("wrong_challenge", {"challenge": "AAAA"}),
     ],
 )
-def test_p11_what_is_no_valid_assertion_is_refused_and_audited(
+def test_an_invalid_passkey_assertion_is_refused_and_audited(
     coordinator: SimulatedCoordinator, code: str, changes: dict[str, Any]
 ) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
@@ -222,7 +226,7 @@ def test_p11_what_is_no_valid_assertion_is_refused_and_audited(
     assert (row.act, code in row.detail) == ("denied", True)
 
 
-def test_p11_a_passkey_that_was_taken_off_the_card_counts_no_more(keyed: SimulatedCoordinator) -> None:
+def test_a_passkey_that_was_removed_from_the_card_is_refused(keyed: SimulatedCoordinator) -> None:
     """The roster of the set in use still lists it; the holder's card of today does not."""
     alice = keyed.signers[0]
     stolen = alice.passkey
@@ -241,7 +245,7 @@ def _signing(coordinator: SimulatedCoordinator) -> dict[str, Any]:
     return {"group": group, "source_group_id": str(coordinator.group.id)}
 
 
-def test_p12_a_changed_card_ends_the_requests_that_list_the_old_one(
+def test_a_changed_card_ends_the_requests_that_list_the_old_one(
     coordinator: SimulatedCoordinator,
 ) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
@@ -253,7 +257,7 @@ def test_p12_a_changed_card_ends_the_requests_that_list_the_old_one(
     assert parse_manifest(coordinator.request().manifest).card_of(alice.node_id) == alice.card
 
 
-def test_p14_r13_a_rejection_ends_the_request_at_once(coordinator: SimulatedCoordinator) -> None:
+def test_r13_a_rejection_ends_the_request_at_once(coordinator: SimulatedCoordinator) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     alice.touch(request, "reject", reason="I did not ask for this")
     ended = reload_request(request)
@@ -262,7 +266,7 @@ def test_p14_r13_a_rejection_ends_the_request_at_once(coordinator: SimulatedCoor
     assert [each["decision"] for each in sync_response_for(alice, request.digest).passkeys] == ["reject"]
 
 
-def test_p15_a_withdrawal_takes_the_vote_back(coordinator: SimulatedCoordinator) -> None:
+def test_a_withdrawal_takes_the_vote_back(coordinator: SimulatedCoordinator) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     alice.touch(request)
     coordinator.approve(request)
@@ -271,7 +275,9 @@ def test_p15_a_withdrawal_takes_the_vote_back(coordinator: SimulatedCoordinator)
     assert reload_request(request).state == "Unsatisfiable"
 
 
-def test_a_holders_node_is_told_once_what_its_passkey_said(coordinator: SimulatedCoordinator) -> None:
+def test_a_passkey_vote_is_sent_to_its_holders_node_until_the_node_acknowledges_it(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request, (alice, bob, _) = coordinator.request(), coordinator.signers
     alice.touch(request)
     assert sync_response_for(alice).passkeys == sync_response_for(bob, request.digest).passkeys == []
@@ -281,7 +287,7 @@ def test_a_holders_node_is_told_once_what_its_passkey_said(coordinator: Simulate
     assert not sync_response_for(alice, request.digest, **{request.digest: "approve"})
 
 
-def test_t10_without_its_audit_row_a_vote_does_not_happen(
+def test_a_vote_is_rolled_back_if_its_audit_event_cannot_be_written(
     coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
@@ -300,7 +306,7 @@ def test_t10_without_its_audit_row_a_vote_does_not_happen(
 # cards
 
 
-def test_r7_a_card_only_gets_newer(coordinator: SimulatedCoordinator) -> None:
+def test_r7_an_older_card_or_the_card_of_another_node_is_refused(coordinator: SimulatedCoordinator) -> None:
     alice = coordinator.signers[0]
     newest = alice.card.to_json()
     cards.accept_new_card(node=alice.row, value=newest)
@@ -313,7 +319,7 @@ def test_r7_a_card_only_gets_newer(coordinator: SimulatedCoordinator) -> None:
 
 
 @pytest.mark.django_db(transaction=True)
-def test_a_card_comes_with_a_sync_call(transactional_db: None) -> None:
+def test_a_newer_card_in_a_sync_request_is_stored_and_audited(transactional_db: None) -> None:
     coordinator = SimulatedCoordinator.make()
     bob = coordinator.signers[1]
     bob.version, bob.method, bob.passkey = 2, "both", Authenticator()
@@ -325,7 +331,9 @@ def test_a_card_comes_with_a_sync_call(transactional_db: None) -> None:
     assert sync(bob, cards=[bob.card.to_json()])["errors"][0]["code"] == "wrong_state"
 
 
-def test_p10_a_forged_row_is_shown_and_not_believed(coordinator: SimulatedCoordinator) -> None:
+def test_a_forged_vote_row_is_forwarded_to_nodes_but_fails_verification(
+    coordinator: SimulatedCoordinator,
+) -> None:
     """The coordinator's own count believes its rows; what it shows the nodes is what they verify."""
     request, alice = coordinator.request(), coordinator.signers[0]
     forged = alice.passkey_vote(request, by=Authenticator()).to_json()
@@ -336,7 +344,9 @@ def test_p10_a_forged_row_is_shown_and_not_believed(coordinator: SimulatedCoordi
     assert vote_refusal(alice, forged) == "unknown_credential"
 
 
-def test_a_refused_decision_of_the_node_is_no_vote(coordinator: SimulatedCoordinator) -> None:
+def test_passkey_votes_and_node_decisions_on_a_cancelled_request_are_refused(
+    coordinator: SimulatedCoordinator,
+) -> None:
     request, alice = coordinator.request(), coordinator.signers[0]
     services.cancel_request(actor=coordinator.actor, request=request)
     assert vote_refusal(alice, alice.passkey_vote(request).to_json()) == "closed"

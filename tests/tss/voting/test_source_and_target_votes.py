@@ -40,7 +40,9 @@ def state(request: TssRequest) -> str:
     return reload_request(request).state
 
 
-def test_both_votes_must_be_won(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_request_needs_the_approval_of_both_the_source_and_the_target_group(
+    keyed: SimulatedCoordinator, request_: TssRequest
+) -> None:
     (a, b, c), (dora, erin) = keyed.signers, keyed.others
     for signer in (a, dora, erin):
         signer.decide(request_)
@@ -58,7 +60,7 @@ def test_both_votes_must_be_won(keyed: SimulatedCoordinator, request_: TssReques
     assert serialize_request(reload_request(request_))["approvals"]["votes"][0]["received"] == 3
 
 
-def test_r21_source_holder_may_approve_while_it_runs(
+def test_r21_source_holder_may_approve_while_the_ceremony_runs(
     keyed: SimulatedCoordinator, request_: TssRequest
 ) -> None:
     (a, b, c), (dora, erin) = keyed.signers, keyed.others
@@ -95,7 +97,7 @@ def test_holder_of_both_groups_votes_once_and_counts_in_both(keyed: SimulatedCoo
     assert state(request) == "Approved"
 
 
-def test_p01_replayed_approval_counts_once(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_replayed_approval_counts_once(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
     value = keyed.signers[0].decision(request_)
     for _ in range(3):
         submit_decision(node=keyed.signers[0].row, value=value)
@@ -103,7 +105,7 @@ def test_p01_replayed_approval_counts_once(keyed: SimulatedCoordinator, request_
     assert serialize_request(reload_request(request_))["approvals"]["received"] == 1
 
 
-def test_p02_approval_of_another_request_is_refused_with_an_alarm(
+def test_approval_of_another_request_is_refused_with_an_alarm(
     keyed: SimulatedCoordinator, request_: TssRequest
 ) -> None:
     target = keyed.new_group(type="SigningGroup", signers=keyed.others)
@@ -117,7 +119,7 @@ def test_p02_approval_of_another_request_is_refused_with_an_alarm(
     assert not Approval.objects.filter(request__in=[request_, other]).exists()
 
 
-def test_p03_one_vote_a_holder(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_second_decision_of_a_holder_is_refused(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
     a = keyed.signers[0]
     a.decide(request_)
     assert (
@@ -128,7 +130,7 @@ def test_p03_one_vote_a_holder(keyed: SimulatedCoordinator, request_: TssRequest
 
 
 @pytest.mark.parametrize("decision", ["approve", "reject", "withdraw"])
-def test_p05_decision_after_the_expiry(
+def test_decision_after_the_expiry_is_refused(
     keyed: SimulatedCoordinator, request_: TssRequest, decision: str
 ) -> None:
     keyed.signers[0].decide(request_)
@@ -138,13 +140,13 @@ def test_p05_decision_after_the_expiry(
     assert state(request_) == "Expired"
 
 
-def test_p05_decision_at_the_last_moment(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_decision_shortly_before_the_expiry_counts(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
     TssRequest.objects.filter(pk=request_.pk).update(expires_at=timezone.now() + timedelta(seconds=30))
     keyed.signers[0].decide(request_)
     assert serialize_request(reload_request(request_))["approvals"]["received"] == 1
 
 
-def test_p08_who_has_no_vote(
+def test_decisions_of_outsiders_and_replaced_holders_are_refused(
     keyed: SimulatedCoordinator, request_: TssRequest, recovery_group: Group
 ) -> None:
     """A stranger, a member of another group, a former member, who is only told, and the requester."""
@@ -162,7 +164,7 @@ def test_p08_who_has_no_vote(
     assert decision_refusal(former, former.decision(refresh)) == "unknown_digest"
 
 
-def test_p08_r14_requesters_own_source_vote(keyed: SimulatedCoordinator) -> None:
+def test_r14_requesters_own_source_holder_can_reject_but_not_approve(keyed: SimulatedCoordinator) -> None:
     a, b, c = keyed.signers
     alice = create_member(keyed, "alice")
     assign_nodes(alice, a)
@@ -191,7 +193,7 @@ def test_r14_requesters_own_vote_counts_for_its_own_holder(keyed: SimulatedCoord
     assert request.state == "Approved"
 
 
-def test_p14_rejection_ends_the_request_although_the_votes_could_be_won(
+def test_rejection_ends_the_request_although_the_votes_could_be_won(
     keyed: SimulatedCoordinator, request_: TssRequest
 ) -> None:
     keyed.signers[0].decide(request_, "reject", reason="not on a Sunday")
@@ -199,10 +201,10 @@ def test_p14_rejection_ends_the_request_although_the_votes_could_be_won(
     assert (stored.state, stored.state_reason) == ("Rejected", "rejected by Holder A: not on a Sunday")
 
 
-# P15: withdrawals
+# Withdrawals
 
 
-def test_p15_withdrawal_takes_an_approval_back(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_withdrawal_takes_an_approval_back(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
     a, b, c = keyed.signers
     a.decide(request_)
     a.decide(request_, "withdraw", reason="wrong key")
@@ -217,7 +219,7 @@ def test_p15_withdrawal_takes_an_approval_back(keyed: SimulatedCoordinator, requ
     assert_records_agree(request_)
 
 
-def test_p15_withdrawal_takes_an_approved_request_back(
+def test_withdrawal_returns_an_approved_request_to_awaiting_approval(
     keyed: SimulatedCoordinator, request_: TssRequest
 ) -> None:
     a, b, c = keyed.signers
@@ -237,14 +239,16 @@ def test_p15_withdrawal_takes_an_approved_request_back(
     assert_records_agree(request_)
 
 
-def test_p15_withdrawal_of_more_than_was_needed(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_withdrawal_of_a_surplus_approval_leaves_the_request_approved(
+    keyed: SimulatedCoordinator, request_: TssRequest
+) -> None:
     for signer in (*keyed.signers, *keyed.others):
         signer.decide(request_)
     keyed.signers[2].decide(request_, "withdraw")
     assert state(request_) == "Approved"
 
 
-def test_p15_withdrawal_that_makes_the_vote_hopeless(
+def test_withdrawal_that_leaves_too_few_voters_makes_the_request_unsatisfiable(
     keyed: SimulatedCoordinator, request_: TssRequest
 ) -> None:
     a, b, _ = keyed.signers
@@ -259,7 +263,9 @@ def test_p15_withdrawal_that_makes_the_vote_hopeless(
     )
 
 
-def test_p15_target_holder_withdraws(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_withdrawal_by_a_target_holder_makes_the_request_unsatisfiable(
+    keyed: SimulatedCoordinator, request_: TssRequest
+) -> None:
     for signer in (*keyed.others, *keyed.signers[:2]):
         signer.decide(request_)
     keyed.others[0].decide(request_, "withdraw")
@@ -267,7 +273,9 @@ def test_p15_target_holder_withdraws(keyed: SimulatedCoordinator, request_: TssR
     assert job_queue.count_open_jobs() == 0
 
 
-def test_p15_withdrawal_after_the_start(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_withdrawal_or_rejection_after_the_start_is_refused(
+    keyed: SimulatedCoordinator, request_: TssRequest
+) -> None:
     for signer in (*keyed.others, *keyed.signers[:2]):
         signer.decide(request_)
     keyed.start(reload_request(request_))
@@ -277,7 +285,7 @@ def test_p15_withdrawal_after_the_start(keyed: SimulatedCoordinator, request_: T
     assert state(request_) == "Running"
 
 
-def test_p15_replayed_withdrawal(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_replayed_withdrawal_is_recorded_once(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
     a = keyed.signers[0]
     a.decide(request_)
     value = a.decision(request_, "withdraw")
@@ -286,12 +294,12 @@ def test_p15_replayed_withdrawal(keyed: SimulatedCoordinator, request_: TssReque
     assert reload_request(request_).version == 2
 
 
-# P09, P18: signatures
+# Signatures
 
 
 @settings(max_examples=60)
 @given(data=st.data())
-def test_p09_any_change_of_the_intent_is_another_digest(
+def test_any_change_of_the_intent_changes_the_digest_and_invalidates_approvals(
     keyed: SimulatedCoordinator, request_: TssRequest, data: st.DataObject
 ) -> None:
     """An approval is of one digest: what it covers, threshold, roster, expiry and all, cannot be changed."""
@@ -331,7 +339,7 @@ def _change(document: Any, path: tuple[Any, ...]) -> None:
 
 
 @pytest.mark.parametrize("part", ["s + L", "small-order R", "flipped bit"])
-def test_p18_another_encoding_of_a_signature_is_no_signature(
+def test_altered_or_noncanonical_signature_is_refused(
     keyed: SimulatedCoordinator, request_: TssRequest, part: str
 ) -> None:
     a = keyed.signers[0]
@@ -348,7 +356,7 @@ def test_p18_another_encoding_of_a_signature_is_no_signature(
         submit_decision(node=a.row, value=value | {"signature": value["signature"].upper()})
 
 
-def test_p18_second_valid_signature_is_not_counted_again(
+def test_second_valid_signature_is_not_counted_again(
     keyed: SimulatedCoordinator, request_: TssRequest
 ) -> None:
     """A holder can sign one decision in many valid ways; it stays one vote."""

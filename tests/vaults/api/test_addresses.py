@@ -25,7 +25,9 @@ def addresses_path(tenant: Tenant) -> str:
     return f"/vaults/{vault_id}/addresses"
 
 
-def test_addresses(tenant: Tenant, addresses_path: str) -> None:
+def test_addresses_are_derived_for_the_requested_chain_type_and_range(
+    tenant: Tenant, addresses_path: str
+) -> None:
     answer = tenant.client.get(addresses_path, "chain=btc&type=p2tr&from=5&count=2").json
     assert answer == list_addresses(KEYS, AddressQuery(chain="btc", type="p2tr", first=5, count=2))
     assert [row["path"] for row in answer["addresses"]] == ["m/86/0/0/0/5", "m/86/0/0/0/6"]
@@ -54,7 +56,7 @@ def test_addresses(tenant: Tenant, addresses_path: str) -> None:
         ("chain=eth&attest=1", (400, 2029, "")),  # no nodes have made these keys
     ],
 )
-def test_what_is_refused(
+def test_an_invalid_address_query_is_refused_with_its_parameter_name(
     tenant: Tenant, addresses_path: str, query: str, error: tuple[int, int, str]
 ) -> None:
     assert tenant.client.get(addresses_path, query).error == error
@@ -65,12 +67,12 @@ def test_a_vault_without_a_key_has_no_addresses(tenant: Tenant) -> None:
     assert reply.error == (400, 2006, "chain")
 
 
-def test_an_empty_index_does_not_return_address_0(tenant: Tenant, addresses_path: str) -> None:
+def test_an_empty_from_parameter_is_refused(tenant: Tenant, addresses_path: str) -> None:
     assert tenant.client.get(addresses_path, "chain=eth&from=").error == (400, 2006, "from")
 
 
 @pytest.mark.parametrize("name", ["start", "offset", "index", "From"])
-def test_a_wrong_name_for_the_index_does_not_return_address_0(
+def test_a_misnamed_index_parameter_is_refused_with_the_valid_names(
     tenant: Tenant, addresses_path: str, name: str
 ) -> None:
     reply = tenant.client.get(addresses_path, f"chain=eth&{name}=100")

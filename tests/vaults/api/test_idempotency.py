@@ -1,6 +1,4 @@
-"""The Idempotency-Key header: a request takes effect once, however often and on whichever connection
-(A02-A05).
-"""
+"""The Idempotency-Key header: a request takes effect once, however often and on whichever connection."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -28,7 +26,7 @@ PROJECT = {"name": "once", "participants": 3, "threshold": 2}
 VAULT = {"name": "once", "vault_type": "Org-Controlled"}
 
 
-def test_a02_fifty_at_once_make_one_row(tenant: Tenant) -> None:
+def test_fifty_concurrent_requests_with_one_key_create_one_row(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     path, body = f"{VAULTS}/{vault_id}/tss_requests", tenant.key_gen_body(tenant.group(vault_id))
     # Fifty different signatures: only the key says that they are one request.
@@ -42,7 +40,7 @@ def test_a02_fifty_at_once_make_one_row(tenant: Tenant) -> None:
     assert OutboxEvent.objects.filter(type="wallets.mpc.tss_request.created").count() == 1
 
 
-def test_a03_same_key_other_body(tenant: Tenant) -> None:
+def test_the_same_key_with_another_body_returns_422(tenant: Tenant) -> None:
     first = tenant.client.send(tenant.client.sign("POST", VAULTS, body=VAULT, idempotency_key="k"))
     assert first.status == 201
     for other in (
@@ -58,7 +56,7 @@ def test_a03_same_key_other_body(tenant: Tenant) -> None:
     assert (again.status, again.body) == (201, first.body)
 
 
-def test_a04_the_same_key_of_another_tenant_is_another_request(tenant: Tenant, other_tenant: Tenant) -> None:
+def test_the_same_key_of_another_tenant_is_another_request(tenant: Tenant, other_tenant: Tenant) -> None:
     replies = [
         each.client.send(each.client.sign("POST", VAULTS, body=VAULT, idempotency_key="k"))
         for each in (tenant, other_tenant)
@@ -67,7 +65,7 @@ def test_a04_the_same_key_of_another_tenant_is_another_request(tenant: Tenant, o
     assert replies[0].json["vault_id"] != replies[1].json["vault_id"]
 
 
-def test_a05_the_answer_is_lost_after_the_commit(tenant: Tenant) -> None:
+def test_a_retry_after_a_lost_response_returns_the_created_vault(tenant: Tenant) -> None:
     with pytest.raises(ConnectionResetError):
         send_and_drop_response(tenant.client.sign("POST", VAULTS, body=VAULT, idempotency_key="k"))
     # The fault happened after the commit.
@@ -79,7 +77,9 @@ def test_a05_the_answer_is_lost_after_the_commit(tenant: Tenant) -> None:
 
 
 @pytest.mark.parametrize("first_key", [None, "k"])
-def test_a12_captured_call_with_another_key_is_the_same_call(tenant: Tenant, first_key: str | None) -> None:
+def test_a_replay_with_another_idempotency_key_gets_the_stored_response(
+    tenant: Tenant, first_key: str | None
+) -> None:
     """The header is not signed: whoever captured a call can put any key on it, or none."""
     call = tenant.client.sign("POST", "/wallets/mpc/projects", body=PROJECT, idempotency_key=first_key)
     first = tenant.client.send(call)
@@ -91,7 +91,7 @@ def test_a12_captured_call_with_another_key_is_the_same_call(tenant: Tenant, fir
     assert Project.objects.count() == 1
 
 
-def test_a12_answer_from_the_key_uses_the_signature_up(tenant: Tenant) -> None:
+def test_a_deduplicated_request_does_not_run_when_replayed_without_its_key(tenant: Tenant) -> None:
     """A call that was answered from the store, or refused for its key, does not run once the key is gone."""
     tenant.client.send(tenant.client.sign("POST", "/wallets/mpc/projects", body=PROJECT, idempotency_key="k"))
     for body, status in ((PROJECT, 201), (PROJECT | {"name": "other"}, 422)):
@@ -102,7 +102,7 @@ def test_a12_answer_from_the_key_uses_the_signature_up(tenant: Tenant) -> None:
     assert Project.objects.count() == 1
 
 
-def test_a15_who_lost_the_right_to_ask_gets_no_answer_of_before(tenant: Tenant) -> None:
+def test_a_demoted_member_gets_403_instead_of_the_stored_response(tenant: Tenant) -> None:
     user = services.create_user(actor=ACTOR, username="ann", password="x")
     ann = services.add_member(
         actor=ACTOR, organisation=tenant.organisation, user=user, role="operator", name="Ann"

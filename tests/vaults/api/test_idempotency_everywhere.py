@@ -1,4 +1,4 @@
-"""A02-A05 for every POST endpoint: one idempotency key causes one change."""
+"""On every POST endpoint, one idempotency key causes one change."""
 
 import json
 import re
@@ -156,7 +156,7 @@ def audit_events() -> list[tuple[str, str]]:
     return list(current_rows().exclude(act="api.denied").order_by("sequence").values_list("act", "subject"))
 
 
-def test_every_post_of_the_url_map_is_here() -> None:
+def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() -> None:
     mapped = {re.sub(r"<id:(\w+)>", r"{\1}", path) for method, path in routes() if method == "POST"}
     # These need a key or a payment: tests/tss/api/test_native_requests.py and tests/quorate/payments/.
     assert mapped - set(POSTS) == {
@@ -173,7 +173,9 @@ def test_every_post_of_the_url_map_is_here() -> None:
 
 
 @pytest.mark.parametrize("number", AT_ONCE)
-def test_a02_many_at_once_act_once(repeatable_post: RepeatablePost, number: int) -> None:
+def test_concurrent_requests_with_one_key_take_effect_once(
+    repeatable_post: RepeatablePost, number: int
+) -> None:
     before = audit_events()
     # As many signatures: only the key says that they are one request.
     calls = [repeatable_post.call(nonce=now_ms() + i) for i in range(number)]
@@ -190,7 +192,7 @@ def test_a02_many_at_once_act_once(repeatable_post: RepeatablePost, number: int)
 
 
 @pytest.mark.many
-def test_a03_the_same_key_with_another_body(repeatable_post: RepeatablePost) -> None:
+def test_the_same_key_with_another_body_returns_422(repeatable_post: RepeatablePost) -> None:
     first = repeatable_post.client.send(repeatable_post.call())
     assert first.status == 201, first.body
     done = audit_events()
@@ -203,7 +205,7 @@ def test_a03_the_same_key_with_another_body(repeatable_post: RepeatablePost) -> 
 
 
 @pytest.mark.many
-def test_a04_the_same_key_of_another_principal_is_another_request(
+def test_the_same_key_of_another_principal_is_another_request(
     tenant: Tenant, repeatable_post: RepeatablePost
 ) -> None:
     """Not even another API key of the same organisation gets the stored answer."""
@@ -217,7 +219,7 @@ def test_a04_the_same_key_of_another_principal_is_another_request(
     assert [bytes(row.body) for row in own] == [reply.body]
 
 
-def test_a05_the_answer_is_lost_after_the_commit(repeatable_post: RepeatablePost) -> None:
+def test_a_retry_after_a_lost_response_gets_the_stored_response(repeatable_post: RepeatablePost) -> None:
     with pytest.raises(ConnectionResetError):
         send_and_drop_response(repeatable_post.call())
     # The fault happened after the commit: the answer is stored, and nobody has it.

@@ -19,7 +19,7 @@ def names(tenant: Tenant) -> list[str]:
     return names[::-1]
 
 
-def test_forth_and_back(tenant: Tenant, names: list[str]) -> None:
+def test_cursors_page_forwards_and_backwards_through_the_same_rows(tenant: Tenant, names: list[str]) -> None:
     pages, query = [], "limit=3"
     while True:
         page = tenant.client.get(PATH, query).json
@@ -51,11 +51,11 @@ def test_default_limit_is_ten(tenant: Tenant, names: list[str]) -> None:
 
 
 @pytest.mark.parametrize("limit", ["0", "51", "-1", "x", "1.0", "%D9%A3", "10000000000000"])
-def test_limits(tenant: Tenant, limit: str) -> None:
+def test_an_invalid_limit_is_refused(tenant: Tenant, limit: str) -> None:
     assert tenant.client.get(PATH, f"limit={limit}").error == (400, 2006, "limit")
 
 
-def test_cursors_cannot_be_bent(tenant: Tenant, names: list[str]) -> None:
+def test_an_altered_or_foreign_cursor_is_refused(tenant: Tenant, names: list[str]) -> None:
     cursor = tenant.client.get(PATH, "limit=3").json["pagination"]["after"]
     vault = tenant.vault()
     tenant.group(vault)

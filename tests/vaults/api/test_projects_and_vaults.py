@@ -10,7 +10,7 @@ from tests.vaults.conftest import Tenant
 from vaults.models import Organisation, RootKey, Vault
 
 
-def test_project_shape_and_update(tenant: Tenant) -> None:
+def test_a_project_is_created_with_its_fields_and_can_be_renamed(tenant: Tenant) -> None:
     body = {"name": "wallets", "participants": 3, "threshold": 2}
     made = tenant.client.post("/wallets/mpc/projects", body)
     assert made.status == 201
@@ -35,12 +35,14 @@ def test_project_shape_and_update(tenant: Tenant) -> None:
         ({"threshold": 4}, (400, 2006, "threshold")),
     ],
 )
-def test_project_fields(tenant: Tenant, change: dict[str, Any], error: tuple[int, int, str]) -> None:
+def test_an_invalid_project_field_is_refused_by_name(
+    tenant: Tenant, change: dict[str, Any], error: tuple[int, int, str]
+) -> None:
     body = {"name": "wallets", "participants": 3, "threshold": 2} | change
     assert tenant.client.post("/wallets/mpc/projects", body).error == error
 
 
-def test_vault_shape_event_and_root_keys(tenant: Tenant) -> None:
+def test_a_new_vault_has_the_cobo_fields_emits_an_event_and_later_shows_its_root_keys(tenant: Tenant) -> None:
     body = {"name": "Treasury é & more/", "vault_type": "Org-Controlled", "project_id": "ignored"}
     vault = tenant.client.post("/wallets/mpc/vaults", body).json
     cobo_fields = {"vault_id", "project_id", "name", "type", "root_pubkeys", "created_timestamp"}
@@ -75,7 +77,9 @@ def test_vault_shape_event_and_root_keys(tenant: Tenant) -> None:
         ({"vault_type": "User-Controlled", "project_id": "x"}, (400, 2006, "project_id")),
     ],
 )
-def test_vault_fields(tenant: Tenant, change: dict[str, Any], error: tuple[int, int, str]) -> None:
+def test_an_invalid_vault_field_is_refused_by_name(
+    tenant: Tenant, change: dict[str, Any], error: tuple[int, int, str]
+) -> None:
     body = {"name": "Treasury", "vault_type": "Org-Controlled"} | change
     assert tenant.client.post("/wallets/mpc/vaults", body).error == error
     assert not Vault.objects.exists()
@@ -92,7 +96,7 @@ def test_vault_names_are_unique_inside_an_organisation(tenant: Tenant, other_ten
     assert OutboxEvent.objects.order_by("-sequence")[0].type == "mpc_vaults.updated"
 
 
-def test_user_controlled_vaults_and_filters(tenant: Tenant) -> None:
+def test_vaults_are_filtered_by_type_and_project(tenant: Tenant) -> None:
     project = tenant.project()
     body = {"name": "u", "vault_type": "User-Controlled", "project_id": project}
     made = tenant.client.post("/wallets/mpc/vaults", body).json
@@ -113,7 +117,7 @@ def test_user_controlled_vaults_and_filters(tenant: Tenant) -> None:
 
 
 @pytest.mark.parametrize("text", ["x", "{%s}", "urn:uuid:%s", "%s0"])
-def test_ids_have_one_form(tenant: Tenant, text: str) -> None:
+def test_a_vault_id_in_a_noncanonical_form_returns_404(tenant: Tenant, text: str) -> None:
     vault_id = tenant.vault()
     path = f"/wallets/mpc/vaults/{text % vault_id if '%' in text else text}"
     assert tenant.client.get(path).error == (404, 2028, "")

@@ -42,7 +42,9 @@ def test_every_endpoint_refuses_or_names_an_unknown_parameter(tenant: Tenant) ->
 
 
 @pytest.mark.urls(__name__)
-def test_a_new_method_or_route_refuses_by_default(tenant: Tenant, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_new_method_or_route_refuses_unknown_query_parameters_by_default(
+    tenant: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("tests.vaults.client.assert_conforms", lambda *_: None)
     released = f"/wallets/mpc/vaults/{UNKNOWN['vault_id']}/key_share_holders"
     assert tenant.client.get(released, "a=1").status == 200
@@ -70,5 +72,7 @@ def test_the_header_lists_only_the_ignored_names(tenant: Tenant, query: str, hea
 @pytest.mark.parametrize(
     "route", ["/api/v0/sdk/1/users", "/v1/transit/keys/1", f"/rpc/{UNKNOWN['vault_id']}/1"]
 )
-def test_the_other_apis_name_ignored_parameters_too(transactional_db: None, route: str) -> None:
+def test_wallet_transit_and_rpc_apis_list_ignored_parameters_in_a_header(
+    transactional_db: None, route: str
+) -> None:
     assert send(SignedApiRequest("GET", route, "chain=1", b"", {})).headers[HEADER] == "chain"

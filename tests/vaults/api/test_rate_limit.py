@@ -36,7 +36,7 @@ def set_limit(settings: LazySettings, *, rate: int = 1, burst: int = 5, **more: 
     settings.QUORATE = settings.QUORATE | {"API_RATE": rate, "API_BURST": burst, **more}
 
 
-def test_beyond_the_burst_429_with_retry_after(
+def test_requests_beyond_the_burst_get_429_with_retry_after(
     tenant: Tenant, other_tenant: Tenant, settings: LazySettings
 ) -> None:
     set_limit(settings)
@@ -49,7 +49,9 @@ def test_beyond_the_burst_429_with_retry_after(
     assert other_tenant.client.get(PATH).status == 200
 
 
-def test_calls_that_the_key_did_not_sign_do_not_count(tenant: Tenant, settings: LazySettings) -> None:
+def test_forged_requests_do_not_use_up_the_rate_limit_of_a_key(
+    tenant: Tenant, settings: LazySettings
+) -> None:
     """Its public key is public: nobody else can use its calls up."""
     set_limit(settings)
     call = tenant.client.sign("GET", PATH)
@@ -60,7 +62,9 @@ def test_calls_that_the_key_did_not_sign_do_not_count(tenant: Tenant, settings: 
     assert tenant.client.get(PATH).status == 200
 
 
-def test_a_refused_write_is_no_stored_answer(tenant: Tenant, settings: LazySettings) -> None:
+def test_a_rate_limited_write_succeeds_when_it_is_sent_again_later(
+    tenant: Tenant, settings: LazySettings
+) -> None:
     """The same signed request succeeds later: 429 says that it was not looked at."""
     set_limit(settings, burst=1)
     call = tenant.client.sign(
@@ -72,7 +76,7 @@ def test_a_refused_write_is_no_stored_answer(tenant: Tenant, settings: LazySetti
     assert tenant.client.send(call).status == 201
 
 
-def test_all_processes_count_together(tenant: Tenant, settings: LazySettings) -> None:
+def test_processes_share_one_rate_limit_through_redis(tenant: Tenant, settings: LazySettings) -> None:
     """Two that know nothing of each other but Redis; the embedded settings have one process."""
     if not settings.QUORATE["REDIS_URL"]:
         pytest.skip("one process")
@@ -96,7 +100,7 @@ def test_all_processes_count_together(tenant: Tenant, settings: LazySettings) ->
     assert len(allowed) == 10
 
 
-def test_nobody_waits_for_a_clock_that_was_set_back(settings: LazySettings) -> None:
+def test_a_redis_clock_that_was_set_back_causes_no_long_wait(settings: LazySettings) -> None:
     """By ten minutes: that of Redis, by which the buckets are kept."""
     if not settings.QUORATE["REDIS_URL"]:
         pytest.skip("no Redis, and a clock that is never set")
@@ -113,7 +117,7 @@ def test_nobody_waits_for_a_clock_that_was_set_back(settings: LazySettings) -> N
     assert wait() == 0
 
 
-def test_calls_come_back_with_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_bucket_refills_over_time_up_to_its_capacity(monkeypatch: pytest.MonkeyPatch) -> None:
     now = 1_000_000_000_000
     monkeypatch.setattr("time.monotonic_ns", lambda: now)
     bucket, rate = rate_limiter._LocalBuckets(), rate_limiter._Rate(cost=100_000, capacity=300_000)
@@ -125,7 +129,7 @@ def test_calls_come_back_with_time(monkeypatch: pytest.MonkeyPatch) -> None:
     assert [bucket.consume("key", rate) for _ in range(4)] == [0, 0, 0, 100_000]
 
 
-def test_redis_away_costs_no_call(
+def test_rate_limits_are_counted_per_process_while_redis_is_down(
     tenant: Tenant, settings: LazySettings, caplog: pytest.LogCaptureFixture
 ) -> None:
     set_limit(settings, burst=3, REDIS_URL=f"redis://127.0.0.1:{free_port()}/0")

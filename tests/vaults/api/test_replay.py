@@ -20,7 +20,7 @@ pytestmark = pytest.mark.embedded
 VAULT = {"name": "once", "vault_type": "Org-Controlled"}
 
 
-def test_repeat_gets_the_stored_answer(tenant: Tenant) -> None:
+def test_replayed_request_gets_the_stored_response(tenant: Tenant) -> None:
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", body=VAULT)
     first = tenant.client.send(call)
     assert first.status == 201
@@ -46,7 +46,7 @@ def test_same_body_signed_again_is_a_new_request(tenant: Tenant) -> None:
     assert tenant.client.post("/wallets/mpc/vaults", VAULT).error == (400, 2040, "name")
 
 
-def test_refused_request_stays_refused(tenant: Tenant) -> None:
+def test_replay_of_a_denied_request_stays_denied_after_the_scope_is_granted(tenant: Tenant) -> None:
     """A captured call that was denied must not come to life when rights are granted or objects appear."""
     key = services.generate_api_key(
         actor=ACTOR, organisation=tenant.organisation, name="reader", scopes=READ_SCOPES
@@ -62,7 +62,7 @@ def test_refused_request_stays_refused(tenant: Tenant) -> None:
     assert client.post("/wallets/mpc/vaults", VAULT).status == 201
 
 
-def test_twenty_at_once_make_one_row(tenant: Tenant) -> None:
+def test_twenty_concurrent_replays_create_one_vault(tenant: Tenant) -> None:
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", body=VAULT)
     replies = in_parallel(tenant.client, [call] * 20)
     assert {(reply.status, reply.body) for reply in replies} == {(201, replies[0].body)}
@@ -72,14 +72,14 @@ def test_twenty_at_once_make_one_row(tenant: Tenant) -> None:
     assert RowCount.objects.get(scope__startswith="vaults:").count == 1
 
 
-def test_twenty_failures_at_once_have_one_answer(tenant: Tenant) -> None:
+def test_twenty_concurrent_replays_of_an_invalid_request_get_the_same_error(tenant: Tenant) -> None:
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", body={"name": "once", "vault_type": "no"})
     replies = in_parallel(tenant.client, [call] * 20)
     assert {reply.body for reply in replies} == {replies[0].body}
     assert replies[0].error == (400, 2006, "vault_type")
 
 
-def test_twenty_different_calls_at_once(tenant: Tenant) -> None:
+def test_twenty_different_concurrent_requests_all_succeed_and_are_counted(tenant: Tenant) -> None:
     """Counters and the audit chain hold under contention."""
     calls = [
         tenant.client.sign(
@@ -93,14 +93,14 @@ def test_twenty_different_calls_at_once(tenant: Tenant) -> None:
     assert len(page["data"]) == 20
 
 
-def test_repeated_get_just_works(tenant: Tenant) -> None:
+def test_replayed_get_succeeds_and_stores_no_response(tenant: Tenant) -> None:
     call = tenant.client.sign("GET", "/developers/api_key_info")
     assert [tenant.client.send(call).status for _ in range(4)] == [200] * 4
     assert not SignedRequest.objects.exists()
 
 
-def test_old_answers_are_pruned_after_the_window(tenant: Tenant) -> None:
-    """A12: the table of signatures is bounded; what goes could not be replayed any more."""
+def test_stored_responses_are_pruned_after_the_replay_window(tenant: Tenant) -> None:
+    """The table of signatures is bounded; what goes could not be replayed any more."""
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", body=VAULT)
     tenant.client.send(call)
     prune()

@@ -55,7 +55,9 @@ INFO = "/developers/api_key_info"
 @pytest.mark.parametrize(
     ("parts", "digest", "signature"), [(GET, GET_DIGEST, GET_SIGNATURE), (POST, POST_DIGEST, POST_SIGNATURE)]
 )
-def test_worked_example_ed25519(parts: SignedRequestParts, digest: str, signature: str) -> None:
+def test_ed25519_worked_example_verifies_and_fails_when_altered(
+    parts: SignedRequestParts, digest: str, signature: str
+) -> None:
     assert [double_sha256(text).hex() for text in parts.candidates()] == [digest]
     assert find_signed_message(bytes.fromhex(KEY), bytes.fromhex(signature), parts)
     for position in range(0, 128, 16):
@@ -64,7 +66,7 @@ def test_worked_example_ed25519(parts: SignedRequestParts, digest: str, signatur
         assert not find_signed_message(bytes.fromhex(KEY), bytes.fromhex(bad), parts)
 
 
-def test_worked_example_secp256k1() -> None:
+def test_secp256k1_worked_example_verifies_only_for_its_own_request() -> None:
     private = PrivateKey(bytes.fromhex(SEED))
     assert private.public_key.format().hex() == SECP256K1_KEY
     signature = private.sign(bytes.fromhex(GET_DIGEST), hasher=None)
@@ -72,7 +74,7 @@ def test_worked_example_secp256k1() -> None:
     assert not find_signed_message(bytes.fromhex(SECP256K1_KEY), signature, POST)
 
 
-def test_secp256k1_signature_has_one_form_only() -> None:
+def test_secp256k1_signature_with_high_s_or_trailing_bytes_is_refused() -> None:
     signature = PrivateKey(bytes.fromhex(SEED)).sign(bytes.fromhex(GET_DIGEST), hasher=None)
     order = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
     r_length = signature[3]
@@ -84,14 +86,14 @@ def test_secp256k1_signature_has_one_form_only() -> None:
     assert not find_signed_message(bytes.fromhex(SECP256K1_KEY), signature + b"\x00", GET)
 
 
-def test_both_curves_call(tenant: Tenant, other_tenant: Tenant) -> None:
+def test_ed25519_and_secp256k1_api_keys_both_authenticate(tenant: Tenant, other_tenant: Tenant) -> None:
     for user, curve in ((tenant, "ED25519"), (other_tenant, "SECP256K1")):
         reply = user.client.get(INFO)
         assert reply.status == 200
         assert (reply.json["key"], reply.json["curve_type"]) == (user.client.public_key, curve)
 
 
-def test_go_sdk_signs_the_decoded_path(tenant: Tenant) -> None:
+def test_signature_over_the_decoded_path_is_accepted_for_the_go_sdk(tenant: Tenant) -> None:
     call = tenant.client.sign("GET", "/wallets/mpc/vaults/a b")
     encoded = SignedApiRequest("GET", "/v2/wallets/mpc/vaults/a%20b", "", b"", call.headers)
     assert send(encoded).status == 404  # a 404 of the resolver needs no signature ...
@@ -103,7 +105,7 @@ def test_go_sdk_signs_the_decoded_path(tenant: Tenant) -> None:
     assert send(encoded).status == 200  # ... this answer does
 
 
-def test_empty_object_is_signed_as_nothing(tenant: Tenant) -> None:
+def test_empty_json_object_may_be_signed_as_an_empty_body(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     call = tenant.client.sign("PUT", f"/wallets/mpc/vaults/{vault_id}", body=b"{}", signed_body=b"")
     assert tenant.client.send(call).error == (400, 2003, "name")
@@ -120,8 +122,8 @@ def test_missing_header_is_named(tenant: Tenant, header: str) -> None:
     assert header.upper() in reply.json["error_message"]
 
 
-def test_a12_altered_requests_are_refused(tenant: Tenant) -> None:
-    """A12: path, query, body, method or nonce changed after signing."""
+def test_altered_requests_are_refused(tenant: Tenant) -> None:
+    """Path, query, body, method or nonce changed after signing."""
     vault_id = tenant.vault()
     path = f"/wallets/mpc/vaults/{vault_id}"
     good = tenant.client.sign("PUT", path, body={"name": "new name"})
@@ -145,15 +147,15 @@ def test_a12_altered_requests_are_refused(tenant: Tenant) -> None:
     assert tenant.client.send(good).status == 200
 
 
-def test_a12_separator_cannot_move_between_parts(tenant: Tenant) -> None:
-    """A12: one signature, two readings: the body's text moved into the query."""
+def test_moving_text_from_the_body_into_the_query_invalidates_the_signature(tenant: Tenant) -> None:
+    """One signature, two readings: the body's text moved into the query."""
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", query="a=1", body=b"x|{}")
     moved = SignedApiRequest("POST", call.path, "a=1|x", b"{}", call.headers)
     assert send(moved).error[:2] == (401, 2023)
 
 
-def test_a12_clock_and_window(tenant: Tenant) -> None:
-    """A12: a replay after the window, a clock six minutes ahead; the table of signatures stays bounded."""
+def test_nonce_outside_the_time_window_is_refused_with_the_clock_difference(tenant: Tenant) -> None:
+    """A replay after the window, a clock six minutes ahead; the table of signatures stays bounded."""
     for skew in (-360_000, 360_000):
         call = tenant.client.sign("POST", "/wallets/mpc/vaults", nonce=now_ms() + skew, body={"name": "late"})
         reply = tenant.client.send(call)
@@ -166,17 +168,17 @@ def test_a12_clock_and_window(tenant: Tenant) -> None:
     assert "is in seconds" in seconds.json["error_message"]
 
 
-def test_a12_header_case_does_not_matter(tenant: Tenant) -> None:
+def test_header_case_does_not_matter(tenant: Tenant) -> None:
     call = tenant.client.sign("GET", INFO)
     shouted = {name.upper(): value.upper() for name, value in call.headers.items() if name != "Content-Type"}
     assert send(SignedApiRequest("GET", call.path, "", b"", shouted)).status == 200
 
 
-def test_unknown_key(tenant: Tenant) -> None:
+def test_unknown_api_key_returns_401(tenant: Tenant) -> None:
     assert Client("11" * 32).get(INFO).error == (401, 2024, "")
 
 
-def test_a15_the_keys_of_a_disabled_member(tenant: Tenant) -> None:
+def test_api_keys_are_refused_while_their_member_is_disabled(tenant: Tenant) -> None:
     """Refused from the next call on, and good again once the member is."""
     user = services.create_user(actor=ACTOR, username="ann", password="a long password")
     member = services.add_member(
@@ -194,7 +196,7 @@ def test_a15_the_keys_of_a_disabled_member(tenant: Tenant) -> None:
     assert client.get("/developers/api_key_info").status == 200
 
 
-def test_revoked_expired_and_foreign_address(tenant: Tenant) -> None:
+def test_revoked_key_expired_key_and_unlisted_ip_address_are_refused(tenant: Tenant) -> None:
     services.revoke_api_key(actor=ACTOR, api_key=tenant.api_key)
     reply = tenant.client.get(INFO)
     assert reply.error == (401, 2024, "")

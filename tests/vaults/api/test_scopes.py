@@ -118,7 +118,7 @@ def send_with_unknown_ids(client: Client, call: str) -> ApiReply:
     return client.send(client.sign(method, path.format(**UNKNOWN)))
 
 
-def test_no_call_is_without_an_entry() -> None:
+def test_the_scope_table_lists_every_documented_endpoint() -> None:
     documented = {
         f"{method.upper()} {path.removeprefix('/v2')}"
         for path, item in document()["paths"].items()
@@ -129,7 +129,7 @@ def test_no_call_is_without_an_entry() -> None:
     assert set(ALL_SCOPES) - set(CALLS) == {"callback.resend"}
 
 
-def test_every_call_needs_its_scope_and_no_other(tenant: Tenant) -> None:
+def test_every_endpoint_needs_its_scope_and_no_other(tenant: Tenant) -> None:
     refused = 0
     for scope, calls in CALLS.items():
         without = client_with_scopes(tenant, tuple(each for each in ALL_SCOPES if each != scope))
@@ -147,7 +147,9 @@ def test_every_call_needs_its_scope_and_no_other(tenant: Tenant) -> None:
 
 
 @pytest.mark.parametrize("role", ["approver", "auditor"])
-def test_a_lower_role_reads_and_changes_nothing(tenant: Tenant, role: str) -> None:
+def test_keys_of_approvers_and_auditors_are_refused_on_every_write_endpoint(
+    tenant: Tenant, role: str
+) -> None:
     """Whatever scopes the key has."""
     user = services.create_user(actor=ACTOR, username="ann", password="x")
     member = services.add_member(
@@ -162,7 +164,7 @@ def test_a_lower_role_reads_and_changes_nothing(tenant: Tenant, role: str) -> No
                 assert call.startswith("GET "), f"{call} changes something, and readers may make it"
 
 
-def test_nothing_without_a_signature(tenant: Tenant) -> None:
+def test_every_non_public_endpoint_refuses_an_unsigned_request(tenant: Tenant) -> None:
     for scope, calls in CALLS.items():
         for call in calls:
             method, path = call.split()
@@ -185,7 +187,7 @@ def test_a_role_limits_a_members_key(tenant: Tenant, role: str) -> None:
     assert client.get("/wallets/mpc/vaults", "vault_type=Org-Controlled").status == 200
 
 
-def test_c23_denied_requests_are_audited_with_the_reason(tenant: Tenant) -> None:
+def test_denied_requests_are_audited_with_the_reason(tenant: Tenant) -> None:
     """R14 and the vault's policy: what the service itself refuses is written down like a missing scope."""
     vault_id = tenant.vault()
     body = tenant.key_gen_body(tenant.group(vault_id))
@@ -205,7 +207,7 @@ def test_c23_denied_requests_are_audited_with_the_reason(tenant: Tenant) -> None
     assert "a request of type KeyGen may be created by nobody" in row.detail
 
 
-def test_key_info(tenant: Tenant) -> None:
+def test_api_key_info_returns_the_name_scopes_and_timestamps(tenant: Tenant) -> None:
     info = client_with_scopes(tenant, READ_SCOPES).get("/developers/api_key_info").json
     assert info["name"] == "limited"
     assert (info["callback_url"], info["valid_ips"], info["role_scopes"]) == ("", [], [])

@@ -36,8 +36,8 @@ BAD_BODIES = [
 
 
 @pytest.mark.parametrize(("body", "field"), BAD_BODIES, ids=range(len(BAD_BODIES)))
-def test_a06_bodies_that_are_not_strict_json(tenant: Tenant, body: bytes, field: str) -> None:
-    """A06: duplicate keys, 1e309, NaN, deep nesting, lone surrogates, trailing bytes."""
+def test_a_body_that_is_not_strict_json_is_refused(tenant: Tenant, body: bytes, field: str) -> None:
+    """Duplicate keys, 1e309, NaN, deep nesting, lone surrogates, trailing bytes."""
     started = time.monotonic()
     reply = tenant.client.send(tenant.client.sign("POST", "/wallets/mpc/vaults", body=body))
     assert reply.error == (400, 2006, field)
@@ -55,14 +55,14 @@ def test_a_body_with_a_byte_order_mark_is_read(tenant: Tenant) -> None:
     assert "UTF-16" in wide.json["error_message"]
 
 
-def test_a06_body_above_the_cap(tenant: Tenant, settings: LazySettings) -> None:
-    """A06: 50 MB are not even read by the framework (test_body_limit.py looks at the socket)."""
+def test_a_body_above_the_size_limit_is_refused(tenant: Tenant, settings: LazySettings) -> None:
+    """50 MB are not even read by the framework (test_body_limit.py looks at the socket)."""
     body = b'{"name": "' + b"a" * settings.MAX_API_BODY_BYTES + b'"}'
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", body=body)
     assert tenant.client.send(call).error == (400, 2006, "")
 
 
-def test_empty_body_and_other_content_type(tenant: Tenant) -> None:
+def test_an_empty_or_form_encoded_body_is_refused(tenant: Tenant) -> None:
     assert tenant.client.post("/wallets/mpc/vaults").error == (400, 2003, "")
     call = tenant.client.sign("POST", "/wallets/mpc/vaults", body=b"name=a&vault_type=Org-Controlled")
     call.headers["Content-Type"] = "application/x-www-form-urlencoded"
@@ -85,8 +85,8 @@ BAD_THRESHOLDS: list[tuple[Any, int]] = [
 
 
 @pytest.mark.parametrize(("threshold", "code"), BAD_THRESHOLDS)
-def test_a07_thresholds(tenant: Tenant, threshold: Any, code: int) -> None:
-    """A07: 0, 1, n+1, negative, 2^31, "2", 2.0, true."""
+def test_an_invalid_threshold_is_refused(tenant: Tenant, threshold: Any, code: int) -> None:
+    """0, 1, n+1, negative, 2^31, "2", 2.0, true."""
     vault_id = tenant.vault()
     body = tenant.group_body(threshold=threshold)
     reply = tenant.client.post(f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups", body)
@@ -95,7 +95,7 @@ def test_a07_thresholds(tenant: Tenant, threshold: Any, code: int) -> None:
 
 
 @pytest.mark.parametrize("participants", [0, 1, 2, 4, 5, 101, 2**31, "3", 3.0, True])
-def test_a07_participants(tenant: Tenant, participants: Any) -> None:
+def test_an_invalid_participant_count_is_refused(tenant: Tenant, participants: Any) -> None:
     vault_id = tenant.vault()
     body = tenant.group_body(participants=participants, threshold=2)
     reply = tenant.client.post(f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups", body)
@@ -118,8 +118,8 @@ def variants(node_id: str) -> list[str]:
     ]
 
 
-def test_a07_the_same_node_twice(tenant: Tenant) -> None:
-    """A07: duplicate holders, plain and under case, whitespace and Unicode variants of the id."""
+def test_a_node_listed_twice_is_refused_in_any_spelling(tenant: Tenant) -> None:
+    """Duplicate holders, plain and under case, whitespace and Unicode variants of the id."""
     vault_id = tenant.vault()
     path = f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups"
     first = tenant.node_ids[0]
@@ -148,7 +148,9 @@ BAD_HOLDERS: list[tuple[dict[str, Any], int, str]] = [
 
 
 @pytest.mark.parametrize(("change", "code", "field"), BAD_HOLDERS)
-def test_a07_holder_fields(tenant: Tenant, change: dict[str, Any], code: int, field: str) -> None:
+def test_an_invalid_holder_field_is_refused_by_name(
+    tenant: Tenant, change: dict[str, Any], code: int, field: str
+) -> None:
     vault_id = tenant.vault()
     holders = tenant.holders()
     holders[2] |= change
@@ -168,15 +170,17 @@ def test_a07_holder_fields(tenant: Tenant, change: dict[str, Any], code: int, fi
         ([{}] * 101, 2006, "key_share_holders"),
     ],
 )
-def test_a07_holder_lists(tenant: Tenant, holders: Any, code: int, field: str) -> None:
+def test_a_missing_or_malformed_holder_list_is_refused(
+    tenant: Tenant, holders: Any, code: int, field: str
+) -> None:
     vault_id = tenant.vault()
     body = tenant.group_body(key_share_holders=holders)
     reply = tenant.client.post(f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups", body)
     assert reply.error == (400, code, field)
 
 
-def test_a11_fields_that_are_not_the_callers(tenant: Tenant, other_tenant: Tenant) -> None:
-    """A11: status, approvals, root_pubkey, tenant: ignored, never applied."""
+def test_server_controlled_fields_in_a_request_body_are_ignored(tenant: Tenant, other_tenant: Tenant) -> None:
+    """Status, approvals, root_pubkey, tenant: ignored, never applied."""
     client = tenant.client
     smuggled = {
         "vault_id": "00000000-0000-4000-8000-000000000000",

@@ -1,4 +1,4 @@
-"""A01, tenant isolation: no endpoint reads or changes the objects of another organisation."""
+"""Tenant isolation: no endpoint reads or changes the objects of another organisation."""
 
 import itertools
 import re
@@ -31,7 +31,7 @@ STREAMS = ["/events/stream"]
 LISTS = [path for method, path in routes() if method == "GET" and "<" not in path and path not in STREAMS]
 
 
-def test_every_route_is_looked_at() -> None:
+def test_the_tenant_isolation_test_can_fill_in_every_path_parameter() -> None:
     for _, path in WITH_IDS:
         assert "<" not in _PARAMETER.sub("", path), "a parameter that this test would not fill in"
 
@@ -43,8 +43,10 @@ def snapshot() -> list[Any]:
     return [list(model.objects.order_by("pk").values()) for model in MODELS]
 
 
-def test_a01_ids_of_another_tenant_in_every_path(tenant: Tenant, other_tenant: Tenant) -> None:
-    """A01: 404 for every mixture of own and foreign ids; same answer and same trace as for no object."""
+def test_an_id_of_another_tenant_in_any_path_returns_the_same_404_as_an_unknown_id(
+    tenant: Tenant, other_tenant: Tenant
+) -> None:
+    """404 for every mixture of own and foreign ids; same answer and same trace as for no object."""
     mine, theirs = ids_of(tenant), ids_of(other_tenant)
     before = snapshot()
     calls = 0
@@ -73,7 +75,7 @@ def test_a01_ids_of_another_tenant_in_every_path(tenant: Tenant, other_tenant: T
 
 
 @pytest.mark.parametrize("path", LISTS)
-def test_a01_lists_show_own_objects_only(tenant: Tenant, other_tenant: Tenant, path: str) -> None:
+def test_lists_show_own_objects_only(tenant: Tenant, other_tenant: Tenant, path: str) -> None:
     mine, theirs = ids_of(tenant), ids_of(other_tenant)
     reply = tenant.client.get(path, "vault_type=Org-Controlled" if path.endswith("/vaults") else "")
     assert reply.status == 200
@@ -209,7 +211,7 @@ def schema_fields(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
         yield from schema_fields(inner, path)
 
 
-def test_every_object_that_a_call_names_is_looked_at() -> None:
+def test_the_tenant_isolation_test_lists_every_id_in_queries_and_bodies() -> None:
     found = set()
     for path, item in document()["paths"].items():
         for method in set(item) - {"parameters"}:
@@ -225,7 +227,9 @@ def test_every_object_that_a_call_names_is_looked_at() -> None:
     assert found == set(NAMED) | OTHERWISE
 
 
-def test_a01_ids_of_another_tenant_in_queries_and_bodies(tenant: Tenant, other_tenant: Tenant) -> None:
+def test_ids_of_another_tenant_in_queries_and_bodies_are_treated_as_unknown(
+    tenant: Tenant, other_tenant: Tenant
+) -> None:
     """The same answer as for no object, and another one than for an object of one's own."""
     mine, theirs = (ids_of(each) | {"spare_node_id": each.node_ids[1]} for each in (tenant, other_tenant))
     nobodys = UNKNOWN | {"spare_node_id": UNKNOWN["tss_node_id"]}

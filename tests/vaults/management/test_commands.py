@@ -22,7 +22,7 @@ def run_command(*arguments: str) -> Any:
     return json.loads(out.getvalue())
 
 
-def test_from_nothing_to_a_signed_call(transactional_db: None) -> None:
+def test_commands_create_an_organisation_working_api_keys_and_enrolment_codes(transactional_db: None) -> None:
     made = run_command("create_organisation", "--name", "Acme", "--admin-username", "root")
     organisation = made["organisation_id"]
     admin = authenticate(username="root", password=made["admin_password"])
@@ -49,7 +49,7 @@ def test_from_nothing_to_a_signed_call(transactional_db: None) -> None:
     assert run_command("audit", "verify")["rows"] > 5
 
 
-def test_second_administrator_is_no_site_administrator(transactional_db: None) -> None:
+def test_administrator_of_a_second_organisation_is_not_a_superuser(transactional_db: None) -> None:
     run_command("create_organisation", "--name", "Acme", "--admin-username", "root")
     made = run_command("create_organisation", "--name", "Globex", "--admin-username", "second")
     admin = authenticate(username="second", password=made["admin_password"])
@@ -57,7 +57,7 @@ def test_second_administrator_is_no_site_administrator(transactional_db: None) -
     assert (admin.is_staff, admin.is_superuser) == (True, False)
 
 
-def test_errors_are_clear_and_leave_nothing(transactional_db: None) -> None:
+def test_invalid_arguments_give_a_clear_error_and_create_no_organisation(transactional_db: None) -> None:
     run_command("create_organisation", "--name", "Acme", "--admin-username", "root")
     with pytest.raises(CommandError, match="root is already taken"):
         run_command("create_organisation", "--name", "Globex", "--admin-username", "root")
@@ -71,7 +71,7 @@ def test_errors_are_clear_and_leave_nothing(transactional_db: None) -> None:
         )
 
 
-def test_lists_and_numbers_as_people_type_them(tenant: Tenant) -> None:
+def test_loosely_typed_lists_are_normalised_and_invalid_numbers_are_refused(tenant: Tenant) -> None:
     key = ("create_api_key", "--name", "x")
     made = run_command(
         *key, "--scopes", "mpc_vault.read, mpc_project.read,", "--valid-ips", "192.0.2.1, 10.0.0.0/8"
@@ -87,7 +87,7 @@ def test_lists_and_numbers_as_people_type_them(tenant: Tenant) -> None:
         run_command("wallets", "token", "--environment", "x", "--user", "x", "--hours", "99999999999")
 
 
-def test_access(tenant: Tenant) -> None:
+def test_the_access_command_changes_members_nodes_and_keys_and_audits_each_change(tenant: Tenant) -> None:
     organisation = ("--organisation", str(tenant.organisation.id))
     added = run_command(
         "access", "add-member", *organisation, *("--username", "ann", "--name", "Ann", "--role", "approver")
@@ -122,7 +122,7 @@ def test_access(tenant: Tenant) -> None:
         run_command("access", "revoke-key", "--public-key", tenant.client.public_key)
 
 
-def test_key_that_expires(tenant: Tenant) -> None:
+def test_expires_days_sets_the_key_expiry_and_must_be_positive(tenant: Tenant) -> None:
     arguments = ("create_api_key", "--organisation", str(tenant.organisation.id), "--name", "short")
     key = run_command(*arguments, "--expires-days", "1")
     info = Client(key["api_secret"]).get("/developers/api_key_info").json

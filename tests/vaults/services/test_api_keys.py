@@ -25,20 +25,20 @@ BAD_KEYS = [
 
 
 @pytest.mark.parametrize("public_key", BAD_KEYS)
-def test_only_valid_keys(tenant: Tenant, public_key: str) -> None:
+def test_an_invalid_public_key_is_refused(tenant: Tenant, public_key: str) -> None:
     with pytest.raises(ServiceError) as caught:
         register(tenant, public_key=public_key)
     assert (caught.value.code, caught.value.field) == (ErrorCode.INVALID, "public_key")
 
 
-def test_a_key_belongs_to_one(tenant: Tenant, other_tenant: Tenant) -> None:
+def test_a_public_key_cannot_be_registered_in_two_organisations(tenant: Tenant, other_tenant: Tenant) -> None:
     register(tenant, public_key=VALID_PUBLIC_KEY.upper())
     with pytest.raises(ServiceError) as caught:
         register(other_tenant)
     assert caught.value.code == ErrorCode.DUPLICATE
 
 
-def test_fields_are_named(tenant: Tenant, other_tenant: Tenant) -> None:
+def test_an_invalid_api_key_field_is_refused_by_name(tenant: Tenant, other_tenant: Tenant) -> None:
     user = services.create_user(actor=ACTOR, username="ann", password="x")
     stranger = services.add_member(
         actor=ACTOR, organisation=other_tenant.organisation, user=user, role="admin", name="Ann"

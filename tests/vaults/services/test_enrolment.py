@@ -34,7 +34,7 @@ def assert_refused(code: Any, error: ErrorCode, field: str, **changes: Any) -> N
     assert (caught.value.code, caught.value.field) == (error, field)
 
 
-def test_a_node_joins_once_and_may_ask_again(tenant: Tenant, code: str) -> None:
+def test_an_enrolment_can_be_repeated_by_the_same_node_but_not_by_another(tenant: Tenant, code: str) -> None:
     node = join(code)
     assert node.tss_node_id == card("alice").node_id
     assert (node.organisation, node.name, node.kind) == (tenant.organisation, "alice", "API")
@@ -48,7 +48,7 @@ def test_a_node_joins_once_and_may_ask_again(tenant: Tenant, code: str) -> None:
     assert Node.objects.filter(tss_node_id=card("mallory").node_id).count() == 0
 
 
-def test_codes_that_do_not_work(tenant: Tenant, code: str) -> None:
+def test_an_unknown_missing_or_expired_enrolment_code_is_refused(tenant: Tenant, code: str) -> None:
     assert_refused("no such code", ErrorCode.FORBIDDEN, "code")
     assert_refused(None, ErrorCode.INVALID, "code")
     EnrolmentCode.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
@@ -70,7 +70,7 @@ def test_a_service_card_needs_a_service_code(tenant: Tenant, code: str) -> None:
     assert enrol("service", None).organisation is None
 
 
-def test_cards_are_verified(tenant: Tenant, code: str) -> None:
+def test_a_card_with_a_wrong_node_id_or_signature_is_refused(tenant: Tenant, code: str) -> None:
     """R4: an id that is not made of the keys, a signature of somebody else."""
     shape = card("alice").to_json()
     for field, bad in (

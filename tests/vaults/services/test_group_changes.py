@@ -56,7 +56,9 @@ def forbid_sharing(tenant: Tenant, vault_id: str) -> None:
 # Deletion
 
 
-def test_r16_deleting_a_group_with_shares_says_that_they_stay(tenant: Tenant, vault_id: str) -> None:
+def test_r16_deleting_a_group_warns_that_its_holders_keep_usable_shares(
+    tenant: Tenant, vault_id: str
+) -> None:
     group_id = tenant.group(vault_id)
     Group.objects.filter(pk=group_id).update(type="SigningGroup", status="Valid")
     reply = tenant.client.post(f"{groups_path(vault_id)}/{group_id}/delete")
@@ -90,7 +92,7 @@ def test_holders_of_groups_that_are_gone_are_not_counted(tenant: Tenant, vault_i
     assert gone.error == (404, 2028, "")
 
 
-def test_deletion_of_a_group_that_got_other_members_meanwhile(tenant: Tenant, vault_id: str) -> None:
+def test_deletion_is_refused_if_the_group_size_changed_concurrently(tenant: Tenant, vault_id: str) -> None:
     """What is taken off the totals has to be what is there."""
     read = Group.objects.get(pk=tenant.group(vault_id))
     Group.objects.filter(pk=read.pk).update(participants=4)
@@ -99,7 +101,7 @@ def test_deletion_of_a_group_that_got_other_members_meanwhile(tenant: Tenant, va
     assert list_groups(tenant, vault_id)[1] == 1
 
 
-def test_r16_deleting_is_a_label_and_keeps_what_nodes_signed(tenant: Tenant, vault_id: str) -> None:
+def test_r16_a_deleted_group_keeps_its_manifest_and_holders(tenant: Tenant, vault_id: str) -> None:
     """R16: the row with its manifest stays, and holders stay holders: no share was erased."""
     active_group(tenant, vault_id)
     signing = active_group(tenant, vault_id, "SigningGroup")
@@ -123,7 +125,9 @@ def test_a_group_of_an_open_request_is_not_deleted(tenant: Tenant, vault_id: str
     assert tenant.client.post(path).status == 201
 
 
-def test_deleting_a_group_and_asking_for_its_key_at_once(tenant: Tenant, vault_id: str) -> None:
+def test_only_one_of_a_concurrent_group_deletion_and_key_gen_request_succeeds(
+    tenant: Tenant, vault_id: str
+) -> None:
     """Whoever comes second is refused: no open request is for a group that is gone."""
     for turn in range(20):
         group_id = tenant.group(vault_id)
@@ -182,7 +186,7 @@ def replace_holder(tenant: Tenant, vault_id: str, group_id: str, old: str, new: 
     return tenant.client.post(f"{native_group_path(vault_id, group_id)}/holders/{old}/replace", body)
 
 
-def test_a_replaced_holder_is_changed_until_its_place_is_given_away(tenant: Tenant, vault_id: str) -> None:
+def test_replacing_a_holder_marks_it_changed_and_can_be_undone(tenant: Tenant, vault_id: str) -> None:
     group_id = active_group(tenant, vault_id)
     spare = enrol("spare", tenant.organisation)
     reply = replace_holder(tenant, vault_id, group_id, tenant.node_ids[1], spare.tss_node_id)
@@ -235,7 +239,7 @@ def test_r28_other_groups_with_the_lost_node_are_listed(tenant: Tenant, vault_id
     assert [each["status"] for each in then] == ["Changed", "Valid", "Valid"]
 
 
-def test_r29_whoever_makes_a_recovery_group_of_the_main_groups_holders_is_warned(
+def test_r29_creating_a_recovery_group_that_overlaps_the_main_group_returns_a_warning(
     tenant: Tenant, vault_id: str
 ) -> None:
     """And not only when it is to get shares, which is refused then."""
@@ -247,7 +251,7 @@ def test_r29_whoever_makes_a_recovery_group_of_the_main_groups_holders_is_warned
     assert warning.startswith("3 of the 3 holders of the Recovery group are also in the Main group")
 
 
-def test_a_replacement_must_be_able_to_take_the_place(
+def test_an_unknown_foreign_or_already_used_replacement_node_is_refused(
     tenant: Tenant, other_tenant: Tenant, vault_id: str, service_node: Node
 ) -> None:
     group_id = active_group(tenant, vault_id)
@@ -273,7 +277,7 @@ def test_a_replacement_must_be_able_to_take_the_place(
     assert replace_holder(tenant, vault_id, new_group, lost, spare.tss_node_id).error == (400, 2029, "")
 
 
-def test_replacing_a_holder_has_the_open_requests_looked_at_again(tenant: Tenant, vault_id: str) -> None:
+def test_replacing_a_holder_rechecks_the_open_requests(tenant: Tenant, vault_id: str) -> None:
     waiting = tenant.request(vault_id, tenant.group(vault_id))
     # Now the waiting KeyGen no longer holds, and nothing has looked at it yet.
     group_id = active_group(tenant, vault_id)
@@ -286,7 +290,9 @@ def test_replacing_a_holder_has_the_open_requests_looked_at_again(tenant: Tenant
 # Scheduled Refresh
 
 
-def test_refresh_schedule(tenant: Tenant, vault_id: str) -> None:
+def test_a_refresh_schedule_can_be_set_and_cleared_and_invalid_values_are_refused(
+    tenant: Tenant, vault_id: str
+) -> None:
     group_id = active_group(tenant, vault_id)
     path = f"{native_group_path(vault_id, group_id)}/refresh_schedule"
     assert tenant.client.get(f"{groups_path(vault_id)}/{group_id}").json["refresh_every_days"] is None
@@ -324,7 +330,9 @@ def test_a_deleted_group_is_not_refreshed(tenant: Tenant, vault_id: str) -> None
 # Backups
 
 
-def test_whose_shares_are_in_a_backup(tenant: Tenant, vault_id: str) -> None:
+def test_backup_status_lists_each_holder_and_is_unrecoverable_without_backups(
+    tenant: Tenant, vault_id: str
+) -> None:
     path = f"/vaults/{vault_id}/backups"
     assert tenant.client.get(path).json == {"recoverable": False, "groups": []}
     group_id = active_group(tenant, vault_id)
@@ -364,7 +372,7 @@ def test_r29_groups_share_nodes_unless_the_policy_forbids_it(tenant: Tenant, vau
     assert "forbids shared nodes" in refused.json["error_message"]
 
 
-def test_r29_the_service_holder_joins_one_group_only_where_nodes_are_not_shared(
+def test_r29_a_service_holder_joins_only_one_group_if_shared_nodes_are_forbidden(
     tenant: Tenant, vault_id: str, service_node: Node
 ) -> None:
     forbid_sharing(tenant, vault_id)
@@ -383,7 +391,9 @@ def test_r29_the_service_holder_joins_one_group_only_where_nodes_are_not_shared(
     assert signing["key_share_holders"][2]["tss_node_id"] == second.tss_node_id
 
 
-def test_two_changes_at_once_never_give_one_node_two_places(tenant: Tenant, vault_id: str) -> None:
+def test_only_one_of_several_concurrent_replacements_by_the_same_node_succeeds(
+    tenant: Tenant, vault_id: str
+) -> None:
     group_id = active_group(tenant, vault_id)
     spare = enrol("spare", tenant.organisation)
     body = {"new_tss_node_id": spare.tss_node_id}

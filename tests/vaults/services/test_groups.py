@@ -12,7 +12,7 @@ from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, Node, Organ
 from wire.holders.manifest import Manifest
 
 
-def test_group_shape_and_manifest(tenant: Tenant) -> None:
+def test_a_new_group_has_the_expected_fields_and_a_matching_manifest(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     group = tenant.client.post(groups_path(vault_id), tenant.group_body()).json
     assert set(group) == {
@@ -73,7 +73,7 @@ def test_shares_are_shown_once_they_exist(tenant: Tenant) -> None:
     ]
 
 
-def test_a_list_costs_the_same_for_many_groups(tenant: Tenant) -> None:
+def test_a_group_list_takes_three_queries_regardless_of_its_length(tenant: Tenant) -> None:
     vault = Vault.objects.get(pk=tenant.vault())
     numbers = []
     for _ in range(3):
@@ -118,7 +118,9 @@ def test_service_holder_is_listed_as_a_bare_array(tenant: Tenant, service_node: 
 
 
 @pytest.mark.parametrize("type", ["MainGroup", "SigningGroup"])
-def test_service_holder_is_added_where_there_is_room(tenant: Tenant, service_node: Node, type: str) -> None:
+def test_service_holder_is_added_to_a_group_that_is_one_holder_short(
+    tenant: Tenant, service_node: Node, type: str
+) -> None:
     body = tenant.group_body(key_share_holder_group_type=type, key_share_holders=tenant.holders(2))
     reply = tenant.client.post(groups_path(tenant.vault()), body)
     assert reply.status == 201
@@ -128,7 +130,7 @@ def test_service_holder_is_added_where_there_is_room(tenant: Tenant, service_nod
     assert list(Holder.objects.order_by("index").values_list("index", flat=True)) == [1, 2, 3]
 
 
-def test_service_holder_is_taken_as_named(tenant: Tenant, service_node: Node) -> None:
+def test_explicitly_named_service_holders_are_accepted(tenant: Tenant, service_node: Node) -> None:
     second = enrol("second service", None)
     holders = [
         {"type": "Cobo", "tss_node_id": second.tss_node_id},
@@ -141,7 +143,9 @@ def test_service_holder_is_taken_as_named(tenant: Tenant, service_node: Node) ->
     assert [member["type"] for member in reply.json["key_share_holders"]] == ["Cobo", "Cobo", "API"]
 
 
-def test_service_holder_is_not_added_elsewhere(tenant: Tenant, service_node: Node) -> None:
+def test_service_holder_is_added_only_if_enabled_and_one_main_or_signing_place_is_free(
+    tenant: Tenant, service_node: Node
+) -> None:
     path = groups_path(tenant.vault())
     two = tenant.holders(2)
     recovery = tenant.group_body(key_share_holder_group_type="RecoveryGroup", key_share_holders=two)
@@ -166,12 +170,12 @@ def test_service_holder_is_not_added_elsewhere(tenant: Tenant, service_node: Nod
     assert not Group.objects.exists()
 
 
-def test_no_service_holder_to_add(tenant: Tenant) -> None:
+def test_a_group_one_holder_short_is_refused_if_there_is_no_service_holder(tenant: Tenant) -> None:
     body = tenant.group_body(key_share_holders=tenant.holders(2))
     assert tenant.client.post(groups_path(tenant.vault()), body).error == (400, 2006, "participants")
 
 
-def test_holders_of_a_vault(tenant: Tenant) -> None:
+def test_holders_of_a_vault_can_be_listed_filtered_by_group_and_read(tenant: Tenant) -> None:
     vault_id = tenant.vault()
     first, second = tenant.group(vault_id), tenant.group(vault_id)
     path = f"/wallets/mpc/vaults/{vault_id}/key_share_holders"

@@ -40,7 +40,7 @@ def test_the_protocol_follows_from_the_type() -> None:
     }
 
 
-def test_in_a_key_gen_everybody_deals() -> None:
+def test_a_keygen_context_has_all_holders_and_no_separate_dealers() -> None:
     context = context_of("KeyGen")
     assert [member.node_id for member in context.participants] == list(MAIN)
     assert (context.dealers, context.pure_dealers, context.previous_certificate_hash) == ((), 0, b"")
@@ -57,7 +57,7 @@ def test_pure_dealers_come_after_the_receivers_in_the_order_of_their_shares() ->
     assert (context.receivers, context.pure_dealers) == (2, 2)
 
 
-def test_who_receives_too_is_one_participant() -> None:
+def test_a_dealer_that_also_receives_is_listed_as_one_participant() -> None:
     context = context_of("Reshare", (MAIN[1], MAIN[2]))
     # alice, bob, judy and mallory receive; carol only deals.
     assert [(dealer.index, dealer.source_index) for dealer in context.dealers] == [(2, 2), (5, 3)]
@@ -84,7 +84,7 @@ def test_r20_the_session_id_covers_attempt_dealers_and_request() -> None:
     assert len({context.session_id() for context in contexts}) == len(contexts)
 
 
-def test_a_stranger_does_not_deal() -> None:
+def test_a_dealer_outside_the_source_group_is_refused() -> None:
     (mallory,) = node_ids("mallory")
     with pytest.raises(WireError, match="not a holder of the source group"):
         context_of("Refresh", (MAIN[0], mallory))
@@ -92,7 +92,7 @@ def test_a_stranger_does_not_deal() -> None:
         context_of("KeyGen", (MAIN[0],))
 
 
-def test_r21_dealers_are_the_first_willing_of_those_that_the_intent_prefers() -> None:
+def test_r21_dealers_are_the_first_available_holders_in_the_intents_eligible_order() -> None:
     preferring = intent("Refresh", eligible=(MAIN[2], MAIN[0], MAIN[1]))
     assert choose_dealers(preferring, set(MAIN)) == (MAIN[2], MAIN[0])
     assert choose_dealers(preferring, {MAIN[0], MAIN[1]}) == (MAIN[0], MAIN[1])

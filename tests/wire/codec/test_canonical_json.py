@@ -1,4 +1,4 @@
-"""Tests of strict JSON parsing: every accepted byte string has exactly one meaning (R8, catalogue A06)."""
+"""Tests of strict JSON parsing: every accepted byte string has exactly one meaning (R8)."""
 
 import json
 import time
@@ -34,13 +34,13 @@ from wire.codec.canonical_json import CanonicalError, canonical_bytes, parse_can
         (b'{"a":"\x00"}', ""),
     ],
 )
-def test_refuses_ambiguous_json(data: bytes, field: str) -> None:
+def test_ambiguous_json_is_refused(data: bytes, field: str) -> None:
     with pytest.raises(CanonicalError) as caught:
         parse_json(data)
     assert caught.value.field == field
 
 
-def test_what_people_save_and_type_is_read_and_never_signed() -> None:
+def test_input_json_may_have_a_bom_or_decomposed_accents_but_signed_json_has_no_bom() -> None:
     """A byte order mark, and accents in the form that some systems write: a signed text has one form (R8)."""
     assert parse_json(b"\xef\xbb\xbf{}") == {}
     with pytest.raises(CanonicalError, match="canonical"):
@@ -53,13 +53,13 @@ def test_what_people_save_and_type_is_read_and_never_signed() -> None:
 
 
 @pytest.mark.parametrize("data", [b"[" * 100_000, b'{"a":' * 100_000, b"[" * 100_000 + b"]" * 100_000])
-def test_a06_deep_nesting_costs_little(data: bytes) -> None:
+def test_deep_nesting_costs_little(data: bytes) -> None:
     with pytest.raises(CanonicalError, match="nested"):
         parse_json(data)
 
 
 @pytest.mark.parametrize(("opening", "inside", "closing"), [("[", "", "]"), ('{"a":', "1", "}")])
-def test_a06_the_32nd_level_is_the_last(opening: str, inside: str, closing: str) -> None:
+def test_json_nested_deeper_than_32_levels_is_refused(opening: str, inside: str, closing: str) -> None:
     data = (opening * 32 + inside + closing * 32).encode()
     assert canonical_bytes(parse_canonical(data)) == data
     with pytest.raises(CanonicalError, match="nested"):
@@ -68,11 +68,11 @@ def test_a06_the_32nd_level_is_the_last(opening: str, inside: str, closing: str)
         canonical_bytes([json.loads(data)])
 
 
-def test_brackets_inside_strings_do_not_count() -> None:
+def test_brackets_inside_strings_do_not_count_as_nesting() -> None:
     assert parse_json(json.dumps({"a": '[{"' * 100}).encode()) == {"a": '[{"' * 100}
 
 
-def test_a06_oversized_body_is_refused_before_it_is_read() -> None:
+def test_oversized_body_is_refused_before_it_is_read() -> None:
     begun = time.process_time()
     with pytest.raises(CanonicalError, match="larger"):
         parse_json(b" " * 50_000_000)
@@ -85,7 +85,7 @@ def test_huge_integer_literal_is_refused() -> None:
 
 
 @pytest.mark.parametrize("data", [b'{"b":1,"a":2}', b'{"a": 1}', b'{"a":1.0}', b'{"a":"\\u0041"}'])
-def test_signed_json_has_one_form(data: bytes) -> None:
+def test_noncanonical_signed_json_is_refused(data: bytes) -> None:
     with pytest.raises(CanonicalError, match="canonical"):
         parse_canonical(data)
 
@@ -121,13 +121,13 @@ def test_canonical_form_is_that_of_rfc_8785(value: object) -> None:
 
 
 @pytest.mark.parametrize("value", [{1: 2}, {"a": b"b"}, {"a": {3}}, [float("nan")], 2**53, "\ud800"])
-def test_what_is_not_strict_json_has_no_canonical_form(value: object) -> None:
+def test_a_value_outside_strict_json_cannot_be_encoded_canonically(value: object) -> None:
     with pytest.raises(CanonicalError):
         canonical_bytes(value)
 
 
 @pytest.mark.parametrize("unit", [b'\\"', b"\\\\", b'"[', b"\\", b"["])
-def test_n06_a06_the_time_grows_with_the_length_only(unit: bytes) -> None:
+def test_a_megabyte_long_unterminated_string_is_refused_quickly(unit: bytes) -> None:
     """A string that never ends was once scanned anew from each quote in it: minutes for a megabyte."""
     data = b'"' + unit * ((1 << 20) // len(unit) - 1)
     began = time.perf_counter()
@@ -156,7 +156,7 @@ ASCII = st.recursive(
 
 @pytest.mark.slow
 @given(ASCII, st.booleans(), st.booleans(), st.binary(max_size=2), st.integers(0, 60))
-def test_r8_the_short_way_takes_what_the_long_way_takes(
+def test_r8_the_fast_canonical_parser_agrees_with_the_reference_on_generated_json(
     value: object, ordered: bool, close: bool, other: bytes, at: int
 ) -> None:
     data = json.dumps(value, sort_keys=ordered, separators=(",", ":") if close else None).encode()
@@ -181,7 +181,7 @@ HOSTILE = [
 
 
 @pytest.mark.parametrize("data", HOSTILE, ids=lambda data: data[:24].decode())
-def test_r8_a06_the_short_way_takes_no_second_spelling(data: bytes) -> None:
+def test_r8_the_fast_canonical_parser_agrees_with_the_reference_on_hostile_json(data: bytes) -> None:
     expected = signed_json(data)
     if expected is CanonicalError:
         with pytest.raises(CanonicalError):

@@ -1,6 +1,4 @@
-"""Tests of the intent: each meaning has one encoding, and the digest covers every field of every type (R8,
-P09).
-"""
+"""An intent has one encoding, and the digest covers every field of every type (R8)."""
 
 import json
 from collections.abc import Iterator
@@ -32,7 +30,7 @@ DIGEST = PLAIN | {"message": HASH}
 
 @pytest.mark.parametrize("name", ["sign", "export", "import"])
 @pytest.mark.parametrize("type", REQUEST_TYPES)
-def test_r8_what_one_type_has_is_there_or_not_but_never_empty(type: str, name: str) -> None:
+def test_r8_an_empty_sign_export_or_import_field_is_refused(type: str, name: str) -> None:
     for empty in (None, {}, ""):
         with pytest.raises(WireError) as caught:
             Intent.parse(canonical_bytes(INTENTS[type] | {name: empty}))
@@ -40,13 +38,13 @@ def test_r8_what_one_type_has_is_there_or_not_but_never_empty(type: str, name: s
 
 
 @pytest.mark.parametrize("type", REQUEST_TYPES)
-def test_round_trips(type: str) -> None:
+def test_an_intent_of_every_type_round_trips_with_the_same_digest(type: str) -> None:
     read = Intent.parse(intent(type).encode())
     assert (read, read.digest()) == (intent(type), intent(type).digest())
 
 
 @pytest.mark.parametrize("type", REQUEST_TYPES)
-def test_p09_every_field_of_the_intent_is_in_the_digest(type: str) -> None:
+def test_every_field_of_the_intent_is_in_the_digest(type: str) -> None:
     digest = intent(type).digest()
     for path in leaves(INTENTS[type]):
         assert intent_digest(canonical_bytes(with_leaf(INTENTS[type], path))) != digest, path
@@ -82,7 +80,7 @@ def test_r8_unknown_or_malformed_fields_are_refused(changes: dict[str, Any]) -> 
 
 
 @pytest.mark.parametrize("source", [{}, "", 0, False, []], ids=repr)
-def test_r8_only_null_says_that_there_is_no_source(source: Any) -> None:
+def test_r8_an_empty_source_other_than_null_is_refused(source: Any) -> None:
     with pytest.raises(WireError, match=r"intent\.source"):
         Intent.parse(canonical_bytes(INTENTS["KeyGen"] | {"source": source}))
 
@@ -126,7 +124,7 @@ def _misplaced() -> Iterator[tuple[str, str, Any]]:
 
 
 @pytest.mark.parametrize("type", REQUEST_TYPES)
-def test_r8_a_field_that_the_type_does_not_use_is_empty(type: str) -> None:
+def test_r8_a_field_that_the_request_type_does_not_use_is_refused(type: str) -> None:
     misplaced = [(field, value) for owner, field, value in _misplaced() if owner == type]
     assert misplaced
     for field, value in misplaced:
@@ -161,7 +159,9 @@ def test_r8_a_field_that_the_type_does_not_use_is_empty(type: str) -> None:
     ],
     ids=lambda value: str(value)[:60],
 )
-def test_r8_what_is_signed_has_one_form(field: str, changes: dict[str, Any]) -> None:
+def test_r8_a_malformed_sign_batch_is_refused_with_the_name_of_the_field(
+    field: str, changes: dict[str, Any]
+) -> None:
     value = INTENTS["Sign"] | {"sign": INTENTS["Sign"]["sign"] | changes}
     with pytest.raises(WireError, match=rf"^intent\.(sign\.)?{field}:"):
         Intent.parse(canonical_bytes(value))
@@ -178,20 +178,20 @@ def test_r8_what_is_signed_has_one_form(field: str, changes: dict[str, Any]) -> 
         ("keccak256", (32,), True),
     ],
 )
-def test_r18_a_bare_digest_is_32_bytes_whatever_hashes_them_again(
+def test_r18_a_32_byte_message_is_blind_signing_even_if_it_is_hashed_again(
     hash: str, sizes: tuple[int, ...], bare: bool
 ) -> None:
     batch = SignBatch("bip340", hash, tuple(BatchItem(bytes(size)) for size in sizes))
     assert bool(batch.blind_signing_reasons) is bare
 
 
-def test_r8_the_scheme_signs_with_a_root_key_that_the_intent_names() -> None:
+def test_r8_a_sign_intent_without_the_curve_of_its_scheme_is_refused() -> None:
     only = {"curves": ["ed25519"], "expected": [EXPECTED[1].to_json()]}
     with pytest.raises(WireError, match=r"intent\.curves"):
         Intent.parse(canonical_bytes(INTENTS["Sign"] | only))
 
 
-def test_n20_only_the_recipient_itself_makes_the_key_of_an_export() -> None:
+def test_an_export_key_verifies_only_if_its_recipient_signed_it_for_the_vault() -> None:
     good, swapped = recipient("bob"), recipient("mallory")
     assert good.node_id == card("bob").node_id
     assert good.verify(VAULT)
@@ -212,14 +212,14 @@ def test_r26_a_retired_set_is_named_by_its_certificate() -> None:
             Intent.parse(canonical_bytes(value))
 
 
-def test_15_an_intent_must_be_canonical_bytes() -> None:
+def test_an_intent_must_be_canonical_bytes() -> None:
     with pytest.raises(CanonicalError, match="canonical"):
         Intent.parse(json.dumps(INTENTS["KeyGen"]).encode())
 
 
 @pytest.mark.parametrize("text", ["\x1b[2Jvault", "two\nlines", "a b", "\u202egnp", "\u0430", "\x00"])
 @pytest.mark.parametrize("name", ["organisation_id", "vault_id", "request_id", "min_software"])
-def test_r10_ids_are_visible_ascii(name: str, text: str) -> None:
+def test_r10_an_id_with_anything_but_visible_ascii_is_refused(name: str, text: str) -> None:
     """They are printed where a person decides."""
     with pytest.raises(WireError, match=name):
         Intent.parse(canonical_bytes(INTENTS["KeyGen"] | {name: text}))

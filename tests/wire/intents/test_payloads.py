@@ -33,7 +33,7 @@ def make_sign_intent(batch: SignBatch) -> Intent:
     return intent("Sign", sign=batch)
 
 
-def test_what_shows_itself_becomes_an_item_and_leaves_no_trace() -> None:
+def test_a_self_describing_payload_is_stored_only_as_a_batch_item() -> None:
     """So that nodes of 0.1.0 sign it."""
     assert batch(PAYMENT) == SignBatch("ecdsa", "keccak256", (BatchItem(PAYMENT.data, PAYMENT.path),))
     solana = SignPayload("solana", TRANSFER, (44, 501))
@@ -44,7 +44,7 @@ def test_what_shows_itself_becomes_an_item_and_leaves_no_trace() -> None:
     assert make_sign_intent(batch(PAYMENT)).decoded_payloads[0].text is None
 
 
-def test_typed_data_stays_beside_what_is_signed_for_it() -> None:
+def test_typed_data_payloads_are_kept_next_to_their_signing_items() -> None:
     made = batch(PERMIT, PAYMENT)
     assert made.payloads == (PERMIT, PAYMENT)
     assert [len(item.message) for item in made.items] == [66, len(PAYMENT.data)]
@@ -75,7 +75,7 @@ def test_typed_data_stays_beside_what_is_signed_for_it() -> None:
         ),
     ],
 )
-def test_r34_nobody_shows_one_thing_and_has_another_signed(
+def test_r34_a_batch_whose_items_do_not_match_its_payloads_is_refused(
     field: str, changed: Callable[[SignBatch], SignBatch]
 ) -> None:
     corrupted = changed(batch(PERMIT, PAYMENT))
@@ -84,7 +84,7 @@ def test_r34_nobody_shows_one_thing_and_has_another_signed(
     assert refused.value.field == f"intent.{field}"
 
 
-def test_another_value_in_the_typed_data_is_another_signature() -> None:
+def test_changing_a_typed_data_value_changes_the_digest_and_invalidates_the_batch() -> None:
     made = batch(PERMIT)
     payee = encode_document(permit(spender="0x" + "66" * 20))
     with pytest.raises(WireError, match="do not match the payloads"):
@@ -109,7 +109,7 @@ def test_a_psbt_is_signed_for_each_of_its_inputs() -> None:
         Intent.parse(make_sign_intent(changed).encode())
 
 
-def test_payloads_are_no_longer_than_people_can_look_at() -> None:
+def test_payloads_above_the_total_size_limit_are_refused() -> None:
     """What is signed for them may be short."""
     long = replace(PERMIT, data=PERMIT.data + b" " * (MAX_MESSAGE_BYTES // 2))
     with pytest.raises(WireError, match="payloads: must not exceed"):
@@ -130,7 +130,9 @@ def test_payloads_are_no_longer_than_people_can_look_at() -> None:
         ((SignPayload("psbt", payment(ROOT, [Coin(9)], []).serialize(), (84,)),), "", "payloads[0].data"),
     ],
 )
-def test_what_no_payload_is_has_a_name(payloads: tuple[SignPayload, ...], hash: str, field: str) -> None:
+def test_an_invalid_payload_is_refused_with_the_name_of_the_field(
+    payloads: tuple[SignPayload, ...], hash: str, field: str
+) -> None:
     with pytest.raises(WireError) as refused:
         batch(*payloads, hash=hash)
     assert str(refused.value).startswith(field)

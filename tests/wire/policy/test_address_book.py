@@ -34,7 +34,7 @@ BITCOIN = segwit_address("bc", 0, PAYEE)
 named_sentences = partial(effect_sentences, book=BOOK)
 
 
-def test_a_payment_is_said_with_its_names_and_the_whole_address() -> None:
+def test_a_payment_is_described_with_address_book_names_and_the_full_address() -> None:
     assert named_sentences(usdc_transfer()) == [
         f"Pay 12,500 USDC to payroll ({PAYEE_TEXT}) on Ethereum.",
         FEE,
@@ -49,14 +49,14 @@ def test_a_payment_is_said_with_its_names_and_the_whole_address() -> None:
     )
 
 
-def test_an_allowance_of_a_known_token_is_no_item_of_a_collection() -> None:
+def test_an_approve_call_on_a_listed_token_is_described_as_a_token_allowance() -> None:
     allow = abi_call("approve(address,uint256)", int.from_bytes(PAYEE), 2**256 - 1)
     assert named_sentences(transaction(USDC, allow))[0] == (
         f"Allow payroll ({PAYEE_TEXT}) to spend an unlimited amount of USDC on Ethereum, with no expiry."
     )
 
 
-def test_a_chain_that_nobody_knows_has_the_coin_that_the_book_names() -> None:
+def test_an_unknown_chain_takes_its_coin_symbol_from_the_address_book() -> None:
     book = AddressBook(tokens=(NamedToken("chain 777", "", "ETH", 18),))
     payment = transaction(PAYEE, value=10**18, chain=777)
     assert named_sentences(payment, book=book) == [f"Pay 1 ETH to {PAYEE_TEXT} on chain 777.", FEE]
@@ -71,7 +71,7 @@ def test_a_chain_that_nobody_knows_has_the_coin_that_the_book_names() -> None:
         (PAYEE_TEXT, False),
     ],
 )
-def test_a13_an_address_that_looks_like_a_payees_is_warned_of_first(address: str, warned: bool) -> None:
+def test_a_payment_to_a_lookalike_address_is_listed_first_with_a_warning(address: str, warned: bool) -> None:
     payments = [
         [PaymentEffect(Asset("chain 1", symbol="ETH", decimals=18), 1, to)] for to in (USDC_TEXT, address)
     ]
@@ -106,7 +106,9 @@ USDC_ENTRY = {"chain": "chain 1", "contract": USDC_TEXT, "symbol": "USDC", "deci
     ],
     ids=str,
 )
-def test_a_payee_is_written_as_effects_have_it_or_not_at_all(changes: dict[str, str], field: str) -> None:
+def test_a_recipient_with_an_invalid_or_noncanonical_field_is_refused(
+    changes: dict[str, str], field: str
+) -> None:
     with pytest.raises(WireError, match=rf"payee\.{field}"):
         NamedRecipient.from_json(ENTRY | changes, "payee")
 
@@ -114,7 +116,7 @@ def test_a_payee_is_written_as_effects_have_it_or_not_at_all(changes: dict[str, 
 @pytest.mark.parametrize(
     "address", [BITCOIN, segwit_address("bc", 1, bytes(32)), b58encode_check(b"\5" + PAYEE)]
 )
-def test_addresses_of_bitcoin_are_known_by_their_checksum(address: str) -> None:
+def test_bitcoin_addresses_with_a_valid_checksum_are_accepted_as_recipients(address: str) -> None:
     assert NamedRecipient.from_json(ENTRY | {"chain": "Bitcoin", "address": address}).address == address
     assert not is_segwit_address(BITCOIN.upper(), "bc")
 
@@ -130,7 +132,9 @@ def test_addresses_of_bitcoin_are_known_by_their_checksum(address: str) -> None:
     ],
     ids=str,
 )
-def test_a_token_cannot_pass_for_a_coin(changes: dict[str, Any], field: str) -> None:
+def test_a_token_with_a_reserved_symbol_or_an_invalid_field_is_refused(
+    changes: dict[str, Any], field: str
+) -> None:
     with pytest.raises(WireError, match=rf"token\.{field}"):
         NamedToken.from_json(USDC_ENTRY | changes, "token")
 
@@ -147,14 +151,14 @@ def test_a_token_cannot_pass_for_a_coin(changes: dict[str, Any], field: str) -> 
         ([], [USDC_ENTRY, USDC_ENTRY | {"contract": PAYEE_TEXT}], "tokens: contains chain 1 usdc twice"),
     ],
 )
-def test_nothing_has_two_names_and_no_name_means_two(
+def test_duplicate_names_or_addresses_in_an_address_book_are_refused(
     payees: list[Any], tokens: list[Any], twice: str
 ) -> None:
     with pytest.raises(WireError, match=twice):
         AddressBook.from_json({"payees": payees, "tokens": tokens}, "book")
 
 
-def test_amounts_add_up_exactly_over_chains_and_what_is_unknown_adds_up_to_nothing() -> None:
+def test_totals_are_exact_across_chains_and_undefined_with_an_unknown_effect() -> None:
     other = NamedToken("chain 56", USDC_TEXT, "USDC", 18)
     book = AddressBook(tokens=(*BOOK.tokens, other))
     here, there = Asset("chain 1", USDC_TEXT), Asset("chain 56", USDC_TEXT)

@@ -120,7 +120,9 @@ def test_an_entry_is_described_with_the_paths_of_its_conditions():
     ("type", "condition", "uncounted"),
     [("uint256", "any", True), ("uint256", "equals 1", False), ("uint8", "any", False)],
 )
-def test_only_a_large_free_number_may_be_an_uncounted_amount(type, condition, uncounted):
+def test_only_a_large_unconstrained_integer_argument_is_flagged_as_an_uncounted_amount(
+    type, condition, uncounted
+):
     assert entry(f"claim({type} a)", a=condition).has_uncounted_amount == uncounted
 
 
@@ -150,12 +152,12 @@ def test_an_allowed_call_becomes_only_the_amounts_that_it_spends():
     assert apply_allowlist([before, operation], [allowed], BOOK)[0] == before
 
 
-def test_a_vault_policy_s_call_allows_no_allowance():
+def test_a_vault_policy_calls_entry_does_not_exempt_an_allowance():
     allowance = AllowanceEffect(USDC, 1, POOL)
     assert apply_rule_calls([allowance], [entry()], BOOK) == [allowance]
 
 
-def test_an_entry_that_fits_the_address_book_or_has_none_to_fit_brings_no_warning():
+def test_a_calls_entry_gets_no_warning_with_a_matching_or_absent_address_book():
     allowed = entry("stake(uint256 a)", a="amount in USDC")
     assert [*list_call_warnings([allowed], [BOOK]), *list_call_warnings([allowed], [])] == []
 
@@ -178,7 +180,7 @@ def test_the_calls_of_a_policy_use_only_names_and_symbols_of_its_address_book():
             reparsed(policy(book=book, calls=(allowed,)))
 
 
-def test_an_address_book_that_old_nodes_read_is_no_attachment():
+def test_a_legacy_address_book_is_inline_and_needs_no_attachment():
     assert "book" not in policy().to_full_json()
     assert policy(book=LEGACY_BOOK).encode_attachments() == []
     assert reparsed(policy(book=LEGACY_BOOK)).book.payees == LEGACY_BOOK.payees
@@ -206,7 +208,7 @@ def test_r12_a_policy_needs_enough_holders_and_somebody_who_may_change_it():
         check_can_be_changed(policy(creators={"PolicyChange": ()}))
 
 
-def test_the_warning_about_quorums_says_what_two_of_them_share():
+def test_the_overlap_warning_says_if_quorums_share_no_node_or_only_service_signers():
     assert "no node in common" in overlap_warning(2, 4, 0)
     assert "only service signers in common" in overlap_warning(2, 3, 1)
 
@@ -216,7 +218,7 @@ def test_a_contract_without_an_asset_does_not_take_the_coin_of_an_unknown_chain(
     assert operation_asset(replace(DEPOSIT, chain="chain 987654"), book) is None
 
 
-def test_a_hashed_amount_has_only_one_spelling():
+def test_a_canonical_amount_with_trailing_zeros_is_refused():
     def read(text: str):
         return amounts_codec(canonical=True).read(FieldReader({"above": {"ETH": text}}, ""), "above")
 
@@ -245,7 +247,7 @@ def test_a_payment_to_a_listed_address_needs_exactly_its_memo(to, memos, problem
     assert has_wrong_memo(PaymentEffect(USDC, 1, to, memos=memos), book) == bool(problem)
 
 
-def test_an_operation_has_no_memo_for_any_recipient_at_a_shared_address():
+def test_an_operation_whose_receiver_requires_a_memo_is_flagged():
     book = AddressBook((EXCHANGE, replace(EXCHANGE, name="broker", memo="8")))
     assert explain_wrong_memo(book, CHAIN, PAYEE_TEXT).startswith("each of the 2 recipients")
     effects = replace(STAKE, parties=(Party("receiver", PAYEE_TEXT),)), STAKE, UnknownEffect("a message")

@@ -27,7 +27,7 @@ def naming(text, **changes):
     return VaultPolicy.from_json(document).with_attachments(AttachmentLoader(lambda _: text))
 
 
-def test_a_book_is_inline_exactly_if_older_nodes_can_read_it():
+def test_an_address_book_is_inline_exactly_if_older_nodes_can_parse_it():
     assert policy(book=BOOK).to_json()["book"] == BOOK.to_json()
     for book in (LARGE, AddressBook((NamedRecipient("Acme, Inc.", "chain 1", PAYEE_TEXT),))):
         encoded = policy(book=book).encode()
@@ -41,7 +41,7 @@ def test_a_book_is_inline_exactly_if_older_nodes_can_read_it():
 
 
 @pytest.mark.parametrize("stored", [None, BOOK.encode().decode()], ids=["missing", "swapped"])
-def test_a_book_that_is_not_available_never_looks_empty(stored):
+def test_an_unavailable_address_book_raises_instead_of_appearing_empty(stored):
     parsed = VaultPolicy.parse(policy(book=LARGE).encode())
     for book in (parsed.book, parsed.with_attachments(AttachmentLoader(lambda _: stored)).book):
         assert book
@@ -64,7 +64,7 @@ def test_an_attachment_with_the_right_hash_is_still_validated():
         naming(text, spending=(SpendingTier({"ETH": 1, "USDC": 1}, 3),)).check_attachments()
 
 
-def test_the_largest_book_fits_into_an_attachment():
+def test_the_largest_address_book_fits_into_an_attachment():
     longest = NamedRecipient("\U00020000" * MAX_NAME_LENGTH, "c" * 64, "a" * 100)
     book = replace(BOOK, payees=(longest,) * MAX_RECIPIENTS, tokens=BOOK.tokens[:1] * 200)
     assert len(book.encode()) <= MAX_ATTACHMENT_BYTES

@@ -38,7 +38,7 @@ def coin_of(book, chain_id):
     return named
 
 
-def test_every_network_pays_its_own_coin_without_an_address_book():
+def test_every_networks_native_coin_is_known_without_an_address_book():
     for chain, network in NETWORKS.items():
         assert coin_of(AddressBook(), network.id) == (network.symbol, 18)
         assert (parse_chain(network.name), reader.chain_name(chain)) == (chain, display_name(chain))

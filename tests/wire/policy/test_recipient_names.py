@@ -80,7 +80,7 @@ def test_a_name_in_any_script_and_normal_form_is_stored_and_shown_as_written(nam
     ],
     ids=ascii,
 )
-def test_a13_a_name_cannot_pass_for_another_name_or_for_an_address(name, problem):
+def test_a_name_cannot_pass_for_another_name_or_for_an_address(name, problem):
     with pytest.raises(WireError, match=rf"payees\[0\]\.name: .*{problem}"):
         parse_book((name, "chain 1", PAYEE_TEXT))
 
@@ -100,7 +100,7 @@ def test_a13_a_name_cannot_pass_for_another_name_or_for_an_address(name, problem
     ],
     ids=ascii,
 )
-def test_a13_two_names_that_look_alike_are_refused(first, second):
+def test_two_names_that_look_alike_are_refused(first, second):
     with pytest.raises(WireError, match=r"payees\[1\]\.name: looks like"):
         parse_book((first, "chain 1", PAYEE_TEXT), (second, "chain 10", USDC_TEXT))
 
@@ -111,7 +111,7 @@ def test_names_that_differ_visibly_in_capitals_are_accepted():
     ).is_legacy
 
 
-def test_a_book_that_release_0_2_0_accepted_stays_valid():
+def test_an_address_book_that_release_0_2_0_accepted_stays_valid():
     book = parse_book(("pay", "chain 1", PAYEE_TEXT), ("\u0440\u0430\u0443", "chain 1", USDC_TEXT))
     assert book.is_legacy
 
@@ -168,7 +168,7 @@ def test_an_address_book_has_at_most_5000_recipients():
     assert not AddressBook(recipients[:101]).is_legacy
 
 
-def test_a_requester_cannot_make_a_node_derive_the_token_accounts_of_a_large_book():
+def test_a_large_address_book_resolves_token_accounts_only_for_listed_tokens():
     owners = tuple(NamedRecipient(f"r{n}", "Solana", b58encode(bytes([n + 1]) * 32)) for n in range(101))
     listed, unlisted = (b58encode(bytes([n]) * 32) for n in (200, 201))
     book = AddressBook(owners, (NamedToken("Solana", listed, "USDC", 6),))

@@ -48,7 +48,9 @@ def votes_of(type: str, rules: VaultPolicy | None = None) -> tuple[RequiredVote,
         ("Export", (RequiredVote(SOURCE, MAIN, 2),)),
     ],
 )
-def test_who_votes(type: str, expected: tuple[RequiredVote, ...]) -> None:
+def test_each_request_type_requires_votes_from_the_expected_groups(
+    type: str, expected: tuple[RequiredVote, ...]
+) -> None:
     assert votes_of(type) == expected
 
 
@@ -65,7 +67,7 @@ def test_r12_a_policy_asks_for_more_source_holders_and_never_for_fewer(type: str
     assert required_votes(demanding, big, policy())[0].needed == 3
 
 
-def test_r12_an_export_has_a_number_of_its_own() -> None:
+def test_r12_export_approvals_apply_to_exports_and_policy_changes_but_not_to_signing() -> None:
     rules = policy(creators={"Export": ("admin",), "Sign": ("admin",)}, export_approvals=3)
     assert votes_of("Export", rules) == (RequiredVote(SOURCE, MAIN, 3),)
     assert votes_of("Sign", rules) == (RequiredVote(SOURCE, SIGNING, 2),)
@@ -74,7 +76,7 @@ def test_r12_an_export_has_a_number_of_its_own() -> None:
     assert votes_of("PolicyChange", replace(rules, export_approvals=5)) == (RequiredVote(SOURCE, MAIN, 3),)
 
 
-def test_r35_more_holders_approve_more_money() -> None:
+def test_r35_higher_spending_tiers_require_more_approvals() -> None:
     usdc, eth = 12_500 * 10**36, 10**36
     steps = (SpendingTier({"USDC": usdc, "ETH": eth}, 3), SpendingTier({"USDC": 10 * usdc, "ETH": eth}, 4))
     rules = policy(book=BOOK, spending=steps)
@@ -112,12 +114,12 @@ def test_r21_only_eligible_source_holders_count() -> None:
     assert source.is_won({MAIN[0], MAIN[1]})
 
 
-def test_p03_a_vote_counts_once_a_holder() -> None:
+def test_each_holder_counts_once_in_a_vote() -> None:
     (vote,) = votes_of("PolicyChange")
     assert vote.approvers([MAIN[0], MAIN[0], "stranger"]) == (MAIN[0],)
     assert not vote.is_won([MAIN[0], MAIN[0], "stranger"])
 
 
-def test_everybody_who_votes_is_asked_once_source_holders_first() -> None:
+def test_all_voters_are_listed_once_with_source_holders_first() -> None:
     alice, bob, carol = MAIN
     assert all_voters(votes_of("Reshare")) == (alice, bob, carol, *node_ids("judy", "mallory"))

@@ -40,20 +40,20 @@ def test_older_nodes_get_no_address_book_that_they_would_refuse():
 
 
 @pytest.mark.parametrize("after", [PLAIN, DEPOSIT | {"memo": "666"}])
-def test_r35_changing_or_removing_a_memo_is_an_alarm(after):
+def test_r35_changing_or_removing_a_memo_raises_an_alarm(after):
     (row,) = address_book_changes(book_of(DEPOSIT), book_of(after))
     assert row.alarm
     assert row.before.endswith('on Solana with the memo "1001"')
     assert row.after.endswith('with the memo "666"' if "memo" in after else "on Solana")
 
 
-def test_the_api_takes_an_empty_memo_for_none_and_never_respells_one():
+def test_normalization_drops_an_empty_memo_and_leaves_other_memos_unchanged():
     payees = [PLAIN | {"memo": ""}, DEPOSIT | {"memo": "Ａ  b"}, IBC]  # noqa: RUF001
     normalized = normalize_rules({"book": {"payees": payees}}, AddressBook(), "")
     assert normalized["book"]["payees"] == [PLAIN, *payees[1:]]
 
 
-def test_the_verifier_accepts_a_book_with_memos_in_a_receipt():
+def test_the_verifier_accepts_an_address_book_with_memos_in_a_receipt():
     book = book_of(DEPOSIT, IBC)
     document = {"attachments": [book.encode().decode()]}
     assert quorate_verify.load_address_book(document, book.hash.hex(), "book") == book.to_json()

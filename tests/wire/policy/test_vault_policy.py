@@ -13,7 +13,7 @@ from wire.codec.fields import WireError
 from wire.policy.vault_policy import MAX_GRACE_MS, SpendingTier, VaultPolicy
 
 
-def test_round_trips() -> None:
+def test_a_vault_policy_round_trips() -> None:
     second = policy(predecessor=policy().hash(), creators={"Refresh": ("robot",)}, shared_nodes=False)
     assert VaultPolicy.parse(policy().encode()) == policy()
     assert VaultPolicy.parse(second.encode()) == second
@@ -82,7 +82,7 @@ def test_r8_unknown_or_malformed_fields_are_refused(field: str, value: Any) -> N
 
 
 @pytest.mark.parametrize("approvals", [0, 1, 101, -2, True])
-def test_r12_one_approval_alone_never_decides(approvals: Any) -> None:
+def test_r12_required_approvals_outside_2_to_100_are_refused(approvals: Any) -> None:
     with pytest.raises(WireError, match="required_approvals"):
         VaultPolicy.parse(canonical_bytes(policy().to_json() | {"required_approvals": approvals}))
 

@@ -60,7 +60,7 @@ def test_a_cancellation_sends_nothing_and_keeps_only_blobs():
     assert replacement(BLOB, call_off=True).blobs == BLOB.blobs
 
 
-def test_a_message_that_is_no_transaction_has_no_replacement():
+def test_a_message_that_is_not_a_transaction_has_no_replacement():
     for asked in (intent("Sign"), intent("Refresh")):
         assert (can_be_replaced(asked), list(evm_payments(asked))) == (False, [])
         with pytest.raises(NotReplaceableError):

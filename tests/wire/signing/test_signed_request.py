@@ -83,7 +83,7 @@ def test_a_body_that_asks_for_something_else_is_not_verified(fields, field):
     assert fault(forwarded(CLIENT.call(PATH, evm_body(PAYMENT, **fields), NOW))) == field
 
 
-def test_other_calls_of_the_same_key_ask_for_nothing():
+def test_a_signed_request_with_another_method_or_path_is_refused():
     assert fault(forwarded(CLIENT.call(PATH, evm_body(PAYMENT), NOW, "PUT"))) == "message"
     assert fault(forwarded(CLIENT.call(f"{PATH}/x", evm_body(PAYMENT), NOW))) == "path"
     assert (
@@ -109,7 +109,7 @@ def test_a_replacement_is_rebuilt_from_all_its_signed_calls():
     assert fault(forwarded(CREATED, by_a_stranger), bumped) == "signature"
 
 
-def test_the_retries_of_one_fee_bump_do_not_add_up():
+def test_a_retried_fee_bump_cannot_raise_the_fee_twice():
     """A coordinator that answers 500 gets the same call again, with a new timestamp and signature."""
     tries = [CLIENT.call(REPLACE, {"external_id": "inv-17", "rise": 50}, NOW + at) for at in range(2)]
     once = replace(INTENT, sign=build_replacement_batch(INTENT, 50, call_off=False))
@@ -145,7 +145,7 @@ def test_only_fees_may_differ_within_one_external_id():
     assert len({changed(), *others}) == 1 + len(others)
 
 
-def test_a_bitcoin_payment_is_its_coins_and_recipients():
+def test_a_bitcoin_payments_hash_covers_inputs_and_payments_but_not_the_fee():
     root = next(each for each in INTENT.expected if each.curve == "secp256k1").extended()
 
     def spent(coin=100_000, paid=30_000, fee=1000):
@@ -161,6 +161,6 @@ def test_a_bitcoin_payment_is_its_coins_and_recipients():
     ("group", "advised"),
     [((2, 3, 0), 0), ((2, 3, 1), 3), ((2, 4, 0), 3), ((3, 4, 1), 0), ((3, 5, 1), 4), ((2, 2, 1), 0)],
 )
-def test_quorums_must_share_more_nodes_than_the_service_runs(group, advised):
+def test_a_higher_threshold_is_advised_if_quorums_may_overlap_only_in_service_signers(group, advised):
     warning = overlap_warning(*group)
     assert f"A threshold of {advised} " in warning if advised else not warning

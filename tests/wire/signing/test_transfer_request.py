@@ -38,7 +38,7 @@ NAMED = {"nonce": 7, "gas": 21_000, "max_fee_per_gas": "40", "max_priority_fee_p
 TOKEN_CALL = EvmCall(USDC, 0, abi_call("transfer(address,uint256)", int.from_bytes(PAYEE), 1_500_000))
 
 
-def test_a_transfer_leaves_what_it_does_not_name_to_the_coordinator():
+def test_a_transfer_parses_with_nonce_and_fees_unset_unless_it_names_them():
     plain = TransferRequest(1, SENDER, EvmCall(PAYEE, 15 * 10**17, b""), "inv-17", "", "", None, FeeChoice())
     assert TransferRequest.parse(BODY, BOOK) == plain
     full = BODY | NAMED | {"asset": "USDC", "description": "Rent", "target_group_id": ""}
@@ -77,7 +77,7 @@ def test_an_amount_is_exact_up_to_256_bits():
         parse_amount(str(MAX_UINT256 + 1), 0, "amount")
 
 
-def test_an_address_is_a_text_in_one_letter_case_or_with_its_checksum():
+def test_a_lowercase_or_checksummed_address_parses_and_a_non_string_is_refused():
     assert {parse_address(each, "to") for each in (USDC_TEXT, USDC_TEXT.lower())} == {USDC}
     with pytest.raises(WireError):
         parse_address(7, "to")
@@ -196,6 +196,6 @@ def test_the_holders_and_the_overlap_that_a_client_named_do_not_bind_a_fee_bump(
     assert verify(forwarded(*calls), bump).external_id == "inv-17"
 
 
-def test_a_signed_message_has_only_one_base64_form():
+def test_a_signed_message_with_invalid_base64_is_refused():
     with pytest.raises(WireError, match="must be Base64"):
         verify(forwarded(CREATED).replace('"message":"', '"message":"!'), INTENT)

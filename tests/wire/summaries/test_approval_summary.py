@@ -53,7 +53,7 @@ def warnings_of(summary):
     return [warning.text for warning in summary.warnings]
 
 
-def test_a_plain_transfer():
+def test_a_plain_transfer_has_its_title_and_rows_and_no_warning():
     summary = summarize(evm_batch(usdc_transfer()))
     assert (summary.title, summary.warnings) == ("Pay 12,500 USDC to payroll", ())
     assert rows(summary) == [
@@ -74,7 +74,7 @@ def test_a_recipient_and_a_token_outside_the_address_book_have_warnings():
     assert rows(summary)[1:3] == [("Asset", "Token", USDC_TEXT, UNKNOWN), ("Recipient", PAYEE_TEXT, UNKNOWN)]
 
 
-def test_a13_a_lookalike_address_is_called_so():
+def test_a_lookalike_address_is_flagged_in_the_title_and_the_recipient_row():
     summary = summarize(evm_batch(token_transfer(f"{PAYEE_TEXT[:5]}{'0' * 34}{PAYEE_TEXT[-3:]}")))
     assert summary.title.startswith("Pay 1 USDC to look-alike address 0x529000")
     assert rows(summary)[2][-1].endswith(f"It only resembles payroll, whose address is {PAYEE_TEXT}")
@@ -126,7 +126,7 @@ def test_a_mixed_batch_has_no_total_and_names_each_network():
     assert ("Network", "Base") in rows(summary, 3)
 
 
-def test_an_allowance():
+def test_an_allowance_shows_its_amount_asset_and_spender():
     approval = transaction(USDC, abi_call("approve(address,uint256)", int(STRANGER, 16), UNLIMITED))
     summary = summarize(evm_batch(approval))
     assert summary.title == f"Allow {STRANGER} to spend an unlimited amount of USDC"
@@ -152,14 +152,14 @@ def test_a_contract_call_shows_its_value_and_all_its_bytes():
     ]
 
 
-def test_a_change_of_a_safes_owners():
+def test_a_change_of_safe_owners_shows_the_new_owner_and_threshold():
     call = abi_call("addOwnerWithThreshold(address,uint256)", int(STRANGER, 16), 1)
     summary = summarize(typed_batch(safe_transaction(OWNER_TEXT, call)))
     assert summary.title == f"Change who controls Safe {OWNER_TEXT}"
     assert {("New owner", STRANGER, UNKNOWN), ("New threshold", "1")} <= set(rows(summary))
 
 
-def test_a_text_is_complete_and_a_digest_is_blind_signing():
+def test_a_text_is_shown_in_full_and_a_digest_gets_a_blind_signing_warning():
     text = "Agreed.\n" * 2000
     assert rows(summarize(evm_batch(text.encode())))[:2] == [("Text", text), ("Signer", "This vault", SENDER)]
     blind = summarize(evm_batch(b"\xff" * 32))
@@ -190,7 +190,7 @@ def test_a_bitcoin_payment_names_its_inputs_and_its_change():
     ]
 
 
-def test_a_solana_payment():
+def test_a_solana_payment_shows_its_recipient_sender_fee_payer_and_nonce_account():
     key = EXPECTED[1].child_key((0, 1))
     message = SolanaMessage.parse(solana_samples.TRANSFER)
     own = replace(message, accounts=(key, *message.accounts[1:])).encode()
@@ -228,14 +228,14 @@ def test_the_sender_is_derived_and_never_taken_from_the_transaction():
         (transaction(bytes(20), value=1), "THIS PAYS THE ZERO ADDRESS."),
     ],
 )
-def test_a_payment_that_is_lost_has_a_severe_warning(message, warning):
+def test_a_payment_to_the_zero_address_or_the_token_contract_has_a_severe_warning(message, warning):
     (found,) = summarize(evm_batch(message)).warnings
     assert (found.text.startswith(warning), found.severe) == (True, True)
     # Previews, notifications and the command line show these warnings.
     assert found.text in request_warnings(documents_of("Sign", sign=evm_batch(usdc_transfer(), message)))
 
 
-def test_lost_payments_on_other_chains():
+def test_payments_to_a_zero_address_or_the_token_mint_are_detected_on_non_evm_chains():
     zero_addresses = (
         "T9yD14Nj9j7xAB4dbGeiX9h8unkKHxuWwb",
         "1" * 32,
@@ -261,7 +261,7 @@ def test_only_a_change_of_holders_warns_about_who_can_use_the_key_afterwards(typ
     assert is_warned == (type not in ("Sign", "PolicyChange", "Export", "Erase"))
 
 
-def test_a_key_change_names_who_gains_and_who_loses():
+def test_reshare_and_export_summaries_name_the_nodes_that_gain_or_lose_access():
     names = {card(name).node_id: name for name in ("bob", "carol", "judy", "mallory")}
     reshare = summarize_for_approval(summarize_intent(documents_of("Reshare")), REQUESTER, names.get)
     assert rows(reshare)[:2] == [("Gets a share", "judy, mallory"), ("Loses its share", "carol")]

@@ -32,7 +32,7 @@ def assertion_refusal(given: PasskeyApproval, device: Authenticator | None = Non
     return caught.value.code
 
 
-def test_a_card_without_passkeys_has_the_bytes_that_it_always_had() -> None:
+def test_a_card_without_passkeys_keeps_its_original_fields() -> None:
     assert card("alice").body()["credentials"] == []
     assert set(card("alice").body()) == {
         *("v", "node_id", "signing_key", "encryption_key", "kind", "version", "method", "credentials")
@@ -40,7 +40,7 @@ def test_a_card_without_passkeys_has_the_bytes_that_it_always_had() -> None:
 
 
 @pytest.mark.parametrize("algorithm", ALGORITHMS)
-def test_a_card_with_passkeys_is_read_back(algorithm: str) -> None:
+def test_a_card_with_passkeys_round_trips(algorithm: str) -> None:
     holder = with_passkeys("alice", authenticator(algorithm=algorithm).credential("blue key"), method="both")
     assert HolderCard.from_json(json.loads(json.dumps(holder.to_json()))) == holder
 
@@ -70,7 +70,7 @@ def test_r7_a_malformed_credential_names_its_field(field: str, value: Any) -> No
     assert caught.value.field.startswith(f"credential.{field}")
 
 
-def test_an_origin_lies_under_the_rp_id() -> None:
+def test_an_origin_outside_the_rp_id_is_refused() -> None:
     good = authenticator().credential(rp_id="example.com", origins=("https://a.example.com:8443",))
     assert PasskeyCredential.from_json(good.to_json()) == good
     bad = replace(good, origins=("https://notexample.com",))
@@ -78,13 +78,13 @@ def test_an_origin_lies_under_the_rp_id() -> None:
         PasskeyCredential.from_json(bad.to_json())
 
 
-def test_r7_a_card_that_asks_for_a_passkey_has_one() -> None:
+def test_r7_a_card_that_requires_a_passkey_but_lists_none_is_refused() -> None:
     with pytest.raises(WireError, match="has none"):
         HolderCard.from_json(with_passkeys("alice").to_json())
 
 
 @pytest.mark.parametrize("same", ["id", "public_key"])
-def test_p04_r7_one_passkey_under_two_holders_makes_the_manifest_invalid(same: str) -> None:
+def test_r7_one_passkey_under_two_holders_makes_the_manifest_invalid(same: str) -> None:
     first, second = authenticator("alice").credential(), authenticator("bob").credential()
     second = replace(second, **{same: getattr(first, same)})
     holders = (with_passkeys("alice", first), with_passkeys("bob", second), card("carol"))
@@ -94,7 +94,7 @@ def test_p04_r7_one_passkey_under_two_holders_makes_the_manifest_invalid(same: s
 
 @pytest.mark.parametrize("algorithm", ALGORITHMS)
 @pytest.mark.parametrize("decision", ["approve", "reject", "withdraw"])
-def test_r9_a_vote_verifies_and_is_read_back(algorithm: str, decision: str) -> None:
+def test_r9_a_passkey_vote_verifies_and_round_trips(algorithm: str, decision: str) -> None:
     device = authenticator(algorithm=algorithm)
     given = vote(device, decision=decision, reason="because")
     assert given.verify(device.credential()) == device.counter == 1
@@ -102,7 +102,7 @@ def test_r9_a_vote_verifies_and_is_read_back(algorithm: str, decision: str) -> N
     assert PasskeyApproval.from_json(json.loads(json.dumps(given.to_json()))) == given
 
 
-def test_a_decision_of_a_node_is_told_from_a_passkeys() -> None:
+def test_a_node_approval_is_not_mistaken_for_a_passkey_approval() -> None:
     for value in (approval("alice", DIGEST).to_json(), "credential_id", None):
         assert not is_passkey_approval(value)
 
@@ -123,7 +123,7 @@ def test_a_decision_of_a_node_is_told_from_a_passkeys() -> None:
         ("bad_authenticator_data", {"flags": PRESENT | VERIFIED | 0x80}),
     ],
 )
-def test_p11_what_was_signed_for_something_else_is_refused(code: str, changes: dict[str, Any]) -> None:
+def test_a_passkey_assertion_made_for_another_purpose_is_refused(code: str, changes: dict[str, Any]) -> None:
     assert assertion_refusal(vote(**changes)) == code
 
 
@@ -137,11 +137,11 @@ def test_p11_what_was_signed_for_something_else_is_refused(code: str, changes: d
         ("reason", "changed"),
     ],
 )
-def test_p09_r9_every_field_of_a_vote_is_in_the_challenge(field: str, value: Any) -> None:
+def test_r9_every_field_of_a_vote_is_in_the_challenge(field: str, value: Any) -> None:
     assert assertion_refusal(replace(vote(), **{field: value})) == "wrong_challenge"
 
 
-def test_p11_another_credential_or_algorithm_is_refused() -> None:
+def test_another_credential_or_algorithm_is_refused() -> None:
     other = authenticator("bob")
     assert assertion_refusal(vote(other)) == "unknown_credential"
     assert assertion_refusal(replace(vote(other), credential_id=authenticator().id)) == "wrong_challenge"
@@ -150,17 +150,17 @@ def test_p11_another_credential_or_algorithm_is_refused() -> None:
 
 
 @pytest.mark.parametrize("data", [b"", b"[]", b"{", b'{"type":"a","type":"webauthn.get"}', b"\xff"])
-def test_p11_client_data_has_one_reading(data: bytes) -> None:
+def test_malformed_or_ambiguous_client_data_is_refused(data: bytes) -> None:
     assert assertion_refusal(replace(vote(), client_data=data)) in ("bad_client_data", "wrong_type")
 
 
-def test_p11_authenticator_data_has_one_length() -> None:
+def test_authenticator_data_of_the_wrong_length_is_refused() -> None:
     given = vote()
     for data in (b"", given.authenticator_data[:-1], given.authenticator_data + b"\x00"):
         assert assertion_refusal(replace(given, authenticator_data=data)) == "bad_authenticator_data"
 
 
-def test_older_browsers_say_nothing_of_frames_and_some_keys_add_extensions() -> None:
+def test_a_vote_with_extensions_and_without_cross_origin_is_accepted() -> None:
     device = authenticator()
     given = vote(device, flags=PRESENT | VERIFIED | 0x80, cross_origin=None)
     data = given.authenticator_data + b"\xa0"
@@ -175,7 +175,7 @@ def _high_s(signature: bytes) -> bytes:
     return encode_dss_signature(r, P256_ORDER - s)
 
 
-def test_p18_the_other_s_says_the_same_and_other_der_nothing() -> None:
+def test_a_high_s_signature_is_accepted_and_noncanonical_der_is_refused() -> None:
     given = vote()
     other = replace(given, signature=_high_s(given.signature))
     assert other.verify(authenticator().credential()) == 1
@@ -187,7 +187,7 @@ def test_p18_the_other_s_says_the_same_and_other_der_nothing() -> None:
         assert assertion_refusal(replace(given, signature=bad)) == "forged_passkey"
 
 
-def test_p18_ed25519_is_strict() -> None:
+def test_a_malleated_ed25519_signature_is_refused() -> None:
     device = authenticator(algorithm=EDDSA)
     given = vote(device)
     order = 2**252 + 27742317777372353535851937790883648493
@@ -196,7 +196,7 @@ def test_p18_ed25519_is_strict() -> None:
     assert assertion_refusal(replace(given, signature=bad), device) == "forged_passkey"
 
 
-def test_rs256_has_one_form_and_no_short_keys() -> None:
+def test_an_invalid_rs256_modulus_or_signature_is_refused() -> None:
     """Windows Hello: a modulus of 2048 to 4096 bits, and PKCS #1 v1.5."""
     device = authenticator(algorithm=RS256)
     written = device.credential().to_json()
@@ -220,9 +220,7 @@ def test_rs256_has_one_form_and_no_short_keys() -> None:
         ("passkey_out_of_time", {"time": INTENT.expires + 1}),
     ],
 )
-def test_p02_p05_p08_a_vote_belongs_to_one_request_holder_and_time(
-    code: str, changes: dict[str, Any]
-) -> None:
+def test_a_vote_for_another_request_holder_or_time_is_refused(code: str, changes: dict[str, Any]) -> None:
     holders = with_passkeys("alice", authenticator().credential()), card("bob"), card("carol")
     assert check(vote(), *holders) == check(vote(time=NOW), *holders) == 1
     # A rejection counts whenever it was signed.
@@ -232,7 +230,7 @@ def test_p02_p05_p08_a_vote_belongs_to_one_request_holder_and_time(
     assert caught.value.code == code
 
 
-def test_of_two_rosters_the_newer_card_counts() -> None:
+def test_the_newer_card_is_used_if_two_rosters_list_the_same_holder() -> None:
     old, new = with_passkeys("alice", authenticator().credential()), card("alice", version=3)
     source, target = replace(main_group(), holders=(old,)), replace(main_group(), holders=(new,))
     assert holder_cards(target, source)[ALICE] == holder_cards(source, target)[ALICE] == new

@@ -53,21 +53,21 @@ def token(key: Any = EC_KEY, algorithm: str = "ES256", **changes: Any) -> str:
     return jwt.encode(claims, key, algorithm=algorithm)
 
 
-def test_tokens_of_each_issuer() -> None:
+def test_a_valid_token_of_each_configured_issuer_verifies() -> None:
     read = verify(token(), ISSUERS, now=NOW)
     assert (read.environment_id, read.subject, read.token_id, read.expires) == ("e", "alice", "1", NOW + 60)
     assert verify(token(RSA_KEY, "RS256", aud="wallets"), ISSUERS, now=NOW) == read
     assert claimed_environment(token()) == "e"
 
 
-def test_times_in_milliseconds_are_read_as_that() -> None:
+def test_token_times_in_milliseconds_are_converted_to_seconds() -> None:
     """As an issuer writes them that forgets to divide: the token must expire none the later."""
     written = token(exp=1000 * (NOW + 60), iat=1000 * NOW)
     assert verify(written, ISSUERS, now=NOW).expires == NOW + 60
     assert token_refusal(written, NOW + 60) == "expired"
 
 
-def test_tokens_that_say_nothing() -> None:
+def test_expired_forged_and_malformed_tokens_are_refused_with_their_codes() -> None:
     assert token_refusal(token(), NOW + 60) == "expired"
     assert token_refusal(token(iat=NOW + 61)) == token_refusal(token(nbf=NOW + 61)) == "not_yet_valid"
     assert token_refusal(token(iss="bank")) == "unknown_issuer"
@@ -89,7 +89,7 @@ def test_tokens_that_say_nothing() -> None:
         assert token_refusal(token(exp=exp)) == "malformed", exp
 
 
-def test_texts_that_are_no_tokens() -> None:
+def test_text_that_is_not_a_jwt_is_refused_as_malformed() -> None:
     assert (
         token_refusal(token(more="x" * MAX_TOKEN))
         == token_refusal("e30")
@@ -100,7 +100,7 @@ def test_texts_that_are_no_tokens() -> None:
         assert token_refusal(f"e30.{urlsafe_b64encode(claims).decode()}.") == "malformed", claims[:9]
 
 
-def test_times_are_those_of_the_callers_clock() -> None:
+def test_token_times_are_checked_against_the_callers_clock_with_a_minute_of_skew() -> None:
     """Whoever verifies says what time it is, and an issuer may be a minute ahead."""
     for now in (1_000_000_000, 4_000_000_000):
         written = token(exp=now + 60, iat=now + 60, nbf=now + 60)
@@ -108,7 +108,7 @@ def test_times_are_those_of_the_callers_clock() -> None:
     assert verify(token(nbf=0), ISSUERS, now=NOW).subject == "alice"
 
 
-def test_an_issuer_has_a_public_key_of_its_algorithm() -> None:
+def test_an_issuer_without_a_name_or_a_matching_public_key_is_refused() -> None:
     private = EC_KEY.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
     for name, algorithm, key in (
         ("", "ES256", public_pem(EC_KEY)),
@@ -125,7 +125,7 @@ def test_an_issuer_has_a_public_key_of_its_algorithm() -> None:
         assert refused.value.code == "bad_issuer"
 
 
-def test_an_order_has_one_text() -> None:
+def test_an_order_round_trips_and_a_noncanonical_encoding_is_refused() -> None:
     assert WalletOrder.parse(ORDER.encode()) == ORDER
     with pytest.raises(CanonicalError):
         WalletOrder.parse(ORDER.encode() + b" ")
@@ -152,7 +152,7 @@ def test_an_order_has_one_text() -> None:
         {"imported": 0},
     ],
 )
-def test_R32_orders_that_are_none(changes: dict[str, Any]) -> None:
+def test_R32_an_invalid_wallet_order_is_refused(changes: dict[str, Any]) -> None:
     """Among them all in which the service's shares would be enough."""
     value = parse_json(ORDER.encode()) | changes
     with pytest.raises((WireError, ValueError)):

@@ -1,6 +1,6 @@
 """An identity provider on loopback that can behave as the documentation of a hosted provider describes it.
 
-bin/identity-providers runs real Keycloak and oidc-provider instead.
+bin/campaign identity-providers runs real Keycloak and oidc-provider instead.
 """
 
 import json

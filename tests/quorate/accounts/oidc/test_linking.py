@@ -23,7 +23,7 @@ def links():
     return set(ProviderAccount.objects.values_list("subject", "user__username"))
 
 
-def test_a_verified_address_links_once_and_the_subject_counts_afterwards(provider, visitor):
+def test_a_verified_email_links_the_account_once_and_later_logins_use_the_subject(provider, visitor):
     (row,) = current_rows().filter(act="provider.linked")
     assert json.loads(row.detail) == {"subject": "alice", "issuer": provider.issuer, "proof": "email"}
     assert current_rows().filter(act="login.provider").count() == 1
@@ -36,13 +36,13 @@ def test_a_verified_address_links_once_and_the_subject_counts_afterwards(provide
 
 @pytest.mark.parametrize("provider", ["entra"], indirect=True)
 @pytest.mark.parametrize("form", [True, "true", "1"])
-def test_entras_verified_domain_links_in_each_of_its_forms(provider, form):
+def test_each_form_of_the_entra_verified_domain_claim_links_the_account(provider, form):
     create_user("alice")
     provider.token_claims, browser = {"xms_edov": form}, Visitor()
     assert (browser.log_in(provider, "alice"), browser.username) == ("", "alice")
 
 
-def test_an_address_that_is_not_verified_never_links(provider):
+def test_an_unverified_email_address_never_links_an_account(provider):
     create_user("alice")
     absent = {"email_verified": None}
     for in_token, in_userinfo, cause in (
@@ -83,7 +83,7 @@ def test_google_vouches_only_for_gmail_and_workspace_addresses(provider):
     assert Visitor().log_in(provider, "bob") == ""
 
 
-def test_an_address_must_match_exactly_one_active_user(provider):
+def test_an_email_address_links_only_if_it_matches_exactly_one_active_user(provider):
     create_user("kris")
     for lookalike in ("kr\N{LATIN SMALL LETTER DOTLESS I}s", "kri\N{LATIN SMALL LETTER LONG S}", "\u212aris"):
         assert "No active account matches" in Visitor().log_in(provider, lookalike)

@@ -17,7 +17,7 @@ def test_a_logout_token_ends_the_session_also_if_the_issuer_ends_in_a_slash(prov
     assert visitor.username is None
 
 
-def test_the_clocks_may_differ_by_five_minutes(provider, visitor):
+def test_provider_clock_skew_is_tolerated_up_to_five_minutes(provider, visitor):
     for provider.clock_ahead in (-280, 280):
         assert visitor.log_in(provider, "alice") == ""
         assert send_logout(provider.logout_token(exp=None)).status_code == 200

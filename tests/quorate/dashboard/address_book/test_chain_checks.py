@@ -42,7 +42,7 @@ def test_an_imported_token_is_checked_in_the_preview_and_when_it_is_submitted(pi
     assert CHANGES.count() == 1
 
 
-def test_the_draft_of_a_vault_without_a_key_is_checked(pipeline, olga):
+def test_token_decimals_are_checked_in_the_draft_of_a_vault_without_a_key(pipeline, olga):
     Member.objects.filter(name="olga").update(role="admin")
     pipeline.api.post("/wallets/mpc/vaults", {"name": "New", "vault_type": "Org-Controlled"})
     pipeline.coordinator.vault = Vault.objects.get(name="New")

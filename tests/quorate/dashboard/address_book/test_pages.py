@@ -102,7 +102,7 @@ def test_the_member_decides_when_somebody_else_changed_the_same_entry(pages, cho
     assert recipients(pages.submit()) == entries(expected)
 
 
-def test_an_outdated_page_changes_nothing(pages):
+def test_an_edit_from_an_outdated_page_is_not_applied(pages):
     row_id = pages.row_id("payroll")
     change_meanwhile(pages, payee("payroll", 5))
     assert "nothing was done" in pages.visit("book_entry", payee("wages", 1), row=row_id)
@@ -169,7 +169,7 @@ def test_a_token_that_contradicts_its_issuer_is_refused_or_marked(pages):
     assert "count towards the limits for real USDC" in pages.visit("book_entry", on_sepolia, table="tokens")
 
 
-def test_a_vault_without_a_key_needs_no_vote(coordinator, olga):
+def test_address_book_changes_of_a_vault_without_a_key_are_saved_without_a_vote(coordinator, olga):
     pages = Pages(olga, coordinator)
     pages.add("Acme", 3)
     assert "The changes are saved" in pages.visit("book_draft", {"version": pages.version()})
@@ -257,7 +257,7 @@ def attach(pages, recipients):
 
 @pytest.mark.slow
 @pytest.mark.story
-def test_the_pages_of_an_attached_book_of_5000_recipients_need_constant_queries(pages):
+def test_pages_of_an_attached_address_book_of_5000_recipients_need_constant_queries(pages):
     def count_queries():
         pages.visit("book")  # A process reads an attachment once.
         with CaptureQueriesContext(connection) as queries:

@@ -62,7 +62,7 @@ def exported(table, rows):
         (TOKENS, "testETH,Local chain,,18", ("testETH", "chain 31337", "", "18")),
     ],
 )
-def test_a_line_that_can_mean_only_one_thing_is_accepted(table, line, row):
+def test_an_unambiguous_csv_line_is_normalised_and_accepted(table, line, row):
     assert imported(table, line) == [row]
 
 
@@ -77,7 +77,7 @@ FILE = f"name,network,address\nMüller,Ethereum,{A}\nMüller,Base,{A}\n"
         "Suppliers,,\n,,\n" + unicodedata.normalize("NFD", FILE).replace("network", " Chain "),
     ],
 )
-def test_a_file_means_the_same_however_it_was_saved(content):
+def test_an_import_gives_the_same_rows_for_each_delimiter_and_encoding(content):
     assert imported(RECIPIENTS, content) == [("Müller", "chain 1", A), ("Müller", "chain 8453", A)]
 
 

@@ -23,7 +23,9 @@ def page(browser: Browser, coordinator: SimulatedCoordinator, query: str = "") -
     return unescape(answer.content.decode())
 
 
-def test_every_choice_shows_its_addresses(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_each_chain_and_address_type_shows_its_addresses_with_qr_codes(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     for chain, type in CHOICES:
         wanted = AddressQuery(chain=chain, type=type, first=5, count=PAGE_SIZE)
         shown = page(ann, keyed, f"?addresses={chain}/{type}&from=5")
@@ -40,7 +42,9 @@ def test_every_choice_shows_its_addresses(keyed: SimulatedCoordinator, ann: Brow
         )
 
 
-def test_r3_payers_get_them_as_a_file_that_they_can_check(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_r3_the_downloaded_address_file_passes_the_verifier(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     (link,) = re.findall(
         r'href="([^"]*addresses.json[^"]*)"', page(ann, keyed, "?addresses=eth/ecdsa&from=5")
     )
@@ -51,7 +55,9 @@ def test_r3_payers_get_them_as_a_file_that_they_can_check(keyed: SimulatedCoordi
     assert fault is None, fault
 
 
-def test_one_leafs_through_them(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_the_address_list_is_paged_up_to_the_last_valid_index(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     assert "m/44/60/0/0/0" in page(ann, keyed)
     first = page(ann, keyed, "?from=0")
     assert "m/84/0/0/0/0" in first
@@ -67,19 +73,23 @@ def test_one_leafs_through_them(keyed: SimulatedCoordinator, ann: Browser) -> No
 @pytest.mark.parametrize(
     "query", ["addresses=doge/x", "addresses=btc", "from=-1", "from=x", f"from={2**31}", f"from={'9' * 5000}"]
 )
-def test_what_is_no_address_is_not_found(keyed: SimulatedCoordinator, ann: Browser, query: str) -> None:
+def test_an_invalid_chain_or_index_returns_404(keyed: SimulatedCoordinator, ann: Browser, query: str) -> None:
     address = reverse("admin:vault", args=[keyed.vault.pk])
     assert ann.get(f"{address}?{query}").status_code == 404
 
 
-def test_only_chains_for_which_there_is_a_key(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_only_chains_whose_curve_has_a_root_key_are_offered(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     RootKey.objects.filter(curve="SECP256K1").delete()
     shown = page(ann, keyed)
     assert "m/44/501/0" in shown
     assert "Bitcoin</option>" not in shown
 
 
-def test_a_key_that_somebody_has_is_not_to_be_funded(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_the_page_warns_against_funding_a_vault_whose_key_was_exported(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     assert "Before you send funds to an address" in page(ann, keyed)
     RootKey.objects.update(exported_at=timezone.now())
     shown = page(ann, keyed)
@@ -87,5 +97,7 @@ def test_a_key_that_somebody_has_is_not_to_be_funded(keyed: SimulatedCoordinator
     assert "Before you send funds to an address" not in shown
 
 
-def test_a_vault_without_a_key_has_none(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+def test_a_vault_without_a_key_shows_no_deposit_address(
+    coordinator: SimulatedCoordinator, ann: Browser
+) -> None:
     assert "no address to receive funds" in page(ann, coordinator)

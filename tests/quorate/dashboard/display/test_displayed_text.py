@@ -26,7 +26,7 @@ from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
         ("a KeyGenFromKeyGroup request", "a share creation request"),
         ("PolicyChange requests need approval.", "Policy change requests need approval."),
         ("KeyGenerator is offline", "KeyGenerator is offline"),
-        ("an older node refused (R14, P07)", "an older node refused"),
+        ("an older node refused (R14)", "an older node refused"),
     ],
 )
 def test_api_terms_are_replaced_without_repeating_a_noun(original: str, shown: str) -> None:
@@ -45,7 +45,9 @@ def test_a_group_has_one_article_after_its_id_is_removed(keyed: SimulatedCoordin
     )
 
 
-def test_the_code_comes_before_the_labelled_words(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_the_code_of_a_digest_is_shown_before_its_comparison_words(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     request = keyed.request(type="Refresh")
     node = node_fingerprint(keyed.signers[0].node_id)
     assert node is not None

@@ -17,13 +17,15 @@ from wire.intents.sign_batch import BatchItem, SignBatch
 
 
 @pytest.mark.parametrize("term", [*RequestType.values, *State.values, *GroupType.values])
-def test_every_word_of_the_api_has_one_for_people(term: str) -> None:
+def test_every_request_type_state_and_group_type_has_a_readable_label(term: str) -> None:
     words = label_for(term)
     plain_terms = ("Sign", "Approved", "Running", "Succeeded", "Failed", "Rejected", "Expired", "Cancelled")
     assert words != term or term in plain_terms
 
 
-def test_a_sentence_is_shown_whole_and_in_words(keyed: SimulatedCoordinator) -> None:
+def test_a_sentence_is_shown_untruncated_with_names_and_labels_in_place_of_ids(
+    keyed: SimulatedCoordinator,
+) -> None:
     request = keyed.request(type="Refresh")
     start = str(keyed.vault.id).split("-")[0]
     said = named(f"{'a' * 3000} vault {start}, Main group {start}.", request)
@@ -34,7 +36,7 @@ def test_a_sentence_is_shown_whole_and_in_words(keyed: SimulatedCoordinator) -> 
     )
 
 
-def test_a_signature_is_called_by_what_it_does(keyed: SimulatedCoordinator) -> None:
+def test_the_title_of_a_sign_request_describes_its_decoded_action(keyed: SimulatedCoordinator) -> None:
     def called(*messages: bytes) -> str:
         batch = SignBatch("ecdsa", "keccak256", tuple(BatchItem(each, (0,)) for each in messages))
         return request_title(keyed.request(**sign_params(batch=batch)))

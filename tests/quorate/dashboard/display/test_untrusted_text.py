@@ -1,4 +1,4 @@
-"""A13: untrusted text is displayed with its invisible and confusable characters exposed."""
+"""Untrusted text is displayed with its invisible and confusable characters exposed."""
 
 import pytest
 from django.template import Context, Template
@@ -30,7 +30,7 @@ def render_untrusted(text: str) -> str:
         ("a\u2800b", "a[U+2800]b"),
     ],
 )
-def test_a13_what_hides_or_looks_like_others_is_shown_by_number(text: str, instead: str) -> None:
+def test_invisible_and_lookalike_characters_are_shown_as_code_points(text: str, instead: str) -> None:
     result = sanitize_text(text)
     assert "".join(piece.text for piece in result.pieces) == instead
     assert any(piece.suspicious for piece in result.pieces)
@@ -53,14 +53,14 @@ def test_a_whole_word_of_another_alphabet_is_readable_but_warned_of() -> None:
     assert len(result.warnings) == 1
 
 
-def test_a13_markup_is_escaped_and_length_is_capped() -> None:
+def test_markup_is_escaped_and_length_is_capped() -> None:
     assert render_untrusted("<script>alert(1)</script>") == "<bdi>&lt;script&gt;alert(1)&lt;/script&gt;</bdi>"
     result = sanitize_text("x" * (MAX_SHOWN + 1))
     assert sum(len(piece.text) for piece in result.pieces) == MAX_SHOWN
     assert f"{MAX_SHOWN} of {MAX_SHOWN + 1}" in result.warnings[0]
 
 
-def test_a13_the_requesters_note_cannot_write_on_the_page(
+def test_markup_and_bidi_characters_in_the_requesters_note_are_escaped(
     coordinator: SimulatedCoordinator, ann: Browser
 ) -> None:
     note = "<img src=x onerror=alert(1)> \u202eevorppa\u202c p\u0430y"

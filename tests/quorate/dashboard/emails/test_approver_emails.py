@@ -54,7 +54,7 @@ def test_an_approver_with_open_votes_gets_one_email(
     assert Letter.objects.get().sent_at is not None
 
 
-def test_nobody_is_written_to_who_has_decided_or_whose_request_ended(
+def test_no_email_is_sent_after_the_approver_has_voted_or_the_request_has_ended(
     pending_request: TssRequest, coordinator: SimulatedCoordinator
 ) -> None:
     coordinator.signers[0].decide(pending_request)
@@ -70,7 +70,9 @@ def test_nobody_is_written_to_who_has_decided_or_whose_request_ended(
 
 
 @pytest.mark.slow
-def test_a_reminder_comes_before_the_end_and_not_at_once(pending_request: TssRequest) -> None:
+def test_one_reminder_is_sent_before_expiry_but_not_right_after_the_first_email(
+    pending_request: TssRequest,
+) -> None:
     send_due_emails()
     TssRequest.objects.filter(pk=pending_request.pk).update(expires_at=timezone.now() + timedelta(hours=3))
     send_due_emails()
@@ -85,7 +87,7 @@ def test_a_reminder_comes_before_the_end_and_not_at_once(pending_request: TssReq
     assert len(mail.outbox) == 2
 
 
-def test_a_dead_mail_server_costs_time_only(
+def test_an_email_is_retried_later_if_the_mail_server_fails(
     pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     with monkeypatch.context() as patch:
@@ -102,7 +104,7 @@ def test_a_dead_mail_server_costs_time_only(
     assert len(mail.outbox) == 1
 
 
-def test_t01_a_worker_that_dies_after_sending_repeats_the_same_message(
+def test_a_worker_that_dies_after_sending_repeats_the_same_message(
     pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     approver_emails.queue_due_emails()
@@ -139,7 +141,7 @@ def test_a_lease_ends_by_the_database_clock(
     assert (approver_emails.due_email_ids(), approver_emails.send_email(email_id)) == ([], False)
 
 
-def test_t04_a_worker_that_slept_past_its_lease_changes_nothing(
+def test_a_worker_that_slept_past_its_lease_changes_nothing(
     pending_request: TssRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     approver_emails.queue_due_emails()
@@ -177,7 +179,7 @@ def test_the_task_queues_every_email_unless_emails_are_off(
     assert len(mail.outbox) == 1
 
 
-def test_an_address_is_set_by_command(coordinator: SimulatedCoordinator) -> None:
+def test_the_set_email_command_validates_and_stores_the_address(coordinator: SimulatedCoordinator) -> None:
     call_command("access", "set-email", "--username", "ann", "--email", "ann@example.com")
     assert User.objects.get(username="ann").email == "ann@example.com"
     row = current_rows().order_by("-sequence")[0]

@@ -28,7 +28,9 @@ from vaults.models import ApiKey, Group, Holder, Member, Node, Vault
 
 
 @pytest.mark.slow
-def test_a_vault_and_its_key_in_one_step(coordinator: SimulatedCoordinator, olga: Browser) -> None:
+def test_the_new_vault_form_creates_the_vault_and_its_key_gen_request(
+    coordinator: SimulatedCoordinator, olga: Browser
+) -> None:
     form = {"name": "Payroll", "key_share_holders": node_ids_of(*coordinator.signers), "threshold": 2}
     request = preview_and_submit(olga, "new_vault", coordinator.organisation.id, **form)
     assert (request.type, request.vault.name, request.state) == ("KeyGen", "Payroll", "AwaitingApproval")
@@ -45,7 +47,9 @@ def test_a_vault_and_its_key_in_one_step(coordinator: SimulatedCoordinator, olga
     assert "the organisation already has a vault named" in response_text(taken, 400).lower()
 
 
-def test_shares_for_other_holders(keyed: SimulatedCoordinator, olga: Browser) -> None:
+def test_forms_request_a_new_group_and_request_cancel_and_resubmit_a_refresh(
+    keyed: SimulatedCoordinator, olga: Browser
+) -> None:
     dora, erin = keyed.join("Dora", "Erin")
     form = {
         "key_share_holder_group_type": "SigningGroup",
@@ -101,7 +105,9 @@ def test_a_lost_holder_is_replaced_step_by_step(keyed: SimulatedCoordinator, olg
     assert "The change has been requested." in response_text(olga.get(address))
 
 
-def test_rules_change_by_their_difference(keyed: SimulatedCoordinator, olga: Browser) -> None:
+def test_the_policy_form_requests_a_change_of_only_the_edited_rules(
+    keyed: SimulatedCoordinator, olga: Browser
+) -> None:
     page = response_text(olga.get(reverse("desk:rules", args=[keyed.vault.id])))
     form: dict[str, Any] = {
         "required_approvals": 3,
@@ -124,7 +130,9 @@ def test_rules_change_by_their_difference(keyed: SimulatedCoordinator, olga: Bro
     assert "Change vault policy" in shown
 
 
-def test_people_come_and_change(coordinator: SimulatedCoordinator, ada: Browser) -> None:
+def test_an_administrator_can_invite_and_edit_members_but_not_demote_the_last_administrator(
+    coordinator: SimulatedCoordinator, ada: Browser
+) -> None:
     form = {"name": "Ben", "username": "ben", "email": "ben@example.com", "role": "approver"}
     page = response_text(submit_form(ada, "invite", coordinator.organisation.id, **form))
     ben = Member.objects.get(name="Ben")
@@ -149,7 +157,9 @@ def test_people_come_and_change(coordinator: SimulatedCoordinator, ada: Browser)
     assert RecoveryCode.objects.count() == 1
 
 
-def test_what_opens_a_way_in_needs_a_recent_login(coordinator: SimulatedCoordinator, ada: Browser) -> None:
+def test_inviting_members_and_adding_nodes_or_api_keys_need_a_recent_login(
+    coordinator: SimulatedCoordinator, ada: Browser
+) -> None:
     session = ada.session
     session["authenticated_at"] = 1
     session.save()
@@ -161,7 +171,9 @@ def test_what_opens_a_way_in_needs_a_recent_login(coordinator: SimulatedCoordina
     assert not User.objects.filter(username="eve").exists()
 
 
-def test_nodes_join_and_belong_to_somebody(coordinator: SimulatedCoordinator, ada: Browser) -> None:
+def test_an_administrator_gets_a_join_command_and_can_assign_the_owner_of_a_node(
+    coordinator: SimulatedCoordinator, ada: Browser
+) -> None:
     owner = Member.objects.get(name="ada")
     page = response_text(
         submit_form(ada, "new_node", coordinator.organisation.id, name="Dora", owner=owner.id)
@@ -172,7 +184,9 @@ def test_nodes_join_and_belong_to_somebody(coordinator: SimulatedCoordinator, ad
     assert Node.objects.get(pk=node).owner == owner
 
 
-def test_keys_of_programs(coordinator: SimulatedCoordinator, ada: Browser) -> None:
+def test_an_administrator_can_create_and_revoke_an_api_key(
+    coordinator: SimulatedCoordinator, ada: Browser
+) -> None:
     form = {"name": "shop", "scopes": "read", "member": "", "valid_ips": "10.0.0.1"}
     page = response_text(submit_form(ada, "new_key", coordinator.organisation.id, **form))
     made = ApiKey.objects.get(name="shop")
@@ -191,7 +205,7 @@ def test_an_rpc_key_names_its_signing_group(coordinator: SimulatedCoordinator, a
     assert RpcKey.objects.get().signing_group == groups[1]
 
 
-def test_urls_of_ethereums_tools(
+def test_an_administrator_can_create_and_revoke_rpc_keys_for_evm_and_solana_clients(
     coordinator: SimulatedCoordinator, ada: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     vault = coordinator.vault.id
@@ -212,7 +226,9 @@ def test_urls_of_ethereums_tools(
 
 
 @pytest.mark.slow
-def test_webhooks_with_a_test_event(coordinator: SimulatedCoordinator, olga: Browser) -> None:
+def test_a_test_event_is_queued_only_for_an_active_webhook_endpoint(
+    coordinator: SimulatedCoordinator, olga: Browser
+) -> None:
     form = {"url": "https://hooks.example.com/a", "subscribed_events": ["mpc_vaults.created"]}
     assert submit_form(olga, "new_webhook", coordinator.organisation.id, **form).status_code == 302
     endpoint = WebhookEndpoint.objects.get()
@@ -226,7 +242,7 @@ def test_webhooks_with_a_test_event(coordinator: SimulatedCoordinator, olga: Bro
 
 
 @pytest.mark.slow
-def test_the_audit_log_is_read_taken_away_and_checked(
+def test_the_audit_log_can_be_searched_verified_and_exported(
     coordinator: SimulatedCoordinator, ada: Browser
 ) -> None:
     address = reverse("desk:log", args=[coordinator.organisation.id])
@@ -243,7 +259,7 @@ def test_the_audit_log_is_read_taken_away_and_checked(
     )
 
 
-def test_a_request_that_failed_is_tried_again_or_asked_for_anew(
+def test_cancel_and_resubmit_are_available_only_to_roles_that_may_use_them(
     keyed: SimulatedCoordinator, olga: Browser, ann: Browser
 ) -> None:
     assign_nodes(Member.objects.get(name="ann"), keyed.signers[0])

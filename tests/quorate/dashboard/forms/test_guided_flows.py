@@ -129,7 +129,7 @@ def test_a_replaced_node_is_never_offered_again_in_its_vault(keyed, recovery_gro
     assert url("replace", lost.node_id) in page
 
 
-def test_a_group_with_too_few_holders_offers_a_new_group_instead(keyed, signing_group, olga):
+def test_the_replace_page_offers_a_new_group_if_too_few_holders_are_left(keyed, signing_group, olga):
     keyed.join("Erin")
     page = read(olga, "replace", Node.objects.get(name="Dora").pk)
     assert not has_form(page)

@@ -22,7 +22,7 @@ READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_
 READERS |= {"book_descriptor"}
 
 
-def test_each_job_opens_to_the_roles_that_may_do_it(
+def test_each_form_opens_only_for_the_roles_that_may_use_it(
     keyed: SimulatedCoordinator, ada: Browser, ann: Browser
 ) -> None:
     create_member(keyed, "olga", "operator")

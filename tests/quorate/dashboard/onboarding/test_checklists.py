@@ -23,7 +23,7 @@ from wire.votes.freeze import SignedFreeze
 NODE_PAGE = "http://127.0.0.1:47113"
 
 
-def test_each_role_has_its_own_first_steps(coordinator):
+def test_the_checklist_shows_different_steps_for_each_role(coordinator):
     for name, role in (("adele", "admin"), ("olga", "operator"), ("ben", "approver"), ("rob", "auditor")):
         create_member(coordinator, name, role)
     own = {"Node joined": "To do"} | dict.fromkeys(
@@ -39,7 +39,7 @@ def test_each_role_has_its_own_first_steps(coordinator):
 
 
 @pytest.mark.django_db
-def test_the_checklist_follows_a_real_node(tmp_path):
+def test_the_checklist_updates_as_a_real_node_reports_its_setup(tmp_path):
     coordinator = CoordinatorWithRealNodes(tmp_path)
     try:
         coordinator.join("Alice")

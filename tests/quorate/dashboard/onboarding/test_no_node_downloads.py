@@ -26,7 +26,7 @@ def assert_offers_no_program(text, where):
         assert urlsplit(url).hostname in ("testserver", "localhost", "127.0.0.1", "a.example"), (where, url)
 
 
-def test_no_page_or_email_offers_a_program(keyed, ada, ann, smtp, sweep, settings):
+def test_no_page_or_email_offers_a_software_download(keyed, ada, ann, smtp, sweep, settings):
     settings.QUORATE = settings.QUORATE | {"SITE_URL": "http://testserver"}
     request = keyed.request(type="Refresh")
     forms = urls_of_forms(keyed, request)
@@ -42,7 +42,7 @@ def test_no_page_or_email_offers_a_program(keyed, ada, ann, smtp, sweep, setting
         assert_offers_no_program(b"".join(response).decode(), response.request["PATH_INFO"])
 
 
-def test_no_template_or_static_file_offers_a_program():
+def test_no_template_or_static_file_offers_a_software_download():
     templates = list(Path(quorate.__file__).parent.rglob("*.html"))
     assert templates
     for template in templates:

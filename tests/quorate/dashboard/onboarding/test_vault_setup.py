@@ -144,7 +144,7 @@ def test_the_form_needs_a_recent_login(coordinator, ada):
     assert not KeyPlan.objects.exists()
 
 
-def test_members_keep_their_accounts_and_nodes(coordinator, ada):
+def test_vault_setup_reuses_the_accounts_and_nodes_of_existing_members(coordinator, ada):
     own, new = shown_links(submit(ada, coordinator, holders="ada\nann\nBen Müller <ben@example.com>"))
     assert own.startswith("http://testserver/#node=")
     form = re.search(r'href="([^"]+)"[^>]*>Create a new link', text_of(ada, "setup"))[1]
@@ -154,7 +154,7 @@ def test_members_keep_their_accounts_and_nodes(coordinator, ada):
     assert {each.node.owner.name for each in groups().get().holders.all()} == {"ada", "ann", "Ben Müller"}
 
 
-def test_an_outage_of_the_provider_only_leaves_out_the_tokens(coordinator, ada, settings):
+def test_a_vault_is_set_up_without_stablecoins_during_a_provider_outage(coordinator, ada, settings):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         providers = {8453: (f"http://127.0.0.1:{closed.getsockname()[1]}",)}
@@ -180,7 +180,7 @@ def test_the_enrolment_code_ends_with_its_invitation(coordinator, ada, act):
     assert shown_links(ada.post(page, {"act": "link"})) == []
 
 
-def test_changed_holders_get_a_new_group(coordinator, ada):
+def test_changing_the_invited_holders_replaces_the_planned_group(coordinator, ada):
     signers = [join(link) for link in shown_links(submit(ada, coordinator))]
     tasks.sweep()
     page = reverse("desk:invited_holders", args=[KeyPlan.objects.get().pk])
@@ -196,7 +196,7 @@ def test_changed_holders_get_a_new_group(coordinator, ada):
 
 
 @pytest.mark.parametrize("problem", ["is disabled", "become an auditor", "no longer an administrator"])
-def test_a_plan_stops_when_its_people_lose_their_rights(coordinator, ada, problem):
+def test_a_vault_setup_stops_when_its_creator_or_a_holder_loses_their_rights(coordinator, ada, problem):
     pair([join(link) for link in shown_links(submit(ada, coordinator))])
     if problem == "is disabled":
         User.objects.filter(username=ADDRESSES[0]).update(is_active=False)
@@ -263,7 +263,7 @@ def test_a_cancelled_setup_requests_no_key(coordinator, ada):
     assert b"has ended" in ada.post(page).content
 
 
-def test_older_nodes_get_their_key_by_a_manual_request(coordinator, ada):
+def test_an_administrator_must_request_the_key_if_a_node_is_outdated(coordinator, ada):
     nodes = [join(link).row for link in shown_links(submit(ada, coordinator, network="Bitcoin"))]
     Node.objects.filter(pk=nodes[0].pk).update(software="0.2.0")
     tasks.sweep()

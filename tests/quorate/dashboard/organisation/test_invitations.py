@@ -171,7 +171,7 @@ def test_a_revoked_invitation_is_neither_sent_nor_accepted(coordinator, ada, smt
 
 
 @pytest.mark.parametrize("event", ["another login", "a new address", "disabled for a while"])
-def test_a_link_ends_when_the_account_changes(coordinator, ada, smtp, sweep, event):
+def test_an_invitation_link_becomes_invalid_when_the_account_changes(coordinator, ada, smtp, sweep, event):
     invite(ada, coordinator)
     sweep()
     page, form = reverse("desk:person", args=[Member.objects.get(name="Ben").pk]), {"role": "approver"}

@@ -20,7 +20,9 @@ from tss.models import TssRequest
 from vaults import services as vaults
 
 
-def test_a_file_goes_in_and_comes_out_signed(keyed: SimulatedCoordinator, olga: Browser) -> None:
+def test_an_uploaded_psbt_is_signed_and_can_be_downloaded_only_in_its_organisation(
+    keyed: SimulatedCoordinator, olga: Browser
+) -> None:
     psbt = build_psbt(keyed, "p2wpkh")
     file = SimpleUploadedFile("payment.psbt", psbt.serialize())
     # The second press of the button brings no file.
@@ -79,7 +81,9 @@ def test_coins_that_need_two_kinds_of_signature_are_paid_in_two_requests(
     assert batch.scheme == "bip340"
 
 
-def test_what_cannot_be_paid_is_refused_beside_its_field(keyed: SimulatedCoordinator, olga: Browser) -> None:
+def test_a_missing_undecodable_or_foreign_psbt_is_refused_with_its_reason(
+    keyed: SimulatedCoordinator, olga: Browser
+) -> None:
     def refusal(data: str) -> str:
         return unescape(response_text(submit_form(olga, "bitcoins", keyed.vault.id, data=data), 400))
 

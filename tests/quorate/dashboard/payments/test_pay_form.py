@@ -30,7 +30,9 @@ PAID = {
 }
 
 
-def test_a_payment_to_somebody_in_the_book(keyed: SimulatedCoordinator, olga: Browser) -> None:
+def test_the_pay_form_builds_exact_payments_to_an_address_book_recipient(
+    keyed: SimulatedCoordinator, olga: Browser
+) -> None:
     overwrite_policy(keyed, book=BOOK.to_json())
     said, payment, path = summary_and_payload(
         preview_and_submit(olga, "pay", keyed.vault.id, **PAID, description="September")
@@ -94,14 +96,16 @@ def test_the_review_of_an_unnamed_coin_links_to_the_entry_that_names_it(keyed, o
         ({"amount": "0.0000001"}, "USDC must have at most 6 decimals."),
     ],
 )
-def test_a_payment_that_nobody_can_mean(
+def test_invalid_payment_input_is_refused_with_its_reason(
     keyed: SimulatedCoordinator, olga: Browser, changes: dict[str, Any], why: str
 ) -> None:
     overwrite_policy(keyed, book=BOOK.to_json())
     assert why in response_text(submit_form(olga, "pay", keyed.vault.id, **PAID | changes), 400)
 
 
-def test_a_text_is_signed_as_wallets_do(keyed: SimulatedCoordinator, olga: Browser) -> None:
+def test_a_text_message_gets_the_eip_191_prefix_and_unix_line_ends(
+    keyed: SimulatedCoordinator, olga: Browser
+) -> None:
     request = preview_and_submit(olga, "message", keyed.vault.id, text="It is\r\nours", chain="eth")
     batch = parse_intent(request.intent).sign
     assert batch is not None
@@ -150,7 +154,7 @@ def test_a_replaced_sign_request_is_exported_once(keyed: SimulatedCoordinator, o
 
 
 @pytest.mark.parametrize("text", ["=1+1", "+49 30", "-5", "@SUM(A1)", "\t=1", " =1", "\uff1d1"])
-def test_cells_stay_text(text: str) -> None:
+def test_csv_cells_that_look_like_formulas_are_escaped(text: str) -> None:
     assert format_cell(text) == f"'{text}"
     assert (format_cell("Rent - May"), format_cell(-5)) == ("Rent - May", "-5")
 

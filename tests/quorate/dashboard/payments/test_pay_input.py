@@ -55,7 +55,7 @@ def paid(browser, vault_id, **fields):
     return summary_and_payload(preview_and_submit(browser, "pay", vault_id, **preview))[0]
 
 
-def test_a_name_is_paid_at_its_address_on_the_assets_network(olga, vault_id):
+def test_a_recipient_name_resolves_to_its_address_on_the_network_of_the_asset(olga, vault_id):
     typed = unicodedata.normalize("NFD", " zoë  o\u2019neil")
     assert f"({ON_ETHEREUM}) on Ethereum" in paid(olga, vault_id, to=typed)
     assert f"({ON_BASE}) on Base" in paid(olga, vault_id, to=typed, asset="ETH chain 8453")

@@ -54,7 +54,9 @@ def page(browser, transfer):
 @pytest.mark.parametrize(
     ("outcome", "state", "event"), [("paid", "Confirmed", "mined"), ("unpaid", "Reverted", "failed")]
 )
-def test_a_settlement_is_marked_and_frees_nothing(pipeline, ada, transfer, outcome, state, event):
+def test_a_manual_settlement_is_recorded_and_frees_neither_nonce_nor_external_id(
+    pipeline, ada, transfer, outcome, state, event
+):
     assert "Mined, outcome unknown" in page(ada, transfer)
     assert url(transfer) in page(ada, transfer)
     assert settle(ada, transfer, outcome).status_code == 302
@@ -89,7 +91,7 @@ def test_only_an_administrator_with_a_recent_login_settles(pipeline, ada, transf
     assert pipeline.state(transfer) == "Mined"
 
 
-def test_a_block_that_is_not_final_cannot_be_settled(pipeline, ada, transfer):
+def test_a_transfer_cannot_be_settled_before_its_block_is_final(pipeline, ada, transfer):
     pipeline.chain.finalized = 0
     assert "is not final yet" in settle(ada, transfer).text
     assert pipeline.state(transfer) == "Mined"

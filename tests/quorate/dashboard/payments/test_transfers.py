@@ -58,7 +58,7 @@ def test_the_preview_shows_nonce_fee_balance_and_queue(pipeline, olga):
     assert Transfer.objects.count() == 1
 
 
-def test_what_the_chain_would_not_take_is_refused_before_approval(pipeline, olga):
+def test_a_low_balance_a_low_fee_or_a_provider_outage_refuses_a_transfer_before_approval(pipeline, olga):
     assert "has 100 ETH, and this needs 500.000084 ETH" in words(
         pay(pipeline, olga, amount="500", act="send"), 400
     )
@@ -203,7 +203,7 @@ def test_an_unsigned_transfer_is_neither_replaced_nor_requested_again(pipeline, 
     assert "Create a new transfer" in words(submit_form(olga, "again", request.id), 400)
 
 
-def test_a_gap_is_filled_from_the_queue(pipeline, olga):
+def test_a_nonce_gap_can_be_filled_from_the_transfer_queue_page(pipeline, olga):
     transfer = pipeline.create(nonce=1)
     pipeline.sign()
     pipeline.track()

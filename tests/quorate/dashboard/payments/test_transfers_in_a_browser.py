@@ -53,7 +53,9 @@ def test_a_batch_is_uploaded_and_transfers_are_followed(pipeline, monkeypatch):
         at.check()
 
 
-def test_the_balance_falls_without_a_reload_and_every_tab_is_clean(pipeline, work, monkeypatch):
+def test_the_balance_updates_without_a_reload_and_every_tab_passes_the_browser_checks(
+    pipeline, work, monkeypatch
+):
     book = BOOK | {"payees": [{"name": "Acme Ltd", "chain": "chain 1", "address": RECIPIENT}]}
     tier = {"above": {"ETH": "10", "USDC": "50000"}, "approvals": 3}
     overwrite_policy(pipeline.coordinator, book=book, spending=[tier])

@@ -98,7 +98,7 @@ def test_a_wrong_token_hides_no_other_balance(pipeline, olga, work):
     assert "USDC on Ethereum 5,000" in shown
 
 
-def test_a_block_that_arrives_during_a_refresh_causes_another(pipeline, olga, work):
+def test_a_new_block_during_a_balance_refresh_triggers_another_refresh(pipeline, olga, work):
     account = pipeline.create().account
     overview(pipeline, olga)
 
@@ -120,7 +120,7 @@ def test_the_name_of_a_provider_has_no_api_key():
     assert display_host("http://127.0.0.1:8545") == "127.0.0.1"
 
 
-def test_transfers_and_other_payments_are_one_list(pipeline, olga, monkeypatch):
+def test_transfers_and_raw_signed_payments_appear_in_one_history(pipeline, olga, monkeypatch):
     coordinator = pipeline.coordinator
     acme = {"name": "Acme", "chain": "chain 1", "address": RECIPIENT}
     overwrite_policy(coordinator, book=BOOK | {"payees": [acme]})
@@ -151,7 +151,7 @@ def test_transfers_and_other_payments_are_one_list(pipeline, olga, monkeypatch):
     assert sorted(str(each.pk) for each in seen) == sorted(str(each.pk) for each in (first, raw, last))
 
 
-def test_balances_and_queues_cost_the_same_however_many_transfers_wait(pipeline, olga, work):
+def test_query_count_of_balances_and_queues_does_not_grow_with_waiting_transfers(pipeline, olga, work):
     vault = pipeline.coordinator.vault
 
     def costs():

@@ -64,7 +64,7 @@ def test_votes_show_who_decided_and_who_still_may(coordinator: SimulatedCoordina
 
 
 @pytest.mark.slow
-def test_only_who_may_decide_is_shown_how(
+def test_the_approve_command_is_shown_only_to_a_user_who_can_still_vote(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
     request = coordinator.request()
@@ -75,7 +75,7 @@ def test_only_who_may_decide_is_shown_how(
 
 
 @pytest.mark.slow
-def test_a_passkey_vote_leaves_a_receipt_to_its_person_alone(
+def test_the_receipt_link_of_a_passkey_vote_is_shown_only_to_the_voter(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
     alice = coordinator.signers[0]
@@ -91,7 +91,7 @@ def test_a_passkey_vote_leaves_a_receipt_to_its_person_alone(
 
 
 @pytest.mark.slow
-def test_a_passkey_vote_is_offered_to_whom_it_waits_for(
+def test_passkey_voting_is_offered_only_to_the_owner_of_a_holder_with_a_passkey(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
     # A card that lists none gives nothing to vote with.
@@ -134,7 +134,9 @@ def test_only_a_new_node_that_joins_an_existing_key_is_flagged(keyed, ann):
     assert "enrolled less than 24 hours ago: Dora." in read_page(ann, "request", request.id)
 
 
-def test_risks_follow_from_rows(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+def test_the_request_page_warns_of_offline_nodes_and_mixed_software_versions(
+    coordinator: SimulatedCoordinator, ann: Browser
+) -> None:
     request = coordinator.request()
     Node.objects.filter(pk=coordinator.signers[0].node_id).update(
         enrolled_at=timezone.now() - timedelta(days=2), software="0.9.0"
@@ -161,7 +163,9 @@ def test_only_a_change_of_state_has_a_state_in_the_timeline(coordinator, ann):
     assert "Cancelled</span>" in get_live_fragment(ann, request)["parts"]["timeline"]
 
 
-def test_who_asked_is_shown_with_the_key_that_signed(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+def test_the_request_page_shows_the_requester_and_whether_its_api_key_was_revoked(
+    coordinator: SimulatedCoordinator, ann: Browser
+) -> None:
     request = coordinator.request()
     assert coordinator.actor.api_key is not None
     page = read_page(ann, "request", request.id)
@@ -187,7 +191,7 @@ def test_an_ended_request_answers_first_whether_the_key_is_safe(
     assert "data-live-url" not in page
 
 
-def test_a_failed_ceremony_names_who_is_missing_and_says_what_holds(
+def test_a_failed_refresh_names_the_silent_holder_and_says_that_the_old_shares_work(
     keyed: SimulatedCoordinator, ann: Browser
 ) -> None:
     opened = keyed.started(type="Refresh")
@@ -212,7 +216,9 @@ def test_a_failed_ceremony_names_who_is_missing_and_says_what_holds(
 
 
 @pytest.mark.slow
-def test_the_ceremony_page_follows_real_messages(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+def test_the_ceremony_page_shows_the_progress_of_each_round(
+    coordinator: SimulatedCoordinator, ann: Browser
+) -> None:
     request = coordinator.request()
     before = get_live_fragment(ann, request, "ceremony_live")
     assert before["open"] is True
@@ -255,7 +261,9 @@ def test_the_pages_of_a_signature_number_its_rounds_and_name_no_dealers(keyed, a
     assert "<strong>Attempt started</strong>:" in read_page(ann, "request", request.id)
 
 
-def test_the_state_diagram_is_the_table(coordinator: SimulatedCoordinator, ann: Browser) -> None:
+def test_the_state_diagram_matches_the_transition_table(
+    coordinator: SimulatedCoordinator, ann: Browser
+) -> None:
     page = read_page(ann, "states")
     arrows = {(state, to) for state, targets in TRANSITIONS.items() for to in targets}
     for state, to in arrows:
@@ -266,7 +274,7 @@ def test_the_state_diagram_is_the_table(coordinator: SimulatedCoordinator, ann: 
 
 
 @pytest.mark.slow
-def test_the_overview_shows_what_there_is_of_webhooks_and_checkpoints(
+def test_the_overview_shows_webhook_health_and_the_last_checkpoint_once_they_exist(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
 ) -> None:
     page = read_page(ann, "index")
@@ -294,7 +302,9 @@ def test_a_request_is_found_by_its_digest_as_pages_show_it(keyed: SimulatedCoord
         assert (request.id in page, other.id in page) == (True, False), text
 
 
-def test_nodes_say_what_is_known(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_the_nodes_page_shows_missing_backups_and_nodes_that_are_ahead_or_outdated(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     page = read_page(ann, "nodes")
     assert page.count(">up to date<") == 3
     assert page.count("1 share not backed up") == 3

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.story, pytest.mark.paired, pytest.mark.slow, pytest.ma
 
 
 @pytest.mark.parametrize("method", ["node", "passkey"])
-def test_a_request_says_each_thing_once_on_three_screens_of_a_phone(pipeline, monkeypatch, method):
+def test_the_request_page_fits_three_phone_screens_without_repeating_details(pipeline, monkeypatch, method):
     coordinator = pipeline.coordinator
     assign_nodes(create_member(coordinator, "ann", "admin"), coordinator.signers[0])
     User.objects.filter(username="ann").update(is_staff=True, is_superuser=True)

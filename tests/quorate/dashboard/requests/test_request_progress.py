@@ -94,7 +94,7 @@ def test_all_holders_who_could_complete_the_quorum_are_listed(keyed, ann):
     assert "1 of 2 approvals" in html
 
 
-def test_an_approval_ends_an_earlier_refusal(coordinator, ann):
+def test_an_earlier_refusal_is_no_longer_shown_after_approval(coordinator, ann):
     Node.objects.update(last_seen_at=timezone.now())
     request = coordinator.request()
     refuse(coordinator.signers[1], request, "unpinned_node", "these nodes are not pinned")
@@ -103,7 +103,7 @@ def test_an_approval_ends_an_earlier_refusal(coordinator, ann):
     assert tasks_by_holder(progress_html(ann, request)) == {}
 
 
-def test_half_of_an_approval_names_the_other_half(coordinator, ann):
+def test_a_partial_approval_shows_whether_the_passkey_or_the_node_has_approved(coordinator, ann):
     a, b, _ = coordinator.signers
     for signer in (a, b):
         signer.new_card("both", Authenticator())

@@ -17,7 +17,9 @@ from wire.intents.sign_batch import BatchItem, SignBatch
 READY = '>download the file</a></p>\n      <pre class="q-whole">'
 
 
-def test_a_transaction_is_shown_as_its_chain_takes_it(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_a_signed_transaction_is_shown_in_the_broadcast_format_of_its_chain(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     ethereum = signed_payment(keyed, PAYMENT.encode())
     assert "Signed transaction" not in read_page(ann, "request", ethereum.id)
     mark_signed(ethereum, recovery_id=1, der="")

@@ -86,7 +86,9 @@ def test_a_lower_threshold_is_marked(db: None) -> None:
     assert member_outcomes(said)[leaver.node_id] == LEAVES
 
 
-def test_shares_for_another_group_leave_the_main_group_alone(keyed: SimulatedCoordinator) -> None:
+def test_the_summary_for_a_new_group_says_that_the_main_group_is_unchanged(
+    keyed: SimulatedCoordinator,
+) -> None:
     group = keyed.new_group(type="SigningGroup", signers=[*keyed.join("Dora"), keyed.signers[0]])
     said = summarize_request(
         keyed.request(group, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
@@ -103,7 +105,9 @@ def test_shares_for_another_group_leave_the_main_group_alone(keyed: SimulatedCoo
     } < set(said.stays)
 
 
-def test_a_role_change_makes_no_share(keyed: SimulatedCoordinator) -> None:
+def test_a_role_change_summary_says_that_no_share_is_created_moved_or_erased(
+    keyed: SimulatedCoordinator,
+) -> None:
     group = keyed.new_group(type="SigningGroup", signers=[*keyed.join("Dora"), keyed.signers[0]])
     keyed.succeeded(group, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     said = summarize_request(
@@ -114,7 +118,9 @@ def test_a_role_change_makes_no_share(keyed: SimulatedCoordinator) -> None:
     assert "All key shares: no share is created, moved or erased" in said.stays
 
 
-def test_new_rules_are_compared_with_the_old(keyed: SimulatedCoordinator) -> None:
+def test_a_policy_summary_lists_only_changed_rules_with_old_and_new_values(
+    keyed: SimulatedCoordinator,
+) -> None:
     said = summarize_request(
         keyed.request(type="PolicyChange", policy={"erase_grace": 5000, "shared_nodes": False})
     )
@@ -123,7 +129,9 @@ def test_new_rules_are_compared_with_the_old(keyed: SimulatedCoordinator) -> Non
     assert len(said.changes) == 2
 
 
-def test_r35_a_new_payee_is_a_change_of_its_own(keyed: SimulatedCoordinator) -> None:
+def test_r35_a_policy_summary_lists_each_recipient_change_and_marks_looser_rules(
+    keyed: SimulatedCoordinator,
+) -> None:
     """What is looser is marked: whom nodes may pay, how a token counts, who approves how much."""
 
     def asked(**rules: Any) -> dict[str, tuple[str, str, bool]]:
@@ -159,7 +167,9 @@ def test_r35_a_new_payee_is_a_change_of_its_own(keyed: SimulatedCoordinator) -> 
     assert not asked(spending=[{"above": {"ETH": "4"}, "approvals": 3}])[row][2]
 
 
-def test_r34_a_payment_is_said_wherever_people_read_of_it(keyed: SimulatedCoordinator, ann: Browser) -> None:
+def test_r34_the_email_inbox_and_request_page_show_the_same_decoded_payment(
+    keyed: SimulatedCoordinator, ann: Browser
+) -> None:
     """As the node says it: tests/signers/workflow/test_request_description.py."""
     vaults.set_email(actor=SYSTEM, user=User.objects.get(username="ann"), email="ann@example.com")
     overwrite_policy(keyed, book=BOOK.to_json())
@@ -180,7 +190,7 @@ def test_r34_a_payment_is_said_wherever_people_read_of_it(keyed: SimulatedCoordi
 @pytest.mark.many
 @pytest.mark.slow
 @pytest.mark.parametrize("field", ["intent", "manifest", "policy", "digest"])
-def test_a_page_shows_no_sentence_for_documents_that_do_not_fit(
+def test_inconsistent_request_documents_show_a_warning_instead_of_a_summary(
     coordinator: SimulatedCoordinator, ann: Browser, field: str
 ) -> None:
     request = coordinator.request()

@@ -39,7 +39,7 @@ def test_the_table_counts_every_choice_of_lost_holders(groups: list[Group]) -> N
     assert any(row.recoverable for row in rows)
 
 
-def test_only_nothing_is_zero_percent() -> None:
+def test_a_nonzero_count_is_never_rounded_to_zero_percent() -> None:
     row = loss_tolerance.LossTableRow(lost=3, ways=1000, safe=999, recoverable=1, stuck=0, gone=0)
     assert {name: percent for name, percent, _ in row.cells} == {
         "safe": 99,
@@ -66,7 +66,7 @@ def test_r35_the_vault_page_says_what_limits_on_each_node_add_up_to(
     assert "limit if 1 node is compromised" in page
 
 
-def test_the_vault_page_answers_what_if(
+def test_the_vault_page_shows_whether_the_key_survives_the_loss_of_chosen_holders(
     keyed: SimulatedCoordinator, groups: list[Group], ann: Browser
 ) -> None:
     page = " ".join(read_page(ann, "vault_recovery", str(keyed.vault.id)).split())

@@ -64,7 +64,7 @@ def test_after_a_recovery_the_tabs_show_the_replacement(keyed, recovery_group, a
         assert ">Holder B<" not in response.text
 
 
-def test_old_urls_show_what_they_showed(keyed, ann):
+def test_old_vault_urls_still_show_addresses_and_the_loss_simulation(keyed, ann):
     address, lost = "m/84/0/0/0/5", "With 1 holder lost"
     gone = keyed.signers[0].node_id
     overview = words(page(ann, "vault", keyed.vault.id))
@@ -107,7 +107,7 @@ def test_the_policy_is_stated_in_plain_words(keyed, ann):
 @pytest.mark.parametrize(
     ("ms", "text"), [(86_400_000, "1 day"), (5_400_000, "90 minutes"), (61_000, "61 seconds")]
 )
-def test_durations_are_exact(ms, text):
+def test_durations_are_formatted_without_rounding(ms, text):
     assert policy_overview.format_duration(ms) == text
 
 
@@ -154,7 +154,7 @@ def test_a_page_is_empty_before_older_payments_only_if_its_time_is_up(keyed, ann
     assert page(ann, "transfers", keyed.vault.id, after="\0").status_code == 404
 
 
-def test_the_tabs_cost_the_same_however_many_requests_exist(keyed, ann):
+def test_query_count_of_the_tabs_does_not_grow_with_the_requests(keyed, ann):
     def costs():
         return {tab: count_queries(ann, tab, str(keyed.vault.id)) for tab in (*TABS, "balances")}
 

@@ -102,7 +102,7 @@ def test_an_allocated_address_pays_and_has_balances(pipeline):
     assert balances["assets"][0]["queued"].startswith("1.")
 
 
-def test_any_other_address_pays_by_its_index_and_is_then_never_allocated(pipeline):
+def test_an_address_can_pay_by_its_index_and_is_then_skipped_by_allocation(pipeline):
     address = accounts.sender_at(pipeline.coordinator.vault, 100).address
     balances = pipeline.api.get(f"{pipeline.path}/balances", "chain_id=1&index=100").json["data"]
     assert balances[0]["address"] == address

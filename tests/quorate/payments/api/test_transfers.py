@@ -90,12 +90,12 @@ def test_the_balance_must_cover_the_queue_too(pipeline, asset, first, second, re
     pipeline.create(asset=asset, amount=second)
 
 
-def test_a_named_gas_limit_does_not_skip_the_check_of_a_token(pipeline):
+def test_the_token_balance_is_checked_even_with_an_explicit_gas_limit(pipeline):
     pipeline.create()
     assert pipeline.post(asset="USDC", amount="1001", gas=100_000).error == (400, 2029, "amount")
 
 
-def test_an_external_id_holds_for_ever(pipeline, monkeypatch):
+def test_an_external_id_still_deduplicates_after_the_idempotency_window(pipeline, monkeypatch):
     transfer = pipeline.broadcast(external_id="rent", amount="99")
     pipeline.settle()
     monkeypatch.setitem(settings.QUORATE, "IDEMPOTENCY_S", -1)
@@ -159,7 +159,7 @@ def test_without_a_provider_nothing_is_guessed_or_broadcast(pipeline):
     assert shown["attempts"][0]["signed_transaction"].startswith("0x02")
 
 
-def test_the_list_has_filters(pipeline):
+def test_each_filter_of_the_transfer_list_selects_the_matching_transfers(pipeline):
     coin, token = pipeline.broadcast(external_id="a"), pipeline.create(asset="USDC")
 
     def listed(query):
@@ -195,7 +195,7 @@ def test_a_transfer_with_an_unknown_query_parameter_does_not_reach_the_provider(
     assert (pipeline.api.send(call).error, prepared) == ((400, 2006, "dry_run"), [])
 
 
-def test_balances_show_what_is_queued_and_each_chain_fails_alone(pipeline):
+def test_balances_show_queued_amounts_and_a_failing_chain_does_not_hide_the_others(pipeline):
     pipeline.create(asset="USDC", amount="250")
     one, five = pipeline.api.get(f"/vaults/{pipeline.coordinator.vault.pk}/balances").json["data"]
     amounts = [[each[name] for name in ("asset", "balance", "queued", "available")] for each in one["assets"]]

@@ -58,7 +58,7 @@ def test_a_payment_is_confirmed_when_its_logs_arrive_late(pipeline, logs):
     assert read_gauge("quorate_transfers_unsettled") == {"1": 0, "5": 0}
 
 
-def test_the_logs_of_a_second_provider_count(pipeline):
+def test_logs_from_a_second_provider_confirm_a_token_transfer(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     change_receipts(pipeline, logs=[])
     pipeline.add_provider(lambda *_: None)
@@ -66,7 +66,7 @@ def test_the_logs_of_a_second_provider_count(pipeline):
     assert summary(pipeline, transfer) == ("Confirmed", "Confirmed", "1")
 
 
-def test_the_logs_of_another_block_do_not_count(pipeline):
+def test_logs_from_another_block_do_not_confirm_a_token_transfer(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     change_receipts(pipeline, logs=[])
     pipeline.add_provider(change_results(pipeline, "eth_getTransactionReceipt", blockHash=f"0x{'1' * 64}"))
@@ -99,7 +99,7 @@ def test_the_warning_returns_after_an_older_worker_has_cleared_it(pipeline):
     assert "Do not pay again" in pipeline.get(transfer)["state_reason"]
 
 
-def test_only_the_event_of_this_payment_counts(pipeline):
+def test_only_a_transfer_event_that_matches_the_payment_confirms_it(pipeline):
     transfer, sender = pipeline.broadcast(asset="USDC"), pipeline.sender
     right = transfer_log(TOKEN, sender, RECIPIENT, 10**6)
     wrong = {
@@ -161,7 +161,7 @@ def test_only_a_trace_of_the_call_that_returned_false_is_evidence(pipeline):
     assert summary(pipeline, transfer) == ("Mined", "Mined", None)
 
 
-def test_the_event_outweighs_a_return_value_of_false(pipeline):
+def test_a_transfer_event_confirms_the_payment_even_if_the_token_returned_false(pipeline):
     transfer = pipeline.broadcast(asset="USDC")
     pipeline.chain.token_accepts, pipeline.chain.tracers = False, TRACERS
     mine(pipeline)
@@ -320,7 +320,7 @@ def test_a_missing_receipt_gets_a_reason_and_is_taken_from_another_url(pipeline,
     assert (pipeline.state(transfer), transfer.state_reason) == ("Confirmed", "")
 
 
-def test_a_nonce_that_no_transaction_has_used_gets_a_reason(pipeline):
+def test_a_nonce_used_by_an_unknown_transaction_is_explained_in_the_state_reason(pipeline):
     """An EIP-7702 authorisation uses a nonce in the transaction of another account."""
     transfer = pipeline.broadcast()
     pipeline.chain.intercept = change_results(pipeline, "eth_getBlockByNumber", transactions=[])

@@ -90,7 +90,7 @@ def test_a_transfer_that_does_not_become_final_gets_a_reason_and_a_metric(pipeli
 
 
 @pytest.mark.parametrize(("is_fork", "state"), [(True, "Mined"), (False, "Confirmed")])
-def test_the_finality_of_another_url_counts_only_on_the_same_chain(pipeline, is_fork, state):
+def test_finality_from_another_url_is_ignored_if_that_url_is_on_a_fork(pipeline, is_fork, state):
     transfer, chain = pipeline.broadcast(), pipeline.chain
     chain.mine()
     other = FakeChain(blocks=[chain.blocks[0], FakeBlock() if is_fork else chain.blocks[1], FakeBlock()])
@@ -105,7 +105,7 @@ def test_the_finality_of_another_url_counts_only_on_the_same_chain(pipeline, is_
 
 
 @pytest.mark.parametrize(("age", "state"), [(60, "Mined"), (7200, "Confirmed")])
-def test_a_url_whose_final_block_is_stuck_is_overtaken_by_another(pipeline, age, state):
+def test_finality_is_read_from_another_url_if_the_final_block_of_the_first_is_stale(pipeline, age, state):
     transfer, chain = pipeline.broadcast(), pipeline.chain
     chain.blocks[0].time -= age
     chain.intercept = refuse_finalized({"result": chain.eth_getBlockByNumber("0x0", False)})
@@ -114,7 +114,7 @@ def test_a_url_whose_final_block_is_stuck_is_overtaken_by_another(pipeline, age,
     assert pipeline.state(transfer) == state
 
 
-def test_a_time_out_is_no_refusal_of_finality(pipeline):
+def test_a_timeout_does_not_start_the_finality_fallback(pipeline):
     def hang(_, parameters):
         if parameters[:1] == ["finalized"]:
             raise httpx2.ReadTimeout("timed out")

@@ -57,7 +57,7 @@ UNKNOWN_OUTCOMES = {
 
 
 @pytest.mark.parametrize("accepted", [True, False])
-def test_an_unknown_outcome_is_neither_sent_nor_failed(pipeline, accepted):
+def test_a_broadcast_with_an_unknown_outcome_leaves_the_transfer_signed(pipeline, accepted):
     transfer, chain = pipeline.create(), pipeline.chain
     pipeline.sign()
     for name, response in UNKNOWN_OUTCOMES.items():
@@ -235,7 +235,7 @@ def test_a_cancellation_that_loses_leaves_the_transfer_paid(pipeline):
     assert pipeline.api.post(f"/transfers/{transfer.pk}/cancel", {}).error[:2] == (400, 2029)
 
 
-def test_a_replacement_through_the_request_joins_the_transfer(pipeline):
+def test_a_cancellation_made_through_the_sign_request_cancels_its_transfer(pipeline):
     transfer = pipeline.broadcast()
     replace_request(actor=pipeline.coordinator.actor, request=pipeline.newest_request(), call_off=True)
     pipeline.sign()

@@ -38,7 +38,7 @@ def fail() -> int:
     raise AssertionError("this was concluded before")
 
 
-def test_a_conclusion_holds_until_something_is_written(database: NodeDatabase) -> None:
+def test_a_value_stays_cached_until_the_next_write(database: NodeDatabase) -> None:
     kept = RevisionCache[int](database)
     assert kept.get("words", lambda: count_rows(database)) == 0
     assert kept.get("words", fail) == 0
@@ -46,7 +46,7 @@ def test_a_conclusion_holds_until_something_is_written(database: NodeDatabase) -
     assert kept.get("words", lambda: count_rows(database)) == 1
 
 
-def test_nothing_is_kept_where_no_connection_sees_what_others_write(database: NodeDatabase) -> None:
+def test_nothing_is_cached_with_per_thread_connections(database: NodeDatabase) -> None:
     several = PerThreadDatabase(lambda: database)
     kept = RevisionCache[int](several)
     assert kept.get("words", lambda: count_rows(several)) == 0
@@ -54,7 +54,7 @@ def test_nothing_is_kept_where_no_connection_sees_what_others_write(database: No
     assert kept.get("words", lambda: count_rows(several)) == 1
 
 
-def test_what_was_read_before_a_write_is_not_kept_after_it(database: NodeDatabase) -> None:
+def test_a_value_computed_before_a_write_is_not_cached_after_it(database: NodeDatabase) -> None:
     kept = RevisionCache[int](database)
 
     def reads_then_writes() -> int:
@@ -67,7 +67,7 @@ def test_what_was_read_before_a_write_is_not_kept_after_it(database: NodeDatabas
     assert kept.get("words", lambda: count_rows(database)) == 1
 
 
-def test_no_more_is_kept_than_the_limit(database: NodeDatabase) -> None:
+def test_the_cache_evicts_entries_beyond_its_limit(database: NodeDatabase) -> None:
     kept = RevisionCache[int](database, limit=2)
     for each in ("first", "second"):
         kept.get(each, lambda: 0)
@@ -77,14 +77,14 @@ def test_no_more_is_kept_than_the_limit(database: NodeDatabase) -> None:
     assert kept.get("first", lambda: 1) == 1
 
 
-def test_a_write_that_changes_no_row_ends_no_conclusion(database: NodeDatabase) -> None:
+def test_a_write_that_changes_no_row_keeps_the_cache(database: NodeDatabase) -> None:
     kept = RevisionCache[int](database)
     assert kept.get("words", lambda: count_rows(database)) == 0
     database.execute("DELETE FROM words")
     assert kept.get("words", fail) == 0
 
 
-def test_what_is_read_in_a_steady_while_follows_every_write_of_its_own(database: NodeDatabase) -> None:
+def test_cached_reads_see_every_write_of_their_own_connection(database: NodeDatabase) -> None:
     database.execute("CREATE TABLE others (word TEXT)")
     with database.cached_reads():
         assert count_rows(database) == count_rows(database) == 0
@@ -98,7 +98,7 @@ def test_what_is_read_in_a_steady_while_follows_every_write_of_its_own(database:
         assert count_rows(database) == 1
 
 
-def test_what_others_write_is_seen_after_a_steady_while(
+def test_another_connections_write_is_seen_only_after_the_cached_reads_block(
     database: NodeDatabase, other_connection: NodeDatabase
 ) -> None:
     with database.cached_reads():
@@ -110,7 +110,7 @@ def test_what_others_write_is_seen_after_a_steady_while(
         assert count_rows(database) == 1
 
 
-def test_what_others_write_is_seen_in_the_next_transaction(
+def test_another_connections_write_is_seen_in_the_next_transaction(
     database: NodeDatabase, other_connection: NodeDatabase
 ) -> None:
     kept = RevisionCache[int](database)
@@ -123,7 +123,7 @@ def test_what_others_write_is_seen_in_the_next_transaction(
         assert count_rows(database) == 1
 
 
-def test_what_was_read_of_writes_that_are_taken_back_is_forgotten(database: NodeDatabase) -> None:
+def test_a_rollback_discards_cached_reads_of_its_writes(database: NodeDatabase) -> None:
 
     def write_in_vain() -> None:
         with database.transaction():

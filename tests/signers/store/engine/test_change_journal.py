@@ -6,7 +6,7 @@ from signers.store.engine.change_journal import ChangeJournal
 from signers.workflow.node import open_store
 
 
-def test_a_journal_has_the_latest_changes_and_says_when_it_lacks_a_revision(tmp_path):
+def test_the_journal_returns_changes_since_a_revision_or_none_if_it_lacks_that_revision(tmp_path):
     with closing(open_store(tmp_path / "node")) as store, closing(open_store(tmp_path / "node")) as other:
         reader, writer = (ChangeJournal(each.database, "table") for each in (store, other))
         assert (reader.revision(), reader.keys_since("")) == ("", None)

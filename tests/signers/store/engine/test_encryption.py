@@ -1,5 +1,5 @@
 """Tests of encryption at rest: decryption needs the right secret, the original location and intact data, and
-an error code says which failed (N15).
+an error code says which failed.
 """
 
 import os
@@ -29,7 +29,7 @@ def data_key() -> DataKey:
     return DataKey(bytes(range(32)))
 
 
-def test_what_is_sealed_opens_again(data_key: DataKey) -> None:
+def test_a_sealed_record_opens_to_its_plaintext(data_key: DataKey) -> None:
     assert data_key.open(PLACE, data_key.seal(PLACE, b"secret")) == b"secret"
 
 
@@ -49,13 +49,15 @@ def test_equal_plaintexts_are_sealed_differently(data_key: DataKey) -> None:
         ("session_id", "session-2"),
     ],
 )
-def test_n15_a_record_copied_elsewhere_says_so(data_key: DataKey, part: str, value: object) -> None:
+def test_a_record_opened_in_another_context_fails_with_the_differing_field(
+    data_key: DataKey, part: str, value: object
+) -> None:
     record = data_key.seal(PLACE, b"secret")
     elsewhere = replace(PLACE, **{part: value})  # type: ignore[arg-type]
     assert refusal_code(NodeError, data_key.open, elsewhere, record) == f"sealed_for_another_{part}"
 
 
-def test_n15_a_header_rewritten_to_fit_does_not_authenticate(data_key: DataKey) -> None:
+def test_a_header_rewritten_to_fit_does_not_authenticate(data_key: DataKey) -> None:
     record = data_key.seal(PLACE, b"secret")
     elsewhere = replace(PLACE, vault_id="vault-2")
     forged = record.replace(b"vault-1", b"vault-2")
@@ -63,7 +65,7 @@ def test_n15_a_header_rewritten_to_fit_does_not_authenticate(data_key: DataKey) 
     assert refusal_code(NodeError, data_key.open, elsewhere, forged) == "sealed_corrupt"
 
 
-def test_n15_every_flipped_byte_is_noticed(data_key: DataKey) -> None:
+def test_every_flipped_byte_is_noticed(data_key: DataKey) -> None:
     record = data_key.seal(PLACE, b"secret")
     for at in range(len(record)):
         damaged = record[:at] + bytes([record[at] ^ 1]) + record[at + 1 :]
@@ -71,13 +73,13 @@ def test_n15_every_flipped_byte_is_noticed(data_key: DataKey) -> None:
             data_key.open(PLACE, damaged)
 
 
-def test_n15_truncated_and_extended_records_are_malformed(data_key: DataKey) -> None:
+def test_truncated_and_extended_records_are_malformed(data_key: DataKey) -> None:
     record = data_key.seal(PLACE, b"secret")
     for damaged in (b"", record[:-1], record + b"\0", os.urandom(64)):
         assert refusal_code(NodeError, data_key.open, PLACE, damaged) == "sealed_malformed"
 
 
-def test_n15_the_wrong_password_has_a_code_of_its_own() -> None:
+def test_the_wrong_password_has_a_code_of_its_own() -> None:
     keyring = Keyring.create(SECRET, cost=CHEAP)
     assert (
         refusal_code(NodeError, keyring.unlock, UnlockSecret("password", b"another password"))
@@ -86,12 +88,12 @@ def test_n15_the_wrong_password_has_a_code_of_its_own() -> None:
     assert refusal_code(NodeError, keyring.unlock, UnlockSecret("key-file", b"k" * 32)) == "wrong_secret_kind"
 
 
-def test_n15_the_wrong_key_file_has_a_code_of_its_own() -> None:
+def test_the_wrong_key_file_has_a_code_of_its_own() -> None:
     keyring = Keyring.create(UnlockSecret("key-file", b"a" * 32))
     assert refusal_code(NodeError, keyring.unlock, UnlockSecret("key-file", b"b" * 32)) == "wrong_key_file"
 
 
-def test_n15_a_damaged_keyring_is_not_called_a_wrong_password() -> None:
+def test_a_damaged_keyring_is_reported_as_corrupt_and_not_as_a_wrong_password() -> None:
     keyring = Keyring.create(SECRET, cost=CHEAP)
     damaged = replace(keyring, sealed_key=keyring.sealed_key[:-1] + bytes([keyring.sealed_key[-1] ^ 1]))
     assert refusal_code(NodeError, damaged.unlock, SECRET) == "keyring_corrupt"
@@ -132,7 +134,7 @@ def test_an_existing_key_file_is_never_overwritten(tmp_path: Path) -> None:
     assert encryption.make_key_file(tmp_path / "key") == first
 
 
-def test_changing_the_password_keeps_everything(world: World) -> None:
+def test_changing_the_unlock_secret_keeps_the_node_identity(world: World) -> None:
     store = world.store("a")
     new = UnlockSecret("key-file", b"n" * 32)
     store.save_keyring(store.keyring().reseal(SECRET, new))
@@ -161,11 +163,11 @@ def copy_share(world: World, **changes: str) -> str:
 @pytest.mark.many
 @pytest.mark.slow
 @pytest.mark.parametrize("column", ["vault_id", "group_id", "domain", "session_id"])
-def test_n15_a_share_moved_in_the_database_does_not_open(world: World, column: str) -> None:
+def test_a_share_moved_in_the_database_does_not_open(world: World, column: str) -> None:
     assert copy_share(world, **{column: "moved"}) == f"sealed_for_another_{column}"
 
 
-def test_n15_a_share_copied_to_another_node_does_not_open(world: World) -> None:
+def test_a_share_copied_to_another_node_does_not_open(world: World) -> None:
     world.keygen()
     stolen = world.store("b").shares.final()[0]
     thief = world.nodes["a"]
@@ -182,7 +184,7 @@ def test_n15_a_share_copied_to_another_node_does_not_open(world: World) -> None:
 
 
 @pytest.mark.slow
-def test_n15_a_certificate_of_another_key_is_noticed(make_world: object) -> None:
+def test_a_certificate_of_another_key_is_noticed(make_world: object) -> None:
     first, second = make_world("a", "b"), make_world("a", "b")  # type: ignore[operator]
     first.keygen()
     second.keygen()

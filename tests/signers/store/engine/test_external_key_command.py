@@ -37,13 +37,13 @@ def key_program(tmp_path: Path) -> str:
     return shlex.quote(str(path))
 
 
-def test_a_program_gives_the_key(key_program: str) -> None:
+def test_the_output_of_a_key_command_is_used_as_the_key(key_program: str) -> None:
     assert run_key_command(key_program).value.hex() == KEY
     assert run_key_command(script(f"printf {KEY} | cat")).value.hex() == KEY
     assert KEY not in repr(run_key_command(key_program))
 
 
-def test_nothing_is_expanded(tmp_path: Path) -> None:
+def test_key_command_arguments_get_no_shell_expansion(tmp_path: Path) -> None:
     """No shell: what an argument says is what the program gets."""
     seen = tmp_path / "seen"
     command_failure(
@@ -75,7 +75,9 @@ def test_nothing_is_expanded(tmp_path: Path) -> None:
         ("cat /dev/zero", "bad_key", "printed too much output"),
     ],
 )
-def test_each_fault_is_told_and_quotes_no_key(command: str, code: str, says: str) -> None:
+def test_each_key_command_failure_is_explained_without_quoting_the_key(
+    command: str, code: str, says: str
+) -> None:
     found, message = command_failure(command)
     assert found == code
     assert says in message
@@ -83,7 +85,7 @@ def test_each_fault_is_told_and_quotes_no_key(command: str, code: str, says: str
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["sleep 60 & wait", "cat /dev/zero >&2", "exec >&- 2>&-; sleep 60"])
-def test_a_program_that_does_not_end_is_ended(
+def test_a_key_command_that_hangs_is_killed_with_its_children(
     monkeypatch: pytest.MonkeyPatch, command: str, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(external_key_command, "TIMEOUT_S", 0.5)
@@ -103,7 +105,7 @@ def run(folder: Path, *arguments: str) -> Result:
 
 
 @pytest.mark.slow
-def test_every_way_to_a_node_takes_the_key_of_a_program(tmp_path: Path, key_program: str) -> None:
+def test_init_unlock_and_change_password_accept_a_key_command(tmp_path: Path, key_program: str) -> None:
     folder = tmp_path / "node"
     assert run(folder, "--key-command", key_program, "init").exit_code == 0
     assert [path.name for path in tmp_path.glob("*.key")] == []
@@ -122,6 +124,6 @@ def test_every_way_to_a_node_takes_the_key_of_a_program(tmp_path: Path, key_prog
 
 
 @pytest.mark.slow
-def test_init_with_a_program_that_fails_makes_no_node(tmp_path: Path) -> None:
+def test_init_creates_no_node_if_the_key_command_fails(tmp_path: Path) -> None:
     assert "key_command_failed" in run(tmp_path / "node", "--key-command", "false", "init").output
     assert "not_initialised" in run(tmp_path / "node", "info").output

@@ -40,7 +40,7 @@ def made_by_0_1_0(data: bytes) -> Keyring:
 
 
 @pytest.mark.parametrize("text", OTHERWISE)
-def test_however_it_is_typed_it_is_one_password(tmp_path: Path, text: str) -> None:
+def test_equivalent_spellings_of_a_password_normalize_to_the_same_value(tmp_path: Path, text: str) -> None:
     assert parse_password(text).value == parse_password(TYPED).value == TYPED.encode()
     for encoding in ("utf-8", "utf-8-sig"):
         path = write_password_file(tmp_path, f"{text}\r\nand a note\r\n".encode(encoding))
@@ -48,7 +48,7 @@ def test_however_it_is_typed_it_is_one_password(tmp_path: Path, text: str) -> No
 
 
 @pytest.mark.parametrize("encoding", ["latin-1", "cp1252", "utf-16"])
-def test_nothing_new_is_sealed_with_a_file_that_nobody_can_type(tmp_path: Path, encoding: str) -> None:
+def test_a_new_password_file_that_is_not_utf8_is_refused(tmp_path: Path, encoding: str) -> None:
     path = write_password_file(tmp_path, f"{TYPED}\n".encode(encoding))
     with pytest.raises(NodeError, match="UTF-16" if encoding == "utf-16" else "not valid UTF-8") as caught:
         read_password_file(path, new=True)
@@ -69,7 +69,7 @@ def test_nothing_new_is_sealed_with_a_file_that_nobody_can_type(tmp_path: Path, 
         ("очень длинный пароль", "cp1251"),
     ],
 )
-def test_what_0_1_0_sealed_opens_by_the_same_file_and_by_hand(
+def test_a_keyring_of_release_0_1_0_opens_with_its_password_file_or_the_typed_password(
     tmp_path: Path, text: str, encoding: str
 ) -> None:
     data = f"{text}\r\n".encode(encoding)
@@ -80,20 +80,20 @@ def test_what_0_1_0_sealed_opens_by_the_same_file_and_by_hand(
         keyring.unlock(parse_password("another password"))
 
 
-def test_spaces_around_do_not_make_a_password_long() -> None:
+def test_surrounding_spaces_do_not_count_towards_the_minimum_password_length() -> None:
     for text in (" " * 12, " eleven char"):
         with pytest.raises(NodeError, match="12 characters"):
             parse_password(text, new=True)
         assert parse_password(text).kind == PASSWORD
 
 
-def test_a_terminal_that_writes_no_utf_8_is_named() -> None:
+def test_the_error_for_a_typed_password_that_is_not_utf8_mentions_the_terminal() -> None:
     with pytest.raises(NodeError, match="terminal"):
         parse_password("Gr\udcfcn-Wald-2026!")
 
 
 @pytest.mark.parametrize("text", [TYPED, *OTHERWISE, "ascii only", "пароль", "\udcfc"])
-def test_the_recovery_program_takes_passwords_as_nodes_do(text: str) -> None:
+def test_the_recovery_program_normalizes_passwords_as_nodes_do(text: str) -> None:
     try:
         forms: object = password_forms(text, of_files=True)
     except UserInputError:
@@ -111,6 +111,8 @@ def test_the_recovery_program_takes_passwords_as_nodes_do(text: str) -> None:
         ("alice-crlf.quorate", "passwords-utf8-bom.txt"),
     ],
 )
-def test_backups_that_people_really_have(backup: str, password: str, tmp_path: Path) -> None:
+def test_sample_backups_with_legacy_encodings_or_line_endings_decrypt(
+    backup: str, password: str, tmp_path: Path
+) -> None:
     private_copy = write_password_file(tmp_path, require(f"inputs/{password}").read_bytes())
     assert decrypt_backup(require(f"inputs/{backup}"), read_password_file(private_copy))

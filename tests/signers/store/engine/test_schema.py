@@ -56,7 +56,7 @@ def applied_steps(database: NodeDatabase) -> list[int]:
     return [number for (number,) in database.rows("SELECT number FROM schema_steps ORDER BY number")]
 
 
-def test_a_store_without_steps_keeps_what_it_has(database: NodeDatabase) -> None:
+def test_migrating_a_store_without_recorded_steps_keeps_its_data(database: NodeDatabase) -> None:
     """0.1.0 wrote none down, and made the tables of each program when that first ran."""
     for statement in STEPS[0].statements[:5]:
         database.execute(statement)
@@ -67,7 +67,7 @@ def test_a_store_without_steps_keeps_what_it_has(database: NodeDatabase) -> None
     assert database.rows("SELECT * FROM api_uses") == []
 
 
-def test_r35_payments_larger_than_any_number_of_a_database_are_kept(database: NodeDatabase) -> None:
+def test_r35_amounts_beyond_the_databases_integer_range_are_stored_exactly(database: NodeDatabase) -> None:
     migrate(database)
     payments, now = SpendingLog(database), 10 * DAY_MS
     huge = SignedPayment(now, frozenset("ab"), ((Asset("chain 1", decimals=18), 2**255),))
@@ -92,7 +92,7 @@ def test_r35_signed_requests_expire_and_the_first_binding_stays(database: NodeDa
     assert (kept.get("d"), kept.binding(first)) == (None, ExternalIdBinding("paid", "1"))
 
 
-def test_r5_introductions_outlive_their_request_only_where_the_node_had_a_part_in_it(
+def test_r5_introductions_are_kept_only_while_their_request_is_stored(
     database: NodeDatabase,
 ) -> None:
     migrate(database)
@@ -122,7 +122,7 @@ def test_r5_introductions_outlive_their_request_only_where_the_node_had_a_part_i
     assert kept.introducers_by_node() == {}
 
 
-def test_what_waits_for_delivery_is_marked_where_the_released_version_looks(database: NodeDatabase) -> None:
+def test_delivery_is_recorded_in_the_columns_that_the_released_version_reads(database: NodeDatabase) -> None:
     """So it is delivered by whichever of the two runs next."""
     migrate(database, STEPS[:1])
     for row in (
@@ -151,7 +151,7 @@ def test_what_waits_for_delivery_is_marked_where_the_released_version_looks(data
     assert [each.kind for each in unsent.of_kinds(kinds)] == [REFUSAL, DECISION]
 
 
-def test_a_step_that_breaks_off_is_taken_again_as_a_whole(database: NodeDatabase) -> None:
+def test_a_failed_migration_step_is_rolled_back_and_can_be_repeated(database: NodeDatabase) -> None:
     broken = SchemaStep("0.9.0", (*CHANGING.statements, "INSERT INTO missing VALUES (1)"), False)
     with pytest.raises(Exception, match="missing"):
         migrate(database, (FIRST, ADDING, broken))
@@ -162,7 +162,7 @@ def test_a_step_that_breaks_off_is_taken_again_as_a_whole(database: NodeDatabase
     assert database.rows("SELECT title FROM things") == [("kept",)]
 
 
-def test_processes_that_start_together_take_each_step_once(
+def test_concurrent_migrations_apply_each_step_once(
     connect: Callable[[], NodeDatabase], database: NodeDatabase
 ) -> None:
     together = Barrier(4)
@@ -177,7 +177,7 @@ def test_processes_that_start_together_take_each_step_once(
     assert database.rows("SELECT title FROM things") == [("kept",)]
 
 
-def test_older_software_leaves_a_changed_store_alone(database: NodeDatabase) -> None:
+def test_older_software_refuses_a_store_with_an_incompatible_migration(database: NodeDatabase) -> None:
     migrate(database, (FIRST, ADDING, CHANGING))
     with pytest.raises(NodeError, match=r"by Quorate 0\.9\.0, .*: install 0\.9\.0 or later") as refused:
         migrate(database, (FIRST,))
@@ -185,14 +185,14 @@ def test_older_software_leaves_a_changed_store_alone(database: NodeDatabase) -> 
     assert applied_steps(database) == [1, 2, 3]
 
 
-def test_older_software_goes_on_where_steps_only_added(database: NodeDatabase) -> None:
+def test_older_software_accepts_a_store_with_only_additive_migrations(database: NodeDatabase) -> None:
     migrate(database, (FIRST, ADDING))
     migrate(database, (FIRST,))
     migrate(database, (FIRST, ADDING, CHANGING))
     assert applied_steps(database) == [1, 2, 3]
 
 
-def test_the_command_line_says_what_to_install(tmp_path: Path) -> None:
+def test_the_error_for_a_too_new_store_names_the_version_that_upgraded_it(tmp_path: Path) -> None:
     folder = tmp_path / "n1"
     assert run(folder, "init").exit_code == 0
     database = open_database(folder)

@@ -1,6 +1,4 @@
-"""Tests of a full or failing disk while a share is written: nothing is confirmed and nothing is lost
-(N14).
-"""
+"""Tests of a full or failing disk while a share is written: nothing is confirmed and nothing is lost."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -45,7 +43,7 @@ def free_the_disk(world: World, name: str) -> None:
     world.store(name).database.rows("PRAGMA max_page_count = 1000000")
 
 
-def test_n14_a_full_disk_at_the_share_write(world: World) -> None:
+def test_a_full_disk_at_the_share_write_fails_the_attempt_and_allows_a_retry(world: World) -> None:
     request = approved_refresh(world)
     sync_until_round(world, "a", 1)
     for _ in range(2):
@@ -89,7 +87,7 @@ class FailingDisk:
                 raise NodeError("storage_failed", "disk I/O error")
 
 
-def test_n14_an_io_error_at_the_share_write_fails_the_ceremony_cleanly(world: World) -> None:
+def test_an_io_error_at_the_share_write_fails_the_ceremony_cleanly(world: World) -> None:
     request = approved_refresh(world)
     disk = FailingDisk(world.store("a").database)
     world.store("a").database = disk
@@ -108,7 +106,7 @@ def test_n14_an_io_error_at_the_share_write_fails_the_ceremony_cleanly(world: Wo
 
 
 @pytest.mark.parametrize("state", [ACTIVATED, FINAL])
-def test_n14_a_disk_that_fails_later_is_tried_again(world: World, state: str) -> None:
+def test_a_disk_that_fails_later_is_tried_again(world: World, state: str) -> None:
     """What the node is bound by is on disk: it neither abandons the set nor says what it has not stored."""
     request = approved_refresh(world)
     disk = FailingDisk(world.store("a").database, state)

@@ -1,4 +1,4 @@
-"""Tests of the node's audit log monitor: it detects a truncated, forked or rolled-back log (D07)."""
+"""Tests of the node's audit log monitor: it detects a truncated, forked or rolled-back log."""
 
 from dataclasses import replace
 from hashlib import sha256
@@ -99,7 +99,7 @@ def test_a_longer_log_is_countersigned(world: World) -> None:
         (make_checkpoint(5, 9, key=SigningKey(bytes([1]) * 32)), OTHER_KEY),
     ],
 )
-def test_d07_a_changed_log_is_reported_once(world: World, bad: ShownCheckpoint, verdict: str) -> None:
+def test_a_changed_log_is_reported_once(world: World, bad: ShownCheckpoint, verdict: str) -> None:
     sync_checkpoint(world, make_checkpoint(0, 5))
     told = sync_checkpoint(world, bad)
     assert told["seen"] == 5
@@ -115,7 +115,7 @@ def test_d07_a_changed_log_is_reported_once(world: World, bad: ShownCheckpoint, 
     assert sync_checkpoint(world, make_checkpoint(5, 7))["seen"] == 7
 
 
-def test_d07_the_operator_reads_and_forgets(world: World) -> None:
+def test_the_audit_commands_show_the_checkpoint_and_alarms_and_can_forget_them(world: World) -> None:
     sync_checkpoint(world, make_checkpoint(0, 5))
     state = ("--state", str(world.state("alice")))
     printed = CliRunner().invoke(main, [*state, "audit", "show"])
@@ -129,7 +129,7 @@ def test_d07_the_operator_reads_and_forgets(world: World) -> None:
     assert CliRunner().invoke(main, [*state, "audit", "alarms"]).stdout == ""
 
 
-def test_a_node_keeps_a_bounded_number(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_keeps_only_the_newest_audit_statements(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("signers.store.tables.audit_watch.MAX_KEPT", 3)
     for last in range(1, 8):
         sync_checkpoint(world, make_checkpoint(last - 1, last))
@@ -138,7 +138,7 @@ def test_a_node_keeps_a_bounded_number(world: World, monkeypatch: pytest.MonkeyP
     assert MAX_KEPT > 3
 
 
-def test_nothing_is_kept_twice(world: World) -> None:
+def test_the_same_checkpoint_is_witnessed_only_once(world: World) -> None:
     words = world.store("alice").audit_statements
     sign = world.nodes["alice"].identity.sign
     assert witness_checkpoint(words, make_checkpoint(0, 5), node_id="n", sign=sign, time=1) is not None
@@ -146,7 +146,7 @@ def test_nothing_is_kept_twice(world: World) -> None:
 
 
 @pytest.mark.parametrize("field", ["sequence", "row_hash", "time", "key", "signature"])
-def test_d07_an_altered_checkpoint_is_no_checkpoint(field: str) -> None:
+def test_an_altered_checkpoint_is_refused(field: str) -> None:
     value = make_checkpoint(0, 5).checkpoint.to_json()
     value[field] = value[field] + 1 if isinstance(value[field], int) else "ab" * (len(value[field]) // 2)
     with pytest.raises(WireError):

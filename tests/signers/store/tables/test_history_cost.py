@@ -48,7 +48,7 @@ def add_closed_requests(store: NodeStore) -> None:
 
 
 @pytest.mark.paired
-def test_a_payment_costs_no_more_after_thousands(keyed: World) -> None:
+def test_database_work_for_a_payment_does_not_grow_with_the_request_history(keyed: World) -> None:
     for name in "ab":
         (keyed.state(name) / "policy.toml").write_text(DAILY)
     steps: list[None] = []
@@ -76,14 +76,14 @@ def test_a_payment_costs_no_more_after_thousands(keyed: World) -> None:
     assert len(steps) < PAST
 
 
-def test_r35_nothing_is_written_down_of_what_pays_nothing(keyed: World) -> None:
+def test_r35_signing_a_text_records_no_payment(keyed: World) -> None:
     sign(keyed, request := keyed.ask.sign(TEXT), "a", "b")
     assert request.state == SUCCEEDED
     assert keyed.store("a").database.rows("SELECT * FROM payments") == []
 
 
 @pytest.mark.parametrize("way", ["saved", "saved_by_another", "open_again", "refuse", "enter_attempt"])
-def test_n06_all_text_of_open_requests_counts_though_it_is_not_read_each_time(world: World, way: str) -> None:
+def test_every_way_of_opening_a_request_counts_towards_the_size_limit(world: World, way: str) -> None:
     requests, most = world.store("a").requests, MAX_OPEN_REQUESTS
     requests.save(replace(RECORD, digest="over", state="Failed"))
     assert requests.is_below_limits(most, 100)

@@ -56,7 +56,7 @@ def test_r26_no_reachable_state_loses_the_key_or_makes_two_sets_final(
     assert len(model.seen) > at_least
 
 
-def test_the_search_reaches_what_it_is_about() -> None:
+def test_the_model_search_reaches_final_erased_and_retried_states() -> None:
     model = one_liar()
     assert model.search() is None
     seen = model.seen
@@ -115,7 +115,7 @@ def _activates_whatever_it_prepared(held: Any, session_id: str) -> bool:
         (all_honest, "is_void", _needs_no_statement, "a holder refuses a certificate"),
     ],
 )
-def test_a_weakened_rule_is_found(
+def test_the_model_search_finds_a_violation_if_a_rule_is_weakened(
     monkeypatch: pytest.MonkeyPatch, make: Callable[[], Model], rule: str, weakened: Any, promise: str
 ) -> None:
     monkeypatch.setattr(share_set_rules, rule, weakened)

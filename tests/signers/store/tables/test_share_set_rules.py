@@ -51,7 +51,9 @@ def test_a_set_conflicts_with_those_of_its_group_that_are_not_older() -> None:
         (ERASED, False, False),
     ],
 )
-def test_when_another_ceremony_for_the_same_epoch_may_start(state: str, again: bool, first: bool) -> None:
+def test_a_final_or_erased_set_blocks_a_start_for_its_epoch_and_an_activated_one_blocks_a_keygen(
+    state: str, again: bool, first: bool
+) -> None:
     """first: a KeyGen, whose activated set nothing makes void."""
     sets = [held_set("twin", state)]
     assert share_set_rules.may_start(sets, "main", 2, fresh=False) is again
@@ -59,7 +61,7 @@ def test_when_another_ceremony_for_the_same_epoch_may_start(state: str, again: b
     assert share_set_rules.may_start(sets, "main", 3, fresh=True), "an older set is in nobody's way"
 
 
-def test_a_set_is_void_once_its_holders_gave_it_up_or_join_the_next() -> None:
+def test_a_set_is_void_once_abandoned_and_every_holder_has_abandoned_it_or_joined_the_next() -> None:
     made = CeremonyRoster(participants=frozenset("abc"), holders=frozenset("ab"))
     assert share_set_rules.is_void(made, joining="b", abandoned_by="a")
     assert share_set_rules.is_void(made, joining="ab", abandoned_by="c")
@@ -68,7 +70,7 @@ def test_a_set_is_void_once_its_holders_gave_it_up_or_join_the_next() -> None:
     assert not share_set_rules.is_void(made, joining="", abandoned_by="a"), "b may finish it"
 
 
-def test_when_a_share_may_be_prepared() -> None:
+def test_a_share_may_be_prepared_only_if_every_conflicting_set_is_activated_and_void() -> None:
     assert share_set_rules.may_prepare([], "main", 2, void=())
     activated = [held_set("twin", ACTIVATED)]
     assert share_set_rules.may_prepare(activated, "main", 2, void={"twin"})
@@ -77,14 +79,14 @@ def test_when_a_share_may_be_prepared() -> None:
         assert not share_set_rules.may_prepare([held_set("twin", state)], "main", 2, void={"twin"})
 
 
-def test_when_a_set_may_be_activated() -> None:
+def test_a_set_may_be_activated_only_if_it_is_prepared_and_no_conflicting_set_is_final() -> None:
     assert share_set_rules.may_activate([held_set("mine", PREPARED), held_set("old", FINAL, 1)], "mine")
     assert not share_set_rules.may_activate([held_set("other", PREPARED)], "mine")
     assert not share_set_rules.may_activate([held_set("mine", ABANDONED)], "mine")
     assert not share_set_rules.may_activate([held_set("mine", PREPARED), held_set("twin", FINAL)], "mine")
 
 
-def test_when_a_certificate_may_be_adopted() -> None:
+def test_a_certificate_is_adopted_only_for_a_pending_set_with_no_final_or_later_activated_rival() -> None:
     for state in (PREPARED, ACTIVATED):
         mine = held_set("mine", state)
         assert share_set_rules.may_adopt([mine], "mine")
@@ -108,7 +110,7 @@ def test_a_group_signs_with_its_latest_final_set() -> None:
     assert share_set_rules.newest(sets[2:], "main") is None
 
 
-def test_what_a_new_set_makes_worthless() -> None:
+def test_a_new_set_erases_only_retired_sets_and_unfinished_attempts() -> None:
     """Shares that anything else takes away are lost for good."""
     sets = [
         held_set("old", FINAL, 1),

@@ -38,7 +38,7 @@ def world(keyed: World) -> World:
     return keyed
 
 
-def test_39_n12_one_node_says_no_after_the_others_confirmed(world: World) -> None:
+def test_an_abort_after_the_others_activated_keeps_the_old_set_and_allows_a_retry(world: World) -> None:
     """Node a is shown a broken message in round 2 and leaves; b and c hold all prepared signatures."""
     request = approved_refresh(world)
     happened = tamper_with_round(
@@ -66,7 +66,7 @@ def test_39_n12_one_node_says_no_after_the_others_confirmed(world: World) -> Non
     assert all(states(world, name) == [ERASED, FINAL] for name in "abc")
 
 
-def test_r26_nobody_goes_on_from_a_set_that_everybody_activated(world: World) -> None:
+def test_r26_a_new_attempt_is_refused_while_a_set_that_all_activated_is_undecided(world: World) -> None:
     request = all_activated(world)
     first = request.ceremony
     second = world.mailbox.attempt(request)
@@ -104,7 +104,7 @@ def test_r26_a_prepared_set_is_abandoned_before_another_attempt(world: World) ->
     assert all(states(world, name)[-1] == FINAL for name in world.names)
 
 
-def test_r26_a_forged_statement_frees_nobody(world: World) -> None:
+def test_r26_a_forged_abandoned_statement_does_not_allow_a_new_attempt(world: World) -> None:
     """Whoever relays a's `abandoned` without a's signature convinces nobody."""
     request = all_activated(world)
     store = world.store("b")
@@ -130,7 +130,9 @@ def _unsigned(world: World, session_id: str) -> str:
 
 
 @pytest.mark.parametrize("round", [2, 3])
-def test_r26_a_bound_session_outlives_the_deadline(world: World, round: int) -> None:
+def test_r26_a_prepared_session_keeps_waiting_past_the_deadline_and_can_finish(
+    world: World, round: int
+) -> None:
     request = approved_refresh(world)
     withhold(world, round, "a")
     sync_until_round(world, "a", round)
@@ -148,7 +150,9 @@ def test_r26_a_bound_session_outlives_the_deadline(world: World, round: int) -> 
 
 
 @pytest.mark.parametrize("round", [2, 3])
-def test_r26_a_bound_session_outlives_a_restart_and_a_peers_abort(world: World, round: int) -> None:
+def test_r26_a_prepared_session_finishes_despite_a_restart_and_a_reported_failure(
+    world: World, round: int
+) -> None:
     request = approved_refresh(world)
     withhold(world, round, "a")
     sync_until_round(world, "a", round)
@@ -186,7 +190,7 @@ def test_r13_rejecting_before_activated_abandons_the_set(world: World) -> None:
     assert [each.node_id for each in world.mailbox.statements] == [world.node_id("a")]
 
 
-def test_r13_rejecting_after_activated_comes_too_late(world: World) -> None:
+def test_r13_a_rejection_after_activated_does_not_stop_the_set_from_becoming_final(world: World) -> None:
     """Its signature may be with the others already: the node cannot say that the set will never be."""
     request = all_activated(world)
     record = world.store("a").requests.get(request.digest)
@@ -214,7 +218,7 @@ def test_r26_an_activated_key_gen_is_never_tried_again(make_world: Callable[...,
     assert all(states(world, name, epoch=1) == [ACTIVATED] for name in world.names)
 
 
-def test_n11_a_reshare_that_would_change_the_key_ends_and_the_old_shares_stay(world: World) -> None:
+def test_a_reshare_that_would_change_the_key_ends_and_the_old_shares_stay(world: World) -> None:
     """A dealer deals something else than its share: it cannot open what it committed to."""
     request = approved_refresh(world)
     keys = world.nodes["a"].keys()
@@ -235,7 +239,7 @@ def test_n11_a_reshare_that_would_change_the_key_ends_and_the_old_shares_stay(wo
     assert world.nodes["a"].keys() == keys
 
 
-def test_n22_one_ceremony_at_a_time_for_a_vault(keyed: World) -> None:
+def test_a_second_ceremony_of_a_vault_is_refused_as_busy(keyed: World) -> None:
     first, second = keyed.ask.refresh(), keyed.ask.refresh()
     keyed.approve(first)
     keyed.approve(second)
@@ -251,7 +255,7 @@ def test_n22_one_ceremony_at_a_time_for_a_vault(keyed: World) -> None:
     assert keyed.epochs() == {"a": 2, "b": 2, "c": 2}
 
 
-def test_n22_ceremonies_of_two_vaults_run_side_by_side(make_world: Callable[..., World]) -> None:
+def test_ceremonies_of_two_vaults_run_side_by_side(make_world: Callable[..., World]) -> None:
     world = make_world()
     manifests = [
         world.manifest(),
@@ -304,7 +308,9 @@ def undecided_group(world: World, round: int) -> None:
     assert session_states(world, "a") == session_states(world, "b") == ["waiting"]
 
 
-def test_r26_whoever_only_deals_is_bound_by_its_activated_too(make_world: Callable[..., World]) -> None:
+def test_r26_a_pure_dealer_that_activated_an_undecided_set_refuses_to_deal_another(
+    make_world: Callable[..., World],
+) -> None:
     """The coordinator hides how the shares for x and y came out, and asks the same dealers for another set of
     the same group, for z and w, who are bound by nothing."""
     world = make_world(*"abxyzw")
@@ -316,7 +322,9 @@ def test_r26_whoever_only_deals_is_bound_by_its_activated_too(make_world: Callab
     assert world.epochs("signing-1") == {}
 
 
-def test_r26_whoever_only_deals_is_free_when_the_set_is_abandoned(make_world: Callable[..., World]) -> None:
+def test_r26_a_pure_dealer_deals_again_once_the_earlier_set_is_abandoned(
+    make_world: Callable[..., World],
+) -> None:
     """As before, but x and y never activated: they join the second set, and show that they gave the first
     one up."""
     world = make_world(*"abxy")
