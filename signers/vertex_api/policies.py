@@ -10,12 +10,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from signers.store.engine.database import NodeDatabase
+from signers.store.engine.rows import Table
 from signers.vertex_api.errors import VertexError
 from signers.vertex_api.rule_server_client import RuleServerClient
 from signers.vertex_api.rules import EXTERNAL, KeyUse, RateRuleCounter, enforce_built_in_rule
 
 
-class VertexPolicyStore:
+class VertexPolicyStore(Table):
     """The rules and policies in the node's database, and the users and keys that they are attached to.
 
     Methods raise VertexError rule_not_found or policy_not_found for an unknown id, and unique_violation for a
@@ -23,7 +24,8 @@ class VertexPolicyStore:
     """
 
     def __init__(self, database: NodeDatabase, rule_client: RuleServerClient) -> None:
-        self._database, self._rule_client = database, rule_client
+        super().__init__(database)
+        self._rule_client = rule_client
         self._rate_counter = RateRuleCounter(database)
 
     def enforce(self, user_id: str, use: KeyUse) -> None:
@@ -45,7 +47,7 @@ class VertexPolicyStore:
 
     def list_rules(self) -> dict[str, dict[str, Any]]:
         """Return all rules by id."""
-        rows = self._database.rows("SELECT rule_id, rule FROM api_rules ORDER BY name")
+        rows = self._rows("SELECT rule_id, rule FROM api_rules ORDER BY name")
         return {rule_id: json.loads(rule) for rule_id, rule in rows}
 
     def delete_rule(self, rule_id: str) -> None:
@@ -56,7 +58,7 @@ class VertexPolicyStore:
                 raise VertexError(
                     "rule_in_use", "The rule belongs to a policy. Remove it from the policy first."
                 )
-            self._database.execute("DELETE FROM api_rules WHERE rule_id = ?", (rule_id,))
+            self._execute("DELETE FROM api_rules WHERE rule_id = ?", rule_id)
 
     def create_policy(self, name: str, rule_ids: tuple[str, ...]) -> str:
         """Store a policy with these rules, and return its id."""
@@ -68,7 +70,7 @@ class VertexPolicyStore:
 
     def list_policies(self) -> dict[str, dict[str, Any]]:
         """Return the name and the rule ids of each policy, by policy id."""
-        rows = self._database.rows("SELECT policy_id, name FROM api_policies ORDER BY name")
+        rows = self._rows("SELECT policy_id, name FROM api_policies ORDER BY name")
         return {
             policy_id: {"name": name, "rules": list(self.policy_rules(policy_id))} for policy_id, name in rows
         }
@@ -77,20 +79,20 @@ class VertexPolicyStore:
         """Return the rules of a policy by id."""
         sql = """SELECT api_rules.rule_id, rule FROM api_policy_rules JOIN api_rules
             ON api_rules.rule_id = api_policy_rules.rule_id WHERE policy_id = ? ORDER BY name"""
-        return {rule_id: json.loads(rule) for rule_id, rule in self._database.rows(sql, (policy_id,))}
+        return {rule_id: json.loads(rule) for rule_id, rule in self._rows(sql, policy_id)}
 
     def add_to_policy(self, policy_id: str, rule_id: str) -> None:
         self._require_policy(policy_id)
         self._require_rule(rule_id)
         sql = "INSERT INTO api_policy_rules VALUES (?, ?) ON CONFLICT DO NOTHING"
-        self._database.execute(sql, (policy_id, rule_id))
+        self._execute(sql, policy_id, rule_id)
 
     def remove_from_policy(self, policy_id: str, rule_id: str) -> None:
         """Remove a rule from a policy. Raises VertexError rule_not_in_policy."""
         self._require_policy(policy_id)
         self._require_rule(rule_id)
         sql = "DELETE FROM api_policy_rules WHERE policy_id = ? AND rule_id = ?"
-        if not self._database.execute(sql, (policy_id, rule_id)):
+        if not self._execute(sql, policy_id, rule_id):
             raise VertexError("rule_not_in_policy", "The policy does not contain this rule.")
 
     def delete_policy(self, policy_id: str) -> None:
@@ -105,8 +107,8 @@ class VertexPolicyStore:
                 raise VertexError(
                     "policy_in_use_by_users", "The policy is a user's default policy. Detach it first."
                 )
-            self._database.execute("DELETE FROM api_policy_rules WHERE policy_id = ?", (policy_id,))
-            self._database.execute("DELETE FROM api_policies WHERE policy_id = ?", (policy_id,))
+            self._execute("DELETE FROM api_policy_rules WHERE policy_id = ?", policy_id)
+            self._execute("DELETE FROM api_policies WHERE policy_id = ?", policy_id)
 
     def _require_policy(self, policy_id: str) -> None:
         if not self._exists("api_policies", "policy_id", policy_id):
@@ -116,22 +118,22 @@ class VertexPolicyStore:
         """Set a user's default policy. An empty `policy_id` detaches the policy."""
         if policy_id:
             self._require_policy(policy_id)
-        self._database.execute("UPDATE api_users SET policy_id = ? WHERE user_id = ?", (policy_id, user_id))
+        self._execute("UPDATE api_users SET policy_id = ? WHERE user_id = ?", policy_id, user_id)
 
     def attach_to_key(self, party_id: str, policy_id: str) -> None:
         """Set the policy of the key with this party id. An empty `policy_id` detaches the policy."""
         with self._database.transaction():
-            self._database.execute("DELETE FROM api_key_policies WHERE party_id = ?", (party_id,))
+            self._execute("DELETE FROM api_key_policies WHERE party_id = ?", party_id)
             if policy_id:
                 self._require_policy(policy_id)
-                self._database.execute("INSERT INTO api_key_policies VALUES (?, ?)", (party_id, policy_id))
+                self._execute("INSERT INTO api_key_policies VALUES (?, ?)", party_id, policy_id)
 
     def effective_policy(self, user_id: str, party_id: str) -> tuple[str, str]:
         """Return the id of the policy for a key ("" for none), and its source: "key" or "user_default"."""
-        rows = self._database.rows("SELECT policy_id FROM api_key_policies WHERE party_id = ?", (party_id,))
+        rows = self._rows("SELECT policy_id FROM api_key_policies WHERE party_id = ?", party_id)
         if rows:
             return rows[0][0], "key"
-        rows = self._database.rows("SELECT policy_id FROM api_users WHERE user_id = ?", (user_id,))
+        rows = self._rows("SELECT policy_id FROM api_users WHERE user_id = ?", user_id)
         return (rows[0][0] if rows else ""), "user_default"
 
     def _insert_named(self, table: str, name: str, *values: str) -> str:
@@ -139,7 +141,7 @@ class VertexPolicyStore:
         row_id = secrets.token_hex(16)
         placeholders = ", ".join("?" * (2 + len(values)))
         sql = f"INSERT INTO {table} VALUES ({placeholders}) ON CONFLICT DO NOTHING"  # noqa: S608 - the table is a constant
-        if not self._database.execute(sql, (row_id, name, *values)):
+        if not self._execute(sql, row_id, name, *values):
             raise VertexError("unique_violation", "This name is already in use.")
         return row_id
 
@@ -149,4 +151,4 @@ class VertexPolicyStore:
 
     def _exists(self, table: str, column: str, value: str) -> bool:
         sql = f"SELECT 1 FROM {table} WHERE {column} = ? LIMIT 1"  # noqa: S608 - both names are constants
-        return bool(self._database.rows(sql, (value,)))
+        return bool(self._rows(sql, value))

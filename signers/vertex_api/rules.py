@@ -14,6 +14,7 @@ from typing import Annotated, Any
 from signers.checks.signing_conditions import SigningConditions
 from signers.errors import format_utc
 from signers.store.engine.database import NodeDatabase
+from signers.store.engine.rows import Table
 from signers.vertex_api.errors import VertexError, bad_params
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Codec, integer, integers
@@ -48,14 +49,14 @@ class KeyUse:
     extra_data: bytes = b""
 
 
-class RateRuleCounter:
+class RateRuleCounter(Table):
     """The uses of each key that count against a Rate rule.
 
     A thread lock is enough, because only one process serves a node's API.
     """
 
     def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
+        super().__init__(database)
         self._lock = threading.Lock()
 
     def consume(self, rule_id: str, use: KeyUse, rule: "BuiltInRule") -> int:
@@ -64,12 +65,12 @@ class RateRuleCounter:
         counter_key, since = (rule_id, use.party_id), use.time - window_ms
         where = "WHERE rule_id = ? AND party_id = ? AND time"
         with self._lock, self._database.transaction():
-            self._database.execute(f"DELETE FROM api_uses {where} <= ?", (*counter_key, since))  # noqa: S608
+            self._execute(f"DELETE FROM api_uses {where} <= ?", *counter_key, since)  # noqa: S608
             sql = f"SELECT COUNT(*), MIN(time) FROM api_uses {where} > ?"  # noqa: S608
-            count, oldest = self._database.rows(sql, (*counter_key, since))[0]
+            count, oldest = self._rows(sql, *counter_key, since)[0]
             if int(count) >= rule.limit:
                 return int(oldest) + window_ms
-            self._database.execute("INSERT INTO api_uses VALUES (?, ?, ?)", (*counter_key, use.time))
+            self._execute("INSERT INTO api_uses VALUES (?, ?, ?)", *counter_key, use.time)
         return use.time
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from mpc.encoding import tagged_hash
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.encryption import DataKey
+from signers.store.engine.rows import Table
 from signers.vertex_api.errors import VertexError
 from signers.vertex_api.settings import RIGHTS
 
@@ -33,41 +34,42 @@ class VertexCaller:
             raise VertexError("policy_validation_failed", f"This API key does not have the `{right}` right.")
 
 
-class VertexUserStore:
+class VertexUserStore(Table):
     """The users and API keys in the node's database. Times are Unix milliseconds."""
 
     def __init__(self, database: NodeDatabase, data_key: DataKey) -> None:
-        self._database, self._data_key = database, data_key
+        super().__init__(database)
+        self._data_key = data_key
 
     def create(self, name: str | None, now: int) -> str:
         """Create a user, and return the user's id. Raises VertexError user_name_already_exists."""
         with self._database.transaction():
-            if name is not None and self._database.rows("SELECT 1 FROM api_users WHERE name = ?", (name,)):
+            if name is not None and self._rows("SELECT 1 FROM api_users WHERE name = ?", name):
                 raise VertexError("user_name_already_exists", "Another user already has this name.")
             user_id = secrets.token_hex(16)
-            self._database.execute("INSERT INTO api_users VALUES (?, ?, ?, '')", (user_id, name, now))
+            self._execute("INSERT INTO api_users VALUES (?, ?, ?, '')", user_id, name, now)
         return user_id
 
     def require_user(self, user_id: str) -> None:
         """Raise VertexError user_id_not_exists unless the user exists."""
-        if not self._database.rows("SELECT 1 FROM api_users WHERE user_id = ?", (user_id,)):
+        if not self._rows("SELECT 1 FROM api_users WHERE user_id = ?", user_id):
             raise VertexError("user_id_not_exists", "The user does not exist.")
 
     def list_ids(self) -> list[str]:
         """Return the ids of all users, oldest first."""
-        return [row[0] for row in self._database.rows("SELECT user_id FROM api_users ORDER BY created_at")]
+        return self._column("SELECT user_id FROM api_users ORDER BY created_at")
 
     def delete(self, user_id: str) -> None:
         """Delete a user and the user's API keys."""
         self.require_user(user_id)
         with self._database.transaction():
-            self._database.execute("DELETE FROM api_keys WHERE user_id = ?", (user_id,))
-            self._database.execute("DELETE FROM api_users WHERE user_id = ?", (user_id,))
+            self._execute("DELETE FROM api_keys WHERE user_id = ?", user_id)
+            self._execute("DELETE FROM api_users WHERE user_id = ?", user_id)
 
     def rotate_admin_key(self) -> str:
         """Return a new admin key, and revoke the previous admin key."""
         with self._database.transaction():
-            self._database.execute("DELETE FROM api_keys WHERE user_id = ''")
+            self._execute("DELETE FROM api_keys WHERE user_id = ''")
             return self._insert_api_key("", (), 0)
 
     def create_api_key(self, user_id: str, rights: Collection[str], expires_at: int = 0) -> str:
@@ -79,13 +81,13 @@ class VertexUserStore:
         """Delete an API key. Raises VertexError user_id_not_exists or api_key_not_found."""
         self.require_user(user_id)
         sql = "DELETE FROM api_keys WHERE lookup = ? AND user_id = ?"
-        if not self._database.execute(sql, (_lookup_hash(api_key), user_id)):
+        if not self._execute(sql, _lookup_hash(api_key), user_id):
             raise VertexError("api_key_not_found", "The user does not have this API key.")
 
     def authenticate(self, api_key: str, now: int) -> VertexCaller | None:
         """Return the owner of an API key, or None if the key is unknown, tampered with or expired."""
         sql = "SELECT user_id, rights, expires_at, mac FROM api_keys WHERE lookup = ?"
-        rows = self._database.rows(sql, (_lookup_hash(api_key),))
+        rows = self._rows(sql, _lookup_hash(api_key))
         user_id, rights, expires_at, mac = rows[0] if rows else ("", "", 0, b"")
         # The MAC is computed even without a row, so that timing does not reveal whether a row matched.
         is_valid = hmac.compare_digest(self._mac(api_key, user_id, rights, expires_at), mac)
@@ -97,10 +99,8 @@ class VertexUserStore:
         api_key = secrets.token_urlsafe(32)
         rights_text = " ".join(right for right in RIGHTS if right in rights)
         mac = self._mac(api_key, user_id, rights_text, expires_at)
-        self._database.execute(
-            "INSERT INTO api_keys VALUES (?, ?, ?, ?, ?)",
-            (_lookup_hash(api_key), user_id, rights_text, expires_at, mac),
-        )
+        sql = "INSERT INTO api_keys VALUES (?, ?, ?, ?, ?)"
+        self._execute(sql, _lookup_hash(api_key), user_id, rights_text, expires_at, mac)
         return api_key
 
     def _mac(self, api_key: str, user_id: str, rights: str, expires_at: int) -> bytes:

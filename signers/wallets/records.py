@@ -4,8 +4,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from signers.errors import RefusalError
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select
+from signers.store.engine.rows import Table, insert
 from wire.wallets.user_token import UserToken
 from wire.wallets.wallet_order import WalletOrder
 
@@ -24,16 +23,11 @@ class WalletRecord:
     share_set: str
 
 
-class WalletRecords:
+class WalletRecords(Table):
     """The wallet signer's own records, which it needs because the coordinator's are untrusted."""
 
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
-
     def find_wallet(self, wallet_id: str) -> WalletRecord | None:
-        return next(
-            iter(select(self._database, WalletRecord, "wallets WHERE wallet_id = ?", wallet_id)), None
-        )
+        return self._first(WalletRecord, "wallets WHERE wallet_id = ?", wallet_id)
 
     def add_wallet(self, wallet_id: str, token: UserToken) -> None:
         """Record the user of `token` as the wallet's owner. An existing owner is never changed."""
@@ -41,7 +35,7 @@ class WalletRecords:
         insert(self._database, "wallets", vars(record), once=True)
 
     def set_share_set(self, wallet_id: str, share_set: str) -> None:
-        self._database.execute("UPDATE wallets SET share_set = ? WHERE wallet_id = ?", (share_set, wallet_id))
+        self._execute("UPDATE wallets SET share_set = ? WHERE wallet_id = ?", share_set, wallet_id)
 
     def record_token_use(self, token: UserToken, order: WalletOrder, limit: int, now: int) -> None:
         """Record that `token` starts the ceremony of `order`. Repeating the same order counts once.
@@ -53,11 +47,9 @@ class WalletRecords:
         # other order.
         order_hash = sha256(order.encode()).digest()
         with self._database.transaction():
-            self._database.execute("DELETE FROM wallet_tokens WHERE expires < ?", (now,))
-            started = self._database.rows(
-                "SELECT order_hash FROM wallet_tokens WHERE environment_id = ? AND token_id = ?",
-                (token.environment_id, token.token_id),
-            )
+            self._execute("DELETE FROM wallet_tokens WHERE expires < ?", now)
+            sql = "SELECT order_hash FROM wallet_tokens WHERE environment_id = ? AND token_id = ?"
+            started = self._rows(sql, token.environment_id, token.token_id)
             if order_hash in {stored_hash for (stored_hash,) in started}:
                 return
             if len(started) >= limit:

@@ -3,13 +3,14 @@
 import secrets
 
 from signers.store.engine.database import NodeDatabase
+from signers.store.engine.rows import Table
 
 _TOKEN_LENGTH = 16
 # This is enough for about 70 entries. A reader that has missed more reads the whole table.
 _MAX_LENGTH = 4000
 
 
-class ChangeJournal:
+class ChangeJournal(Table):
     """The keys of the rows that have lately changed in one table, as written by any process of the node.
 
     The journal is a setting with one line for each change, newest first. A line starts with a random token,
@@ -18,17 +19,15 @@ class ChangeJournal:
     """
 
     def __init__(self, database: NodeDatabase, table: str) -> None:
-        self._database = database
+        super().__init__(database)
         self._name = f"changes_of_{table}"
 
     def add(self, key: str) -> None:
         """Record a change of the row with this key. Call it after the change, in the same transaction."""
         # This is a single statement, because two processes can write to Postgres at the same time.
-        self._database.execute(
-            """INSERT INTO settings (name, value) VALUES (?, ?) ON CONFLICT (name)
-            DO UPDATE SET value = SUBSTR(excluded.value || settings.value, 1, ?)""",
-            (self._name, f"{secrets.token_hex(_TOKEN_LENGTH // 2)}{key}\n", _MAX_LENGTH),
-        )
+        sql = """INSERT INTO settings (name, value) VALUES (?, ?) ON CONFLICT (name)
+            DO UPDATE SET value = SUBSTR(excluded.value || settings.value, 1, ?)"""
+        self._execute(sql, self._name, f"{secrets.token_hex(_TOKEN_LENGTH // 2)}{key}\n", _MAX_LENGTH)
 
     def revision(self) -> str:
         """Return the token of the latest change, or "" if there was none."""
@@ -44,5 +43,4 @@ class ChangeJournal:
         return None
 
     def _read(self) -> str:
-        rows = self._database.rows("SELECT value FROM settings WHERE name = ?", (self._name,))
-        return str(rows[0][0]) if rows else ""
+        return self._value("SELECT value FROM settings WHERE name = ?", self._name, default="")

@@ -5,7 +5,7 @@ from dataclasses import fields
 from functools import lru_cache
 from typing import Any, TypeVar
 
-from signers.store.engine.database import NodeDatabase
+from signers.store.engine.database import NodeDatabase, Row
 
 T = TypeVar("T")
 
@@ -70,3 +70,29 @@ def _insert(
     marks = ", ".join("?" * len(row))
     sql = f"INSERT INTO {table} ({', '.join(row)}) VALUES ({marks}) {conflict}"  # noqa: S608
     return database.execute(sql, (*row.values(), *parameters))
+
+
+class Table:
+    """The base of the classes that own some of a node's tables. Parameters follow the SQL that uses them."""
+
+    def __init__(self, database: NodeDatabase) -> None:
+        self._database = database
+
+    def _execute(self, sql: str, *parameters: Any) -> int:
+        """Run a statement, and return the number of rows that it changed."""
+        return self._database.execute(sql, parameters)
+
+    def _rows(self, sql: str, *parameters: Any) -> list[Row]:
+        return self._database.rows(sql, parameters)
+
+    def _column(self, sql: str, *parameters: Any) -> list[Any]:
+        """Return the values of a query that selects one column."""
+        return [value for (value,) in self._database.rows(sql, parameters)]
+
+    def _value(self, sql: str, *parameters: Any, default: T) -> T:
+        """Return the first value of a query that selects one column, or `default` if it finds no row."""
+        return next(iter(self._column(sql, *parameters)), default)
+
+    def _first(self, record: type[T], source: str, *parameters: Any) -> T | None:
+        """Return the first result of `select`, or None."""
+        return next(iter(select(self._database, record, source, *parameters)), None)

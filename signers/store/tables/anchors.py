@@ -14,7 +14,7 @@ from signers.errors import NodeError, RefusalError
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase, Row
 from signers.store.engine.encryption import DataKey
-from signers.store.engine.rows import insert, upsert
+from signers.store.engine.rows import Table, insert, upsert
 from signers.store.tables.freezes import Freezes
 from signers.store.tables.group_ids import check_group_vault
 from signers.store.tables.held_keys import expected_keys
@@ -60,13 +60,13 @@ class NewestSet:
     certificate_hash: bytes
 
 
-class AnchorStore:
+class AnchorStore(Table):
     """The tables of trust anchors, trusted certificates, retired share sets, revoked nodes and exported
     vaults.
     """
 
     def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
+        super().__init__(database)
         self._additions = ChangeJournal(database, "anchors")
         # These are the ids of the vaults that this process has updated since
         # `signers/workflow/policy_sync.py` last read them.
@@ -77,7 +77,7 @@ class AnchorStore:
 
         Raises RefusalError anchor_tampered.
         """
-        rows = self._database.rows(f"SELECT {_COLUMNS}, mac FROM anchors WHERE vault_id = ?", (vault_id,))  # noqa: S608
+        rows = self._rows(f"SELECT {_COLUMNS}, mac FROM anchors WHERE vault_id = ?", vault_id)  # noqa: S608
         if not rows:
             return None
         record = _record_from_row(rows[0][:-1])
@@ -91,22 +91,22 @@ class AnchorStore:
 
     def all(self) -> list[AnchorRecord]:
         """Return all anchors without verifying their MACs. Use them for display only."""
-        rows = self._database.rows(f"SELECT {_COLUMNS} FROM anchors ORDER BY vault_id")  # noqa: S608
+        rows = self._rows(f"SELECT {_COLUMNS} FROM anchors ORDER BY vault_id")  # noqa: S608
         return [_record_from_row(row) for row in rows]
 
     def vault_ids(self, limit: int = 2**31) -> list[str]:
         """Return the ids of up to `limit` vaults that have an anchor, the last pinned first."""
         sql = "SELECT vault_id FROM anchors ORDER BY pinned_at DESC LIMIT ?"
-        return [vault_id for (vault_id,) in self._database.rows(sql, (limit,))]
+        return self._column(sql, limit)
 
     def vaults_with_key(self, root_key: bytes) -> list[str]:
         """Return the ids of the vaults whose anchor mentions this root key. The MACs are not verified."""
         sql = "SELECT vault_id FROM anchors WHERE anchor LIKE ? ORDER BY vault_id"
-        return [vault_id for (vault_id,) in self._database.rows(sql, (f"%{root_key.hex()}%",))]
+        return self._column(sql, f"%{root_key.hex()}%")
 
     def unauthenticated(self, vault_id: str) -> TrustAnchor | None:
         """Return the anchor of a vault without verifying its MAC. Use it for display only."""
-        rows = self._database.rows("SELECT anchor FROM anchors WHERE vault_id = ?", (vault_id,))
+        rows = self._rows("SELECT anchor FROM anchors WHERE vault_id = ?", vault_id)
         return TrustAnchor.parse(rows[0][0].encode()) if rows else None
 
     def pin(
@@ -177,7 +177,7 @@ class AnchorStore:
     def was_kept_for_signing(self, vault_id: str, group_id: str) -> bool:
         """Return whether a RoleChange of this vault kept its former Main group as a Signing group."""
         sql = "SELECT 1 FROM settings WHERE name = ? AND value = ?"
-        return bool(self._database.rows(sql, (_KEPT_GROUP_PREFIX + group_id, vault_id)))
+        return bool(self._rows(sql, _KEPT_GROUP_PREFIX + group_id, vault_id))
 
     def _update_anchor(self, intent: Intent, data_key: DataKey, **changes: Any) -> None:
         record = self.get(intent.vault_id, data_key)
@@ -243,22 +243,19 @@ class AnchorStore:
         """Return the id of the group whose share set a certificate describes, or "" if its roster was not
         seen.
         """
-        rows = self._database.rows("SELECT group_id FROM certificates WHERE hash = ?", (certificate_hash,))
-        return str(rows[0][0]) if rows else ""
+        return self._value("SELECT group_id FROM certificates WHERE hash = ?", certificate_hash, default="")
 
     def newest(self, group_id: str) -> NewestSet | None:
         """Return the latest certified share set that this node knows of a group, or None."""
-        rows = self._database.rows(
-            "SELECT epoch, hash FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1", (group_id,)
+        rows = self._rows(
+            "SELECT epoch, hash FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1", group_id
         )
         return NewestSet(rows[0][0], rows[0][1]) if rows else None
 
     def newest_certificate(self, group_id: str) -> Certificate | None:
         """Return the certificate of the group's latest known share set, without verifying its MAC."""
         sql = "SELECT certificate FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1"
-        return next(
-            (parse_certificate(encoded) for (encoded,) in self._database.rows(sql, (group_id,))), None
-        )
+        return next((parse_certificate(encoded) for (encoded,) in self._rows(sql, group_id)), None)
 
     def is_out_of_use(self, vault_id: str, group_id: str) -> bool:
         """Return whether the group's latest known set was retired without a successor."""
@@ -270,7 +267,7 @@ class AnchorStore:
 
         Raises RefusalError anchor_tampered.
         """
-        rows = self._database.rows("SELECT hash FROM certificates ORDER BY vault_id, group_id, epoch")
+        rows = self._rows("SELECT hash FROM certificates ORDER BY vault_id, group_id, epoch")
         return [
             trusted for row in rows if (trusted := self._load_certificate_row(row[0], data_key)) is not None
         ]
@@ -278,11 +275,11 @@ class AnchorStore:
     def groups(self, vault_id: str) -> list[str]:
         """Return the ids of the vault's groups of which this node knows a certified set."""
         sql = "SELECT DISTINCT group_id FROM certificates WHERE vault_id = ? AND group_id <> ''"
-        return sorted(group_id for (group_id,) in self._database.rows(sql, (vault_id,)))
+        return sorted(group_id for (group_id,) in self._rows(sql, vault_id))
 
     def certified_sets(self, vault_id: str) -> list[tuple[bytes, str]]:
         """Return the certificate hash and the group id, if known, of each certified set of the vault."""
-        rows = self._database.rows("SELECT hash, group_id FROM certificates WHERE vault_id = ?", (vault_id,))
+        rows = self._rows("SELECT hash, group_id FROM certificates WHERE vault_id = ?", vault_id)
         return [(row[0], row[1]) for row in rows]
 
     def holders(self, vault_id: str, data_key: DataKey) -> set[str]:
@@ -301,9 +298,8 @@ class AnchorStore:
         """Return the vault id, group id and encoding of a trusted certificate after verifying its MAC, or
         None.
         """
-        rows = self._database.rows(
-            "SELECT vault_id, group_id, certificate, mac FROM certificates WHERE hash = ?",
-            (certificate_hash,),
+        rows = self._rows(
+            "SELECT vault_id, group_id, certificate, mac FROM certificates WHERE hash = ?", certificate_hash
         )
         if not rows:
             return None
@@ -326,7 +322,7 @@ class AnchorStore:
         """Return the time of the export, in Unix milliseconds, for each vault that this node knows as
         exported.
         """
-        rows = self._database.rows("SELECT vault_id, time FROM exported ORDER BY vault_id")
+        rows = self._rows("SELECT vault_id, time FROM exported ORDER BY vault_id")
         return {row[0]: int(row[1]) for row in rows}
 
     # Replaced nodes
@@ -337,8 +333,7 @@ class AnchorStore:
 
     def revoked(self, vault_id: str) -> frozenset[str]:
         """Return the ids of the nodes that were replaced in the vault."""
-        rows = self._database.rows("SELECT node_id FROM revoked WHERE vault_id = ?", (vault_id,))
-        return frozenset(row[0] for row in rows)
+        return frozenset(self._column("SELECT node_id FROM revoked WHERE vault_id = ?", vault_id))
 
     # Retired share sets
 
@@ -360,7 +355,7 @@ class AnchorStore:
     def is_retired(self, vault_id: str, group_id: str, epoch: int) -> bool:
         """Return whether a successful request has retired the group's share set of this epoch."""
         sql = "SELECT 1 FROM retired WHERE vault_id = ? AND group_id = ? AND epoch >= ?"
-        return bool(self._database.rows(sql, (vault_id, group_id, epoch)))
+        return bool(self._rows(sql, vault_id, group_id, epoch))
 
     def revision(self) -> str:
         """Return a value that changes whenever an anchor is pinned."""

@@ -4,8 +4,7 @@ from dataclasses import astuple
 
 from chains.decoders.effects import NETWORK, ContractCallEffect, OperationEffect, PaymentEffect
 from mpc.encoding import tagged_hash
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select
+from signers.store.engine.rows import Table, insert, select
 from signers.store.tables.requests import RequestRecord
 from wire.intents.intent import MAX_LIFETIME_MS, Intent
 from wire.intents.payloads import DecodedPayload
@@ -14,17 +13,14 @@ from wire.intents.payloads import DecodedPayload
 RECENT_MS = MAX_LIFETIME_MS
 
 
-class ApprovedPayments:
+class ApprovedPayments(Table):
     """The `approved_payments` table. All times are in Unix milliseconds."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def add(self, intent: Intent, now: int) -> None:
         """Index the payments of a request, in the transaction that stores this node's approval of it."""
         keys = _keys(intent)
         if keys:
-            self._database.execute("DELETE FROM approved_payments WHERE time <= ?", (now - RECENT_MS,))
+            self._execute("DELETE FROM approved_payments WHERE time <= ?", now - RECENT_MS)
         for key in keys:
             row = {"payment": key, "digest": intent.digest().hex(), "time": now}
             insert(self._database, "approved_payments", row, once=True)
@@ -33,7 +29,7 @@ class ApprovedPayments:
         """Delete up to `limit` rows that are too old for a warning, and return their number."""
         sql = """DELETE FROM approved_payments WHERE (payment, digest) IN
             (SELECT payment, digest FROM approved_payments WHERE time <= ? LIMIT ?)"""
-        return self._database.execute(sql, (now - RECENT_MS, limit))
+        return self._execute(sql, now - RECENT_MS, limit)
 
     def find_equal(self, intent: Intent, now: int, limit: int) -> list[RequestRecord]:
         """Return other requests that pay the same amount of the same asset to the same recipient.

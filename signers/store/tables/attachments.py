@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable
 
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
+from signers.store.engine.rows import Table
 from wire.policy.address_book import list_descriptor_hashes
 from wire.policy.attachments import AttachmentLoader, attachment_hash
 from wire.policy.vault_policy import VaultPolicy
@@ -12,7 +13,7 @@ from wire.policy.vault_policy import VaultPolicy
 MAX_UNAPPROVED_BYTES = 64 << 20
 
 
-class AttachmentStore:
+class AttachmentStore(Table):
     """The `attachments` table.
 
     An attachment is `approved` once this node has approved a change to a policy that names it, or has matched
@@ -21,7 +22,7 @@ class AttachmentStore:
     """
 
     def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
+        super().__init__(database)
         self.loader = AttachmentLoader(self.get)
         self._additions = ChangeJournal(database, "attachments")
 
@@ -30,19 +31,20 @@ class AttachmentStore:
         return VaultPolicy.parse(text.encode()).with_attachments(self.loader)
 
     def get(self, hash: bytes) -> str | None:
-        rows = self._database.rows("SELECT content FROM attachments WHERE hash = ?", (hash.hex(),))
-        return str(rows[0][0]) if rows else None
+        return self._value("SELECT content FROM attachments WHERE hash = ?", hash.hex(), default=None)
 
     def has(self, hash: bytes) -> bool:
-        return bool(self._database.rows("SELECT 1 FROM attachments WHERE hash = ?", (hash.hex(),)))
+        return bool(self._rows("SELECT 1 FROM attachments WHERE hash = ?", hash.hex()))
 
     def add(self, text: str) -> None:
         key = attachment_hash(text).hex()
         with self._database.transaction():
-            if self._database.execute(
+            if self._execute(
                 """INSERT INTO attachments (hash, approved, size, content) VALUES (?, 0, ?, ?)
                 ON CONFLICT DO NOTHING""",
-                (key, len(text.encode()), text),
+                key,
+                len(text.encode()),
+                text,
             ):
                 self._additions.add(key)
 
@@ -54,14 +56,10 @@ class AttachmentStore:
         """Mark address books and their descriptors as approved."""
         for book in books:
             # Every Sign request gets here, and a write would clear the caches of the checks.
-            if self._database.rows(
-                "SELECT 1 FROM attachments WHERE hash = ? AND approved = 0", (book.hex(),)
-            ):
+            if self._rows("SELECT 1 FROM attachments WHERE hash = ? AND approved = 0", book.hex()):
                 # The address book comes last, so that the marking is repeated after a crash.
                 for hash in reversed(self.with_descriptors([book])):
-                    self._database.execute(
-                        "UPDATE attachments SET approved = 1 WHERE hash = ?", (hash.hex(),)
-                    )
+                    self._execute("UPDATE attachments SET approved = 1 WHERE hash = ?", hash.hex())
 
     def revision(self) -> str:
         """Return a value that changes whenever an attachment is added, by any process of the node."""
@@ -69,10 +67,10 @@ class AttachmentStore:
 
     def has_room(self) -> bool:
         """Return whether another attachment that is not approved may be stored."""
-        [(size,)] = self._database.rows("SELECT SUM(size) FROM attachments WHERE approved = 0")
+        [(size,)] = self._rows("SELECT SUM(size) FROM attachments WHERE approved = 0")
         return int(size or 0) < MAX_UNAPPROVED_BYTES
 
     def delete_unapproved(self, *, keep: Collection[bytes]) -> None:
-        for (key,) in self._database.rows("SELECT hash FROM attachments WHERE approved = 0"):
+        for (key,) in self._rows("SELECT hash FROM attachments WHERE approved = 0"):
             if bytes.fromhex(key) not in keep:
-                self._database.execute("DELETE FROM attachments WHERE hash = ? AND approved = 0", (key,))
+                self._execute("DELETE FROM attachments WHERE hash = ? AND approved = 0", key)

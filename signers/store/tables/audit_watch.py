@@ -8,8 +8,7 @@ not change what the node signs.
 from collections.abc import Callable
 
 from signers.coordinator.responses import ShownCheckpoint
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert
+from signers.store.engine.rows import Table, insert
 from wire.audit_checkpoint import SEEN, WitnessStatement, compare_checkpoints
 from wire.codec.canonical_json import canonical_bytes, parse_json
 
@@ -23,26 +22,21 @@ ALARMS = {
 }
 
 
-class AuditStatements:
+class AuditStatements(Table):
     """The `audit_words` table: this node's signed statements about the audit log, both countersignatures and
     alarms.
     """
 
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
-
     def newest(self) -> WitnessStatement | None:
         """Return this node's countersignature of the newest checkpoint, or None."""
-        rows = self._database.rows(
-            "SELECT word FROM audit_words WHERE verdict = ? ORDER BY sequence DESC LIMIT 1", (SEEN,)
+        rows = self._rows(
+            "SELECT word FROM audit_words WHERE verdict = ? ORDER BY sequence DESC LIMIT 1", SEEN
         )
         return _parse(rows[0][0]) if rows else None
 
     def alarms(self) -> list[WitnessStatement]:
         """Return the first alarm of each kind that was raised since the last call of `forget`."""
-        rows = self._database.rows(
-            "SELECT word FROM audit_words WHERE verdict <> ? ORDER BY verdict", (SEEN,)
-        )
+        rows = self._rows("SELECT word FROM audit_words WHERE verdict <> ? ORDER BY verdict", SEEN)
         return [_parse(statement) for (statement,) in rows]
 
     def add(self, statement: WitnessStatement) -> None:
@@ -50,18 +44,16 @@ class AuditStatements:
         text = canonical_bytes(statement.to_json()).decode()
         row = {"verdict": statement.verdict, "sequence": statement.checkpoint.sequence, "word": text}
         insert(self._database, "audit_words", row)
-        self._database.execute(
-            """DELETE FROM audit_words WHERE verdict = ? AND sequence NOT IN
-            (SELECT sequence FROM audit_words WHERE verdict = ? ORDER BY sequence DESC LIMIT ?)""",
-            (SEEN, SEEN, MAX_KEPT),
-        )
+        sql = """DELETE FROM audit_words WHERE verdict = ? AND sequence NOT IN
+            (SELECT sequence FROM audit_words WHERE verdict = ? ORDER BY sequence DESC LIMIT ?)"""
+        self._execute(sql, SEEN, SEEN, MAX_KEPT)
 
     def forget(self) -> None:
         """Delete all statements, so that the next checkpoint is accepted as it is.
 
         The operator does this after learning why the log was rolled back.
         """
-        self._database.execute("DELETE FROM audit_words")
+        self._execute("DELETE FROM audit_words")
 
 
 def witness_checkpoint(

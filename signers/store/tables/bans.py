@@ -7,11 +7,11 @@ from mpc.errors import BannedParticipant, ProtocolAbort
 from mpc.signing import SigningContext, SigningMachine, SigningStep
 from signers.errors import NodeError
 from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert
+from signers.store.engine.rows import Table, insert
 from signers.store.tables.ban_file import BanFile
 
 
-class Bans:
+class Bans(Table):
     """The bans of each share set. Only a new epoch, which is a new share set, lifts a ban.
 
     In all methods, `certificate_hash` (32 bytes) identifies the share set, and `peer` is the other holder's
@@ -19,7 +19,7 @@ class Bans:
     """
 
     def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
+        super().__init__(database)
         self._file = BanFile(database.folder)
 
     def add(self, certificate_hash: bytes, peer: int, code: str) -> None:
@@ -33,7 +33,7 @@ class Bans:
 
     def banned_indices(self, certificate_hash: bytes) -> frozenset[int]:
         """Return the indices of the banned holders of a share set."""
-        rows = self._database.rows("SELECT peer FROM bans WHERE certificate_hash = ?", (certificate_hash,))
+        rows = self._rows("SELECT peer FROM bans WHERE certificate_hash = ?", certificate_hash)
         unwritten = {peer for banned_in, peer in self._file.all() if banned_in == certificate_hash}
         return frozenset(unwritten.union(peer for (peer,) in rows))
 

@@ -7,22 +7,18 @@ must not be able to bring back an old card that lists a passkey which its holder
 from dataclasses import replace
 
 from signers.errors import NodeError, RefusalError
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import upsert
+from signers.store.engine.rows import Table, upsert
 from signers.store.identity import NodeIdentity
 from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.holders.holder_card import NODE, HolderCard
 from wire.holders.passkey_credential import MAX_CREDENTIALS, PasskeyCredential
 
 
-class SeenCards:
+class SeenCards(Table):
     """The `cards` table: the newest card of each peer that this node has seen in a checked roster."""
 
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
-
     def newest(self, node_id: str) -> HolderCard | None:
-        rows = self._database.rows("SELECT card FROM cards WHERE node_id = ?", (node_id,))
+        rows = self._rows("SELECT card FROM cards WHERE node_id = ?", node_id)
         return HolderCard.from_json(parse_json(rows[0][0].encode())) if rows else None
 
     def remember(self, card: HolderCard) -> None:

@@ -2,8 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select
+from signers.store.engine.rows import Table, insert, select
 from wire.ceremonies.envelope import Envelope
 
 # The kinds of evidence. EQUIVOCATION is two different messages of one sender for the same round and
@@ -30,11 +29,8 @@ class EvidencePair:
     second: bytes = field(repr=False)
 
 
-class EvidenceStore:
+class EvidenceStore(Table):
     """The `evidence` table."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def add(self, session_id: str, kind: str, first: Envelope, second: Envelope) -> None:
         """Store a pair of envelopes. Only the first pair for each kind, round and sender is kept, as more

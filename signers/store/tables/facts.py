@@ -6,8 +6,7 @@ changed, and is in every backup.
 
 from dataclasses import dataclass
 
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select
+from signers.store.engine.rows import Table, insert, select
 from signers.store.tables.requests import NEVER
 
 
@@ -26,11 +25,8 @@ class Fact:
     keep_until: int = NEVER
 
 
-class Facts:
+class Facts(Table):
     """The `facts` table."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def add(self, fact: Fact) -> None:
         """Store a fact, unless its request has already established one about the subject."""
@@ -45,4 +41,4 @@ class Facts:
         """Delete up to `limit` expired facts, and return their number."""
         sql = """DELETE FROM facts WHERE (subject, digest) IN
             (SELECT subject, digest FROM facts WHERE keep_until <= ? LIMIT ?)"""
-        return self._database.execute(sql, (now, limit))
+        return self._execute(sql, now, limit)

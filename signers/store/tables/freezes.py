@@ -2,7 +2,7 @@
 
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import upsert
+from signers.store.engine.rows import Table, upsert
 from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.intents.intent import Intent
 from wire.votes.freeze import SignedFreeze
@@ -10,14 +10,14 @@ from wire.votes.freeze import SignedFreeze
 _IS_NEWER = "freezes.time < excluded.time"
 
 
-class Freezes:
+class Freezes(Table):
     """The `freezes` table: each holder's latest freeze of each vault.
 
     A lifted freeze stays in the table, so that a replay of it cannot freeze the vault again.
     """
 
     def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
+        super().__init__(database)
         self._changes = ChangeJournal(database, "freezes")
 
     def add(self, freeze: SignedFreeze) -> bool:
@@ -38,10 +38,7 @@ class Freezes:
     def active(self, vault_id: str) -> list[SignedFreeze]:
         """Return the freezes of the vault that have not been lifted, oldest first."""
         sql = "SELECT word FROM freezes WHERE vault_id = ? AND lifted = 0 ORDER BY time"
-        return [
-            SignedFreeze.from_json(parse_json(row[0].encode()))
-            for row in self._database.rows(sql, (vault_id,))
-        ]
+        return [SignedFreeze.from_json(parse_json(row[0].encode())) for row in self._rows(sql, vault_id)]
 
     def lift(self, change: Intent) -> None:
         """Lift the freezes that a verified PolicyChange lifts, including named ones that arrive later."""
@@ -49,7 +46,7 @@ class Freezes:
         with self._database.transaction():
             for freeze in self.active(change.vault_id):
                 if freeze.is_lifted_by(change):
-                    self._database.execute(sql, (freeze.vault_id, freeze.card.node_id, freeze.time))
+                    self._execute(sql, freeze.vault_id, freeze.card.node_id, freeze.time)
             for named in change.lifts:
                 row = {"vault_id": change.vault_id, **vars(named), "word": "", "lifted": 1}
                 upsert(self._database, "freezes", "vault_id, node_id", row, where=_IS_NEWER)

@@ -8,7 +8,7 @@ need to verify it.
 from dataclasses import replace
 
 from signers.coordinator.responses import HistoryDocuments
-from signers.store.engine.database import NodeDatabase
+from signers.store.engine.rows import Table
 from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.intents.intent import Intent
 
@@ -17,29 +17,24 @@ from wire.intents.intent import Intent
 MAX_HISTORY_PER_VAULT = 256
 
 
-class RequestHistory:
+class RequestHistory(Table):
     """The `history` table."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def save(self, documents: HistoryDocuments, *, proved: bool) -> None:
         """Store a request. `proved` is False for a request that creates shares, until its certificate has
         arrived.
         """
         intent = Intent.parse(documents.intent.encode())
-        self._database.execute(
-            """INSERT INTO history (digest, vault_id, request_id, documents, proved) VALUES (?, ?, ?, ?, ?)
-            ON CONFLICT (digest) DO UPDATE SET documents = excluded.documents, proved = excluded.proved""",
-            (documents.digest, intent.vault_id, intent.request_id, _encode(documents), int(proved)),
+        sql = """INSERT INTO history (digest, vault_id, request_id, documents, proved) VALUES (?, ?, ?, ?, ?)
+            ON CONFLICT (digest) DO UPDATE SET documents = excluded.documents, proved = excluded.proved"""
+        self._execute(
+            sql, documents.digest, intent.vault_id, intent.request_id, _encode(documents), int(proved)
         )
         # The coordinator chooses the ids, and a running ceremony needs its request's votes again.
-        self._database.execute(
-            """DELETE FROM history WHERE vault_id = ? AND digest NOT IN (SELECT digest FROM history
+        sql = """DELETE FROM history WHERE vault_id = ? AND digest NOT IN (SELECT digest FROM history
             WHERE vault_id = ? ORDER BY request_id DESC LIMIT ?)
-            AND digest NOT IN (SELECT digest FROM sessions WHERE state = 'running')""",
-            (intent.vault_id, intent.vault_id, MAX_HISTORY_PER_VAULT),
-        )
+            AND digest NOT IN (SELECT digest FROM sessions WHERE state = 'running')"""
+        self._execute(sql, intent.vault_id, intent.vault_id, MAX_HISTORY_PER_VAULT)
 
     def mark_certified(self, digest: str, certificate: bytes) -> None:
         """Mark a request that has created its shares as proved, with its encoded and verified final
@@ -50,16 +45,13 @@ class RequestHistory:
 
     def digests(self) -> list[str]:
         """Return the digests of the proved requests, newest first."""
-        rows = self._database.rows(
-            "SELECT digest FROM history WHERE proved = 1 ORDER BY request_id DESC, digest"
-        )
-        return [str(digest) for (digest,) in rows]
+        return self._column("SELECT digest FROM history WHERE proved = 1 ORDER BY request_id DESC, digest")
 
     def intents(self, *types: str) -> list[Intent]:
         """Return the proved intents of these types."""
         # LIKE is only a prefilter that saves parsing. A description may contain the type's name too.
         sql = "SELECT digest, documents FROM history WHERE proved = 1 AND documents LIKE ?"
-        texts = {row[0]: row[1] for type in types for row in self._database.rows(sql, (f"%{type}%",))}
+        texts = {row[0]: row[1] for type in types for row in self._rows(sql, f"%{type}%")}
         intents = (Intent.parse(_decode(text).intent.encode()) for text in texts.values())
         return [intent for intent in intents if intent.type in types]
 
@@ -67,7 +59,7 @@ class RequestHistory:
         """Return the stored requests in the order of `digests`, and skip unknown digests."""
         documents = []
         for digest in digests:
-            rows = self._database.rows("SELECT documents FROM history WHERE digest = ?", (digest,))
+            rows = self._rows("SELECT documents FROM history WHERE digest = ?", digest)
             documents += [_decode(text) for (text,) in rows]
         return documents
 

@@ -5,8 +5,7 @@ A notice outlives the request that caused it.
 
 from dataclasses import dataclass
 
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select
+from signers.store.engine.rows import Table, insert, select
 from wire.intents.intent import MAX_LIFETIME_MS
 
 # The kinds of notice, by their cause: something that holders signed, a valid request that replaces holders, a
@@ -36,14 +35,11 @@ class HolderNotice:
         return self.key.partition(" ")[0]
 
 
-class NoticeQueue:
+class NoticeQueue(Table):
     """The `notices` table."""
 
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
-
     def has(self, key: str) -> bool:
-        return bool(self._database.rows("SELECT 1 FROM notices WHERE key = ?", (key,)))
+        return bool(self._rows("SELECT 1 FROM notices WHERE key = ?", key))
 
     def add(self, notice: HolderNotice) -> bool:
         """Queue a notice. Return False if its event was queued before."""
@@ -52,7 +48,7 @@ class NoticeQueue:
         insert(self._database, "notices", vars(notice), once=True)
         sql = """DELETE FROM notices WHERE key LIKE ?
             AND key NOT IN (SELECT key FROM notices WHERE key LIKE ? ORDER BY time DESC LIMIT ?)"""
-        self._database.execute(sql, (f"{notice.kind} %", f"{notice.kind} %", _MAX_KEPT))
+        self._execute(sql, f"{notice.kind} %", f"{notice.kind} %", _MAX_KEPT)
         return True
 
     def next_due(self, now: int) -> HolderNotice | None:
@@ -69,4 +65,4 @@ class NoticeQueue:
 
     def _sent_since(self, kind: str, time: int) -> int:
         sql = "SELECT COUNT(*) FROM letters WHERE sent_at > ? AND digest LIKE ?"
-        return int(self._database.rows(sql, (time, f"{kind} %"))[0][0])
+        return int(self._rows(sql, time, f"{kind} %")[0][0])

@@ -2,8 +2,7 @@
 
 from dataclasses import dataclass
 
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import upsert
+from signers.store.engine.rows import Table, upsert
 from signers.store.tables.requests import IS_OPEN, STRENGTH
 from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.votes.approval import APPROVE, DECISIONS
@@ -18,11 +17,8 @@ class StoredPasskeyVote:
     code: str
 
 
-class PasskeyVoteStore:
+class PasskeyVoteStore(Table):
     """The tables of passkey votes, and of the signature counters of this holder's passkeys."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def save(self, vote: PasskeyApproval, code: str = "") -> bool:
         """Store a vote, and return whether anything changed. `code` is the reason if the vote is refused.
@@ -52,24 +48,24 @@ class PasskeyVoteStore:
         """Delete a closed request's refused votes, and its approvals if its text is no longer stored."""
         sql = """DELETE FROM passkey_votes WHERE digest = ? AND (code <> '' OR (decision = ?
             AND NOT EXISTS (SELECT 1 FROM requests WHERE requests.digest = ? AND intent <> '')))"""
-        self._database.execute(sql, (digest, APPROVE, digest))
+        self._execute(sql, digest, APPROVE, digest)
 
     def accepted(self, digest: str) -> list[PasskeyApproval]:
         """Return the accepted votes on a request."""
         sql = "SELECT vote FROM passkey_votes WHERE digest = ? AND code = '' ORDER BY node_id"
-        return [_parse_vote(row[0]) for row in self._database.rows(sql, (digest,))]
+        return [_parse_vote(row[0]) for row in self._rows(sql, digest)]
 
     def get(self, digest: str, node_id: str) -> StoredPasskeyVote | None:
         """Return one holder's vote on a request, accepted or refused, or None."""
         sql = "SELECT vote, code FROM passkey_votes WHERE digest = ? AND node_id = ?"
-        rows = self._database.rows(sql, (digest, node_id))
+        rows = self._rows(sql, digest, node_id)
         return StoredPasskeyVote(_parse_vote(rows[0][0]), rows[0][1]) if rows else None
 
     def for_open_requests(self, node_id: str) -> list[StoredPasskeyVote]:
         """Return one holder's votes on all open requests, accepted or refused."""
-        rows = self._database.rows(
+        rows = self._rows(
             f"SELECT vote, code FROM passkey_votes WHERE node_id = ? AND {IS_OPEN} ORDER BY digest",  # noqa: S608
-            (node_id,),
+            node_id,
         )
         return [StoredPasskeyVote(_parse_vote(vote), code) for vote, code in rows]
 
@@ -80,7 +76,7 @@ class PasskeyVoteStore:
         """
         credential_id = vote.credential_id.hex()
         sql = "SELECT counter, time FROM passkey_counters WHERE credential_id = ?"
-        rows = self._database.rows(sql, (credential_id,))
+        rows = self._rows(sql, credential_id)
         if rows and vote.time <= rows[0][1]:
             return False
         row = {"credential_id": credential_id, "counter": counter, "time": vote.time}

@@ -2,15 +2,11 @@
 
 from collections.abc import Iterable
 
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert
+from signers.store.engine.rows import Table, insert
 
 
-class PeerProtocols:
+class PeerProtocols(Table):
     """The `peer_protocols` table, which protects against a downgrade to an older protocol."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def add(self, protocol: str, node_ids: Iterable[str]) -> None:
         # Reading first saves a commit for every signature but the first.
@@ -18,5 +14,4 @@ class PeerProtocols:
             insert(self._database, "peer_protocols", {"protocol": protocol, "node_id": node_id}, once=True)
 
     def nodes_that_ran(self, protocol: str) -> set[str]:
-        rows = self._database.rows("SELECT node_id FROM peer_protocols WHERE protocol = ?", (protocol,))
-        return {node_id for (node_id,) in rows}
+        return set(self._column("SELECT node_id FROM peer_protocols WHERE protocol = ?", protocol))

@@ -7,8 +7,7 @@ the change, or when its holder lifts the restriction.
 
 from dataclasses import dataclass
 
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select
+from signers.store.engine.rows import Table, insert, select
 from wire.intents.intent import POLICY_CHANGE, Intent
 
 
@@ -34,11 +33,8 @@ class PendingChange:
         return Intent.parse(self.intent.encode())
 
 
-class PendingChanges:
+class PendingChanges(Table):
     """The `pending_changes` table."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def add(self, intent: Intent, new_policy: str, main_group_id: str) -> None:
         """Record a change, in the transaction that stores this node's approval of it."""
@@ -58,9 +54,7 @@ class PendingChanges:
         return select(self._database, PendingChange, source, vault_id)
 
     def get(self, digest: str) -> PendingChange | None:
-        return next(
-            iter(select(self._database, PendingChange, "pending_changes WHERE digest = ?", digest)), None
-        )
+        return self._first(PendingChange, "pending_changes WHERE digest = ?", digest)
 
     def all(self) -> list[PendingChange]:
         return select(self._database, PendingChange, "pending_changes ORDER BY request_id")
@@ -68,16 +62,15 @@ class PendingChanges:
     def clear_verified(self, intent: Intent) -> None:
         """End the restriction of a verified change, and of earlier requests for the same outcome."""
         sql = "DELETE FROM pending_changes WHERE vault_id = ? AND outcome = ?"
-        self._database.execute(sql, (intent.vault_id, change_outcome(intent)))
+        self._execute(sql, intent.vault_id, change_outcome(intent))
 
     def lift(self, digest: str) -> None:
         """End a restriction at the request of the node's holder."""
-        self._database.execute("DELETE FROM pending_changes WHERE digest = ?", (digest,))
+        self._execute("DELETE FROM pending_changes WHERE digest = ?", digest)
 
     def revision(self) -> str:
         """Return a value that changes whenever a change is added, verified or lifted."""
-        rows = self._database.rows("SELECT digest FROM pending_changes ORDER BY digest")
-        return " ".join(digest for (digest,) in rows)
+        return " ".join(self._column("SELECT digest FROM pending_changes ORDER BY digest"))
 
 
 def change_outcome(intent: Intent) -> str:

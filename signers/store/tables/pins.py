@@ -10,7 +10,7 @@ from signers.errors import RefusalError
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.encryption import DataKey
-from signers.store.engine.rows import columns, insert, select, upsert
+from signers.store.engine.rows import Table, columns, insert, select, upsert
 from wire.codec.record import Id, OptionalHash, Record, Time, text
 from wire.holders.holder_card import NODE_KINDS, HolderCard
 
@@ -64,11 +64,11 @@ _COLUMNS = columns(Pin)
 _UNPINNED = ""
 
 
-class PinStore:
+class PinStore(Table):
     """The `pins` table."""
 
     def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
+        super().__init__(database)
         self._changes = ChangeJournal(database, "pins")
 
     def add(self, pin: Pin, data_key: DataKey) -> None:
@@ -76,7 +76,7 @@ class PinStore:
         sql = "DELETE FROM revoked WHERE vault_id = ? AND node_id = ?"
         with self._database.transaction():
             upsert(self._database, "pins", "node_id", {**vars(pin), "mac": pin.mac(data_key)})
-            self._database.execute(sql, (_UNPINNED, pin.node_id))
+            self._execute(sql, _UNPINNED, pin.node_id)
             self._changes.add(pin.node_id)
 
     def remove(self, node_id: str) -> None:
@@ -84,19 +84,17 @@ class PinStore:
         it.
         """
         with self._database.transaction():
-            self._database.execute("DELETE FROM pins WHERE node_id = ?", (node_id,))
+            self._execute("DELETE FROM pins WHERE node_id = ?", node_id)
             insert(self._database, "revoked", {"vault_id": _UNPINNED, "node_id": node_id}, once=True)
             self._changes.add(node_id)
 
     def removed(self) -> frozenset[str]:
         """Return the ids of the nodes that the operator has unpinned."""
-        rows = self._database.rows("SELECT node_id FROM revoked WHERE vault_id = ?", (_UNPINNED,))
-        return frozenset(row[0] for row in rows)
+        return frozenset(self._column("SELECT node_id FROM revoked WHERE vault_id = ?", _UNPINNED))
 
     def replaced(self) -> frozenset[str]:
         """Return the ids of the nodes that were replaced in any vault."""
-        rows = self._database.rows("SELECT node_id FROM revoked WHERE vault_id <> ?", (_UNPINNED,))
-        return frozenset(row[0] for row in rows)
+        return frozenset(self._column("SELECT node_id FROM revoked WHERE vault_id <> ?", _UNPINNED))
 
     def all(self) -> list[Pin]:
         """Return all pins without verifying their MACs. Use them for display only."""
@@ -104,7 +102,7 @@ class PinStore:
 
     def get(self, node_id: str, data_key: DataKey) -> Pin | None:
         """Return the pin of a node after verifying its MAC, or None. Raises RefusalError pin_tampered."""
-        rows = self._database.rows(f"SELECT {_COLUMNS}, mac FROM pins WHERE node_id = ?", (node_id,))  # noqa: S608
+        rows = self._rows(f"SELECT {_COLUMNS}, mac FROM pins WHERE node_id = ?", node_id)  # noqa: S608
         if not rows:
             return None
         *values, mac = rows[0]

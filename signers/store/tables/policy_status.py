@@ -3,8 +3,7 @@
 import json
 from dataclasses import dataclass
 
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import upsert
+from signers.store.engine.rows import Table, upsert
 from wire.policy.policy_statement import SignedPolicyStatement
 
 
@@ -20,11 +19,8 @@ class PolicyStatus:
     gaps: tuple[str, ...]
 
 
-class PolicyStatuses:
+class PolicyStatuses(Table):
     """The `policy_status` table."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def save(self, status: PolicyStatus) -> None:
         row = {
@@ -35,9 +31,7 @@ class PolicyStatuses:
         upsert(self._database, "policy_status", "vault_id", row)
 
     def get(self, vault_id: str) -> PolicyStatus | None:
-        rows = self._database.rows(
-            "SELECT statement, gaps FROM policy_status WHERE vault_id = ?", (vault_id,)
-        )
+        rows = self._rows("SELECT statement, gaps FROM policy_status WHERE vault_id = ?", vault_id)
         if not rows:
             return None
         return PolicyStatus(SignedPolicyStatement.parse(rows[0][0].encode()), tuple(json.loads(rows[0][1])))

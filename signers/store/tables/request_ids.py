@@ -9,8 +9,7 @@ compacted, its remaining row in `requests` takes over from its row in `request_i
 import re
 from dataclasses import replace
 
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert
+from signers.store.engine.rows import Table, insert
 from signers.store.tables.requests import COMPACTED_ATTEMPT, OPEN, RequestRecord
 
 # A request that was closed in one of these states may still run. A Failed request can be retried, and with
@@ -21,11 +20,8 @@ _DIGEST_PREFIX = re.compile(r"[0-9a-f]{8,64}")
 _NEXT_DIGIT = dict(zip("0123456789", "123456789a", strict=True))
 
 
-class RequestIdBindings:
+class RequestIdBindings(Table):
     """The `request_ids` table. All digests are in hex."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def bind(self, request_id: str, digest: str) -> bool:
         """Bind a new request id to `digest`. Return False if the id is bound to another digest."""
@@ -40,22 +36,21 @@ class RequestIdBindings:
     def _digest_of(self, request_id: str) -> str | None:
         sql = """SELECT digest FROM request_ids WHERE request_id = ?
             UNION ALL SELECT digest FROM requests WHERE request_id = ? AND attempt = ?"""
-        rows = self._database.rows(sql, (request_id, request_id, COMPACTED_ATTEMPT))
-        return str(rows[0][0]) if rows else None
+        return self._value(sql, request_id, request_id, COMPACTED_ATTEMPT, default=None)
 
     def close(self, digest: str, state: str) -> None:
         """Record the state in which the coordinator closed a request, if that state is final."""
         if state not in MAY_REOPEN:
             sql = "UPDATE request_ids SET final_state = ? WHERE digest = ? AND final_state = ''"
-            self._database.execute(sql, (state, digest))
+            self._execute(sql, state, digest)
 
     def final_state(self, digest: str) -> str:
         """Return the state in which the request ended for good, or "" while it may still run."""
-        rows = self._database.rows("SELECT final_state FROM request_ids WHERE digest = ?", (digest,))
+        rows = self._rows("SELECT final_state FROM request_ids WHERE digest = ?", digest)
         if rows:
             return str(rows[0][0])
         sql = "SELECT state FROM requests WHERE digest = ? AND attempt = ?"
-        for (state,) in self._database.rows(sql, (digest, COMPACTED_ATTEMPT)):
+        for (state,) in self._rows(sql, digest, COMPACTED_ATTEMPT):
             # Only expired requests are compacted, so a Failed one cannot be retried either.
             return "Expired" if state in (OPEN, *MAY_REOPEN) else str(state)
         return ""
@@ -67,7 +62,7 @@ class RequestIdBindings:
         """
         is_own_id = self._digest_of(record.request_id) in (None, record.digest)
         state = record.state if record.is_compacted else self.final_state(record.digest) or record.state
-        self._database.execute("DELETE FROM request_ids WHERE digest = ?", (record.digest,))
+        self._execute("DELETE FROM request_ids WHERE digest = ?", record.digest)
         return replace(record, request_id=record.request_id if is_own_id else "", state=state)
 
     def matching(self, text: str) -> set[str]:
@@ -82,7 +77,7 @@ class RequestIdBindings:
         else:
             # Malformed requests, and those that an older release has stored, are not bound to their id.
             sql = "SELECT digest FROM requests WHERE request_id = ?"
-            digests = {digest for (digest,) in self._database.rows(sql, (text,))}
+            digests = set(self._column(sql, text))
         return digests | self._starting_with(text) if _DIGEST_PREFIX.fullmatch(text) else digests
 
     def _starting_with(self, prefix: str) -> set[str]:
@@ -93,4 +88,4 @@ class RequestIdBindings:
         condition = f"{'digest >= ? AND digest < ? AND ' if stem else ''}SUBSTR(digest, 1, ?) = ?"
         sql = f"""SELECT digest FROM request_ids WHERE {condition}
             UNION SELECT digest FROM requests WHERE {condition}"""  # noqa: S608
-        return {digest for (digest,) in self._database.rows(sql, (*bounds, len(prefix), prefix) * 2)}
+        return set(self._column(sql, *(*bounds, len(prefix), prefix) * 2))

@@ -6,7 +6,7 @@ from functools import lru_cache
 
 from signers.coordinator.responses import RequestDocuments
 from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select, upsert
+from signers.store.engine.rows import Table, insert, select, upsert
 from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.node_api.open_request_limits import MAX_OPEN_BYTES, MAX_OPEN_REQUESTS, NodeLoad
 from wire.policy.vault_policy import policy_hash
@@ -85,11 +85,11 @@ _TEXTS = ("intent", "manifest", "source_manifest", "policy", "new_policy")
 _NO_PROOFS: dict[str, list[str]] = {"certificates": [], "decrees": []}
 
 
-class RequestStore:
+class RequestStore(Table):
     """The `requests` and `decisions` tables."""
 
     def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
+        super().__init__(database)
         # This is an upper bound on the text size of all open requests. It is valid while the database has
         # this revision.
         self._size_upper_bound = 0
@@ -104,7 +104,7 @@ class RequestStore:
         self._size_upper_bound += sum(len(row[name]) for name in (*_TEXTS, "proofs"))
 
     def get(self, digest: str) -> RequestRecord | None:
-        return next(iter(select(self._database, RequestRecord, "requests WHERE digest = ?", digest)), None)
+        return self._first(RequestRecord, "requests WHERE digest = ?", digest)
 
     def all(self, *, open_only: bool = True) -> list[RequestRecord]:
         """Return the open requests, or all requests if `open_only` is false, oldest first."""
@@ -115,41 +115,35 @@ class RequestStore:
 
     def find_policy(self, hash: bytes) -> str:
         """Return the text of the vault policy with this hash, if a stored request contains it, or else ""."""
-        rows = self._database.rows(
-            """SELECT policy FROM requests WHERE policy <> '' UNION SELECT new_policy FROM requests
+        sql = """SELECT policy FROM requests WHERE policy <> '' UNION SELECT new_policy FROM requests
             WHERE new_policy <> ''"""
-        )
+        rows = self._rows(sql)
         return next((str(text) for (text,) in rows if policy_hash(text.encode()) == hash), "")
 
     def open_policies(self) -> list[str]:
         """Return the distinct texts of the current and new vault policies in the open requests."""
         sql = """SELECT policy FROM requests WHERE state = ?
             UNION SELECT new_policy FROM requests WHERE state = ?"""
-        return [str(text) for (text,) in self._database.rows(sql, (OPEN, OPEN))]
+        return self._column(sql, OPEN, OPEN)
 
     def any_refused(self, codes: Collection[str] = ()) -> bool:
         """Return whether an open request is refused; if `codes` is given, with one of these codes."""
-        rows = self._database.rows(
-            "SELECT DISTINCT code FROM requests WHERE verdict = ? AND state = ?", (REFUSED, OPEN)
-        )
+        rows = self._rows("SELECT DISTINCT code FROM requests WHERE verdict = ? AND state = ?", REFUSED, OPEN)
         return any(not codes or code in codes for (code,) in rows)
 
     def refused_as(self, code: str) -> list[tuple[str, str]]:
         """Return the digest and vault id of each open request that is refused with this code."""
         sql = "SELECT digest, vault_id FROM requests WHERE verdict = ? AND state = ? AND code = ?"
-        return [(row[0], row[1]) for row in self._database.rows(sql, (REFUSED, OPEN, code))]
+        return [(row[0], row[1]) for row in self._rows(sql, REFUSED, OPEN, code)]
 
     def open_digests(self) -> list[str]:
-        rows = self._database.rows(
-            "SELECT digest FROM requests WHERE state = ? ORDER BY received_at", (OPEN,)
-        )
-        return [row[0] for row in rows]
+        return self._column("SELECT digest FROM requests WHERE state = ? ORDER BY received_at", OPEN)
 
     def is_below_limits(self, count: int, size: int) -> bool:
         """Return whether fewer than `count` requests are open, and their texts are shorter than `size` in
         total.
         """
-        if self._database.rows("SELECT COUNT(*) FROM requests WHERE state = ?", (OPEN,))[0][0] >= count:
+        if self._rows("SELECT COUNT(*) FROM requests WHERE state = ?", OPEN)[0][0] >= count:
             return False
         revision = self._database.revision()
         if revision is None or revision != self._revision or self._size_upper_bound >= size:
@@ -160,11 +154,11 @@ class RequestStore:
     def open_load(self) -> NodeLoad:
         """Return the number and size of the open requests. This reads all their texts."""
         load = NodeLoad()
-        for vault_id, size, count in self._database.rows(
+        for vault_id, size, count in self._rows(
             """SELECT vault_id, SUM(LENGTH(intent) + LENGTH(manifest) + LENGTH(source_manifest)
             + LENGTH(policy) + LENGTH(new_policy) + LENGTH(proofs)), COUNT(*) FROM requests WHERE state = ?
             GROUP BY vault_id""",
-            (OPEN,),
+            OPEN,
         ):
             load.add(vault_id, int(size), count)
         return load
@@ -176,31 +170,24 @@ class RequestStore:
         A request with a decision is kept (R13). A request of which the holder was only notified is kept too,
         because it says which shares its outcome retires (R26).
         """
-        self._database.execute(
-            """DELETE FROM requests WHERE digest = ? AND attempt = 0 AND verdict <> ?
-            AND NOT EXISTS (SELECT 1 FROM decisions WHERE decisions.digest = requests.digest)""",
-            (digest, NOTICE),
-        )
-        self._database.execute(
-            "UPDATE requests SET state = ?, proofs = '' WHERE digest = ? AND state = ?",
-            (state, digest, OPEN),
+        sql = """DELETE FROM requests WHERE digest = ? AND attempt = 0 AND verdict <> ?
+            AND NOT EXISTS (SELECT 1 FROM decisions WHERE decisions.digest = requests.digest)"""
+        self._execute(sql, digest, NOTICE)
+        self._execute(
+            "UPDATE requests SET state = ?, proofs = '' WHERE digest = ? AND state = ?", state, digest, OPEN
         )
         # The number of such requests is limited, so that a hostile coordinator cannot fill the disk.
-        self._database.execute(
-            """DELETE FROM requests WHERE verdict = ? AND state <> ? AND digest NOT IN (SELECT digest
-            FROM requests WHERE verdict = ? ORDER BY received_at DESC LIMIT ?)""",
-            (NOTICE, OPEN, NOTICE, MAX_OPEN_REQUESTS),
-        )
+        sql = """DELETE FROM requests WHERE verdict = ? AND state <> ? AND digest NOT IN (SELECT digest
+            FROM requests WHERE verdict = ? ORDER BY received_at DESC LIMIT ?)"""
+        self._execute(sql, NOTICE, OPEN, NOTICE, MAX_OPEN_REQUESTS)
 
     def refuse(self, digest: str, code: str, message: str) -> None:
         """Change the verdict to a refusal, and reopen the request so that the refusal is reported to the
         coordinator.
         """
-        self._database.execute(
-            """UPDATE requests SET verdict = ?, code = ?, message = ?, refusal_sent = 0, state = ?
-            WHERE digest = ?""",
-            (REFUSED, code, message, OPEN, digest),
-        )
+        sql = """UPDATE requests SET verdict = ?, code = ?, message = ?, refusal_sent = 0, state = ?
+            WHERE digest = ?"""
+        self._execute(sql, REFUSED, code, message, OPEN, digest)
         self._revision = None
 
     def enter_attempt(self, digest: str, attempt: int) -> bool:
@@ -209,21 +196,19 @@ class RequestStore:
 
         It also returns False for a request that has succeeded.
         """
-        changed = self._database.execute(
-            "UPDATE requests SET attempt = ? WHERE digest = ? AND attempt < ? AND result = ''",
-            (attempt, digest, attempt),
-        )
+        sql = "UPDATE requests SET attempt = ? WHERE digest = ? AND attempt < ? AND result = ''"
+        changed = self._execute(sql, attempt, digest, attempt)
         if changed:
             self.open_again(digest)
         return changed == 1
 
     def set_result(self, digest: str, result: str) -> None:
-        self._database.execute("UPDATE requests SET result = ? WHERE digest = ?", (result, digest))
+        self._execute("UPDATE requests SET result = ? WHERE digest = ?", result, digest)
 
     def open_again(self, digest: str) -> None:
         """Mark a closed request as open, because the coordinator presents it again."""
         sql = "UPDATE requests SET state = ? WHERE digest = ? AND state <> ?"
-        if self._database.execute(sql, (OPEN, digest, OPEN)):
+        if self._execute(sql, OPEN, digest, OPEN):
             self._revision = None
 
     # Compaction
@@ -233,20 +218,20 @@ class RequestStore:
         # SQLite uses a partial index only if the query repeats its condition literally.
         sql = """SELECT digest FROM requests WHERE state <> 'open' AND verdict <> 'compacted'
             AND retain_from <= ? ORDER BY retain_from LIMIT ?"""
-        return [digest for (digest,) in self._database.rows(sql, (expired_by, limit))]
+        return self._column(sql, expired_by, limit)
 
     def set_retain_from(self, digest: str, time: int) -> None:
-        self._database.execute("UPDATE requests SET retain_from = ? WHERE digest = ?", (time, digest))
+        self._execute("UPDATE requests SET retain_from = ? WHERE digest = ?", time, digest)
 
     def compact(self, record: RequestRecord) -> None:
         """Delete a request's texts and approvals, in the caller's transaction. Vetoes stay (R13)."""
         emptied = dict.fromkeys((*_TEXTS, "proofs", "vault_id", "group_id", "message"), "")
         marks = {"verdict": COMPACTED, "attempt": COMPACTED_ATTEMPT, "retain_from": 0}
         # After an UPDATE, SQLite would leave each shrunken row almost alone on its page.
-        self._database.execute("DELETE FROM requests WHERE digest = ?", (record.digest,))
+        self._execute("DELETE FROM requests WHERE digest = ?", record.digest)
         insert(self._database, "requests", {**vars(record), **emptied, **marks})
         sql = "DELETE FROM decisions WHERE digest = ? AND decision = ?"
-        self._database.execute(sql, (record.digest, APPROVE))
+        self._execute(sql, record.digest, APPROVE)
 
     # Decisions
 
@@ -275,41 +260,37 @@ class RequestStore:
         )
 
     def decisions(self, digest: str) -> list[NodeApproval]:
-        rows = self._database.rows(
-            "SELECT approval FROM decisions WHERE digest = ? ORDER BY node_id", (digest,)
-        )
+        rows = self._rows("SELECT approval FROM decisions WHERE digest = ? ORDER BY node_id", digest)
         return [_parse_approval(text) for (text,) in rows]
 
     def own_decision(self, digest: str, node_id: str) -> NodeApproval | None:
         """Return the decision of this node's own holder or rule, or None. `node_id` is this node's id."""
-        rows = self._database.rows(
-            "SELECT approval FROM decisions WHERE digest = ? AND node_id = ? AND origin <> ?",
-            (digest, node_id, PEER),
-        )
+        sql = "SELECT approval FROM decisions WHERE digest = ? AND node_id = ? AND origin <> ?"
+        rows = self._rows(sql, digest, node_id, PEER)
         return _parse_approval(rows[0][0]) if rows else None
 
     def decided_by_people(self) -> list[tuple[str, NodeApproval, str]]:
         """Return the intent, the decision and its origin for each decision that no rule made."""
         sql = """SELECT intent, approval, origin FROM decisions JOIN requests USING (digest)
             WHERE origin <> ? AND intent <> '' """
-        return [(row[0], _parse_approval(row[1]), row[2]) for row in self._database.rows(sql, (RULE,))]
+        return [(row[0], _parse_approval(row[1]), row[2]) for row in self._rows(sql, RULE)]
 
     def decision_origin(self, digest: str, node_id: str) -> str:
         """Return the origin of this node's own decision, such as `OPERATOR` or `RULE`, or "" if there is
         none.
         """
         sql = "SELECT origin FROM decisions WHERE digest = ? AND node_id = ? AND origin <> ?"
-        return next((str(origin) for (origin,) in self._database.rows(sql, (digest, node_id, PEER))), "")
+        return self._value(sql, digest, node_id, PEER, default="")
 
     def replace_rule_origin(self, digest: str, node_id: str, origin: str) -> None:
         """Change the origin of a rule's approval to `origin`, because the holder has now confirmed it."""
         sql = "UPDATE decisions SET origin = ? WHERE digest = ? AND node_id = ? AND origin = ?"
-        self._database.execute(sql, (origin, digest, node_id, RULE))
+        self._execute(sql, origin, digest, node_id, RULE)
 
     def return_to_holder(self, digest: str, node_id: str) -> None:
         """Treat an approval by passkey or code like a rule's approval, which the holder can confirm again."""
         sql = "UPDATE decisions SET origin = ? WHERE digest = ? AND node_id = ? AND origin IN (?, ?)"
-        self._database.execute(sql, (RULE, digest, node_id, PASSKEY, CODE))
+        self._execute(sql, RULE, digest, node_id, PASSKEY, CODE)
 
 
 @lru_cache(maxsize=256)

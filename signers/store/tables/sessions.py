@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from signers.store.engine.database import NodeDatabase, Row
-from signers.store.engine.rows import columns, insert
+from signers.store.engine.database import Row
+from signers.store.engine.rows import Table, columns, insert
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 
 # The node asks the coordinator about at most this many sessions at once.
@@ -41,13 +41,10 @@ class SessionRecord:
     compute_us: int = 0
 
 
-class SessionStore:
+class SessionStore(Table):
     """The `sessions`, `outgoing` and `incoming` tables. Callers group the writes of a step in one
     transaction.
     """
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def create(self, record: SessionRecord) -> None:
         insert(self._database, "sessions", {**vars(record), "dealers": " ".join(record.dealers)})
@@ -72,52 +69,38 @@ class SessionStore:
         """Move a session to the next round by compare-and-swap. Return False if it has already moved or
         ended.
         """
-        changed = self._database.execute(
-            """UPDATE sessions SET round = ?, sealed = ?, compute_us = compute_us + ?
-            WHERE session_id = ? AND round = ? AND state IN (?, ?)""",
-            (to_round, sealed, compute_us, session_id, from_round, *ACTIVE_STATES),
-        )
-        return changed == 1
+        sql = """UPDATE sessions SET round = ?, sealed = ?, compute_us = compute_us + ?
+            WHERE session_id = ? AND round = ? AND state IN (?, ?)"""
+        return self._execute(sql, to_round, sealed, compute_us, session_id, from_round, *ACTIVE_STATES) == 1
 
     def set_waiting(self, session_id: str, code: str, message: str) -> bool:
         """Set a running session to waiting, so that another ceremony of the vault can run (R24).
 
         Its protocol state is kept, and no longer contains a secret. Return whether the session was running.
         """
-        changed = self._database.execute(
-            "UPDATE sessions SET state = ?, code = ?, message = ? WHERE session_id = ? AND state = ?",
-            (WAITING, code, message, session_id, RUNNING),
-        )
-        return changed == 1
+        sql = "UPDATE sessions SET state = ?, code = ?, message = ? WHERE session_id = ? AND state = ?"
+        return self._execute(sql, WAITING, code, message, session_id, RUNNING) == 1
 
     def record_fault(self, session_id: str, code: str, message: str) -> bool:
         """Record a fault that does not end the session. Return whether its code differs from the last one."""
-        changed = self._database.execute(
-            "UPDATE sessions SET code = ?, message = ? WHERE session_id = ? AND code <> ?",
-            (code, message, session_id, code),
-        )
-        return changed == 1
+        sql = "UPDATE sessions SET code = ?, message = ? WHERE session_id = ? AND code <> ?"
+        return self._execute(sql, code, message, session_id, code) == 1
 
     def leave(self, session_id: str, state: str, code: str = "", message: str = "") -> bool:
         """End an active session in `state`, and delete its protocol state with all secrets. Return whether it
         was active.
         """
-        changed = self._database.execute(
-            """UPDATE sessions SET state = ?, code = ?, message = ?, sealed = NULL
-            WHERE session_id = ? AND state IN (?, ?)""",
-            (state, code, message, session_id, *ACTIVE_STATES),
-        )
-        return changed == 1
+        sql = """UPDATE sessions SET state = ?, code = ?, message = ?, sealed = NULL
+            WHERE session_id = ? AND state IN (?, ?)"""
+        return self._execute(sql, state, code, message, session_id, *ACTIVE_STATES) == 1
 
     def finish(self, session_id: str, round: int) -> bool:
         """End a session whose certificate has arrived. Return whether it was active.
 
         `round` must be beyond the last round, so that the coordinator sends no more messages.
         """
-        changed = self._database.execute(
-            "UPDATE sessions SET round = ? WHERE session_id = ? AND state IN (?, ?)",
-            (round, session_id, *ACTIVE_STATES),
-        )
+        sql = "UPDATE sessions SET round = ? WHERE session_id = ? AND state IN (?, ?)"
+        changed = self._execute(sql, round, session_id, *ACTIVE_STATES)
         return changed == 1 and self.leave(session_id, FINISHED)
 
     def close(self, session_id: str, code: str = "", message: str = "") -> None:
@@ -125,14 +108,14 @@ class SessionStore:
         kept.
         """
         self.leave(session_id, CLOSED, code, message)
-        self._database.execute("UPDATE sessions SET state = ? WHERE session_id = ?", (CLOSED, session_id))
+        self._execute("UPDATE sessions SET state = ? WHERE session_id = ?", CLOSED, session_id)
         for table in ("outgoing", "incoming"):
-            self._database.execute(f"DELETE FROM {table} WHERE session_id = ?", (session_id,))  # noqa: S608
+            self._execute(f"DELETE FROM {table} WHERE session_id = ?", session_id)  # noqa: S608
 
     def resume_polling(self, session_id: str) -> None:
         """Ask about a closed session again until it ends, because the coordinator offers it once more."""
-        self._database.execute(
-            "UPDATE sessions SET state = ? WHERE session_id = ? AND state = ?", (FINISHED, session_id, CLOSED)
+        self._execute(
+            "UPDATE sessions SET state = ? WHERE session_id = ? AND state = ?", FINISHED, session_id, CLOSED
         )
 
     # Messages
@@ -144,7 +127,7 @@ class SessionStore:
 
     def drop_undelivered(self, session_id: str) -> None:
         """Delete the session's outgoing messages that have not been delivered."""
-        self._database.execute("DELETE FROM outgoing WHERE session_id = ? AND delivered = 0", (session_id,))
+        self._execute("DELETE FROM outgoing WHERE session_id = ? AND delivered = 0", session_id)
 
     def save_incoming(self, session_id: str, envelopes: Iterable[Envelope]) -> None:
         """Store processed envelopes, so that another one of the same sender and round is evidence (R22)."""
@@ -154,24 +137,18 @@ class SessionStore:
 
     def incoming(self, session_id: str, round: int, sender: int) -> bytes | None:
         """Return the stored envelope of one sender in a round, or None."""
-        rows = self._database.rows(
-            "SELECT envelope FROM incoming WHERE session_id = ? AND round = ? AND sender = ?",
-            (session_id, round, sender),
-        )
-        return rows[0][0] if rows else None
+        sql = "SELECT envelope FROM incoming WHERE session_id = ? AND round = ? AND sender = ?"
+        return self._value(sql, session_id, round, sender, default=None)
 
     def outgoing(self, session_id: str, round: int) -> bytes | None:
         """Return this node's own envelope of a round, or None."""
-        rows = self._database.rows(
-            "SELECT envelope FROM outgoing WHERE session_id = ? AND type = ? AND round = ?",
-            (session_id, ROUND_MESSAGE, round),
-        )
-        return rows[0][0] if rows else None
+        sql = "SELECT envelope FROM outgoing WHERE session_id = ? AND type = ? AND round = ?"
+        return self._value(sql, session_id, ROUND_MESSAGE, round, default=None)
 
     def _where(self, condition: str, *values: str) -> list[SessionRecord]:
         names = columns(SessionRecord)
         sql = f"SELECT {names} FROM sessions WHERE {condition} ORDER BY started_at DESC, session_id"  # noqa: S608
-        return [_record_from_row(row) for row in self._database.rows(sql, values)]
+        return [_record_from_row(row) for row in self._rows(sql, *values)]
 
 
 def _record_from_row(row: Row) -> SessionRecord:

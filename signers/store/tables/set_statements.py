@@ -1,16 +1,12 @@
 """Signed statements of this node and its peers that a share set was abandoned or erased (R26, R28)."""
 
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert
+from signers.store.engine.rows import Table, insert
 from wire.ceremonies.share_set_statement import ABANDONED, SignedSetStatement
 from wire.codec.canonical_json import canonical_bytes, parse_json
 
 
-class SetStatementStore:
+class SetStatementStore(Table):
     """The `statements` table. Callers must verify a signature before they store the statement."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def add(self, statement: SignedSetStatement, *, own: bool) -> None:
         """Store a node's first statement about a set and state. With `own`, queue it for delivery."""
@@ -26,15 +22,16 @@ class SetStatementStore:
 
     def abandoned_by(self, session_id: str) -> frozenset[str]:
         """Return the ids of the nodes that have signed that they abandoned this ceremony's share set."""
-        rows = self._database.rows(
-            "SELECT node_id FROM statements WHERE session_id = ? AND state = ?", (session_id, ABANDONED)
+        return frozenset(
+            self._column(
+                "SELECT node_id FROM statements WHERE session_id = ? AND state = ?", session_id, ABANDONED
+            )
         )
-        return frozenset(row[0] for row in rows)
 
     def abandoned_in(self, group_id: str) -> list[SignedSetStatement]:
         """Return all statements that a share set of the group was abandoned, newest first."""
-        rows = self._database.rows(
-            "SELECT statement FROM statements WHERE group_id = ? AND state = ?", (group_id, ABANDONED)
+        rows = self._rows(
+            "SELECT statement FROM statements WHERE group_id = ? AND state = ?", group_id, ABANDONED
         )
         statements = [SignedSetStatement.from_json(parse_json(row[0].encode())) for row in rows]
         return sorted(

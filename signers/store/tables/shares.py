@@ -8,7 +8,7 @@ from mpc.session import SessionContext
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.encryption import AssociatedData
-from signers.store.engine.rows import insert, select, upsert
+from signers.store.engine.rows import Table, insert, select, upsert
 from signers.store.tables.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED, HeldShareSet
 
 __all__ = ["ABANDONED", "ACTIVATED", "ERASED", "FINAL", "PREPARED", "Quarantine", "ShareRecord", "ShareStore"]
@@ -66,7 +66,7 @@ class Quarantine:
     since: int
 
 
-class ShareStore:
+class ShareStore(Table):
     """The tables of share sets, pairwise ECDSA secrets and quarantines.
 
     A set's row outlives its share, because its epoch must never be used again (R26). A group id alone
@@ -74,7 +74,7 @@ class ShareStore:
     """
 
     def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
+        super().__init__(database)
         # This has the ids of the groups whose entry in `epochs` may have changed.
         self.epoch_changes = ChangeJournal(database, "share_sets")
 
@@ -99,13 +99,12 @@ class ShareStore:
     def pending_pairs(self, session_id: str) -> bytes:
         """Return what `add_pending_pairs` stored, or empty bytes once the pairwise secrets are finished."""
         sql = "SELECT pending FROM share_pairs WHERE session_id = ? AND pending IS NOT NULL"
-        rows = self._database.rows(sql, (session_id,))
-        return rows[0][0] if rows else b""
+        return self._value(sql, session_id, default=b"")
 
     def with_pending_pairs(self) -> list[ShareRecord]:
         """Return the certified sets whose pairwise ECDSA secrets are not computed yet."""
         sql = "SELECT session_id FROM share_pairs WHERE pending IS NOT NULL"
-        records = (self.of_session(session_id) for (session_id,) in self._database.rows(sql))
+        records = (self.of_session(session_id) for (session_id,) in self._rows(sql))
         return [record for record in records if record is not None and record.state == FINAL]
 
     def finish_pairs(self, session_id: str, sealed: bytes) -> None:
@@ -113,15 +112,14 @@ class ShareStore:
         meanwhile.
         """
         sql = "UPDATE share_pairs SET sealed = ?, pending = NULL WHERE session_id = ?"
-        self._database.execute(sql, (sealed, session_id))
+        self._execute(sql, sealed, session_id)
 
     def pairs(self, session_id: str) -> bytes:
         """Return a share's encrypted pairwise ECDSA secrets.
 
         The result is empty if the set has none, or if the share was restored from a backup (R30).
         """
-        rows = self._database.rows("SELECT sealed FROM share_pairs WHERE session_id = ?", (session_id,))
-        return rows[0][0] if rows else b""
+        return self._value("SELECT sealed FROM share_pairs WHERE session_id = ?", session_id, default=b"")
 
     def of_session(self, session_id: str) -> ShareRecord | None:
         return next(iter(self._where("session_id = ?", session_id)), None)
@@ -149,10 +147,10 @@ class ShareStore:
 
     def epochs(self) -> dict[str, int]:
         """Return the epoch of each group's newest certified set that is not retired, sorted by group id."""
-        rows = self._database.rows(
+        rows = self._rows(
             "SELECT group_id, MAX(epoch) FROM share_sets WHERE state = ? AND erase_at = 0"
             " GROUP BY group_id ORDER BY group_id",
-            (FINAL,),
+            FINAL,
         )
         return {str(group_id): int(epoch) for group_id, epoch in rows}
 
@@ -175,23 +173,17 @@ class ShareStore:
         return [record for record in newest.values() if not record.erase_at]
 
     def set_activated(self, session_id: str) -> None:
-        self._database.execute(
-            "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?",
-            (ACTIVATED, session_id, PREPARED),
-        )
+        sql = "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?"
+        self._execute(sql, ACTIVATED, session_id, PREPARED)
 
     def set_abandoned(self, session_id: str) -> None:
-        self._database.execute(
-            "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?",
-            (ABANDONED, session_id, PREPARED),
-        )
+        sql = "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?"
+        self._execute(sql, ABANDONED, session_id, PREPARED)
 
     def set_final(self, session_id: str, certificate: bytes) -> None:
         with self._changing_epoch(session_id):
-            self._database.execute(
-                "UPDATE share_sets SET state = ?, certificate = ? WHERE session_id = ?",
-                (FINAL, certificate, session_id),
-            )
+            sql = "UPDATE share_sets SET state = ?, certificate = ? WHERE session_id = ?"
+            self._execute(sql, FINAL, certificate, session_id)
 
     # Erasure
 
@@ -201,14 +193,12 @@ class ShareStore:
         """
         for share_set in sets:
             with self._changing_epoch(share_set.session_id):
-                self._database.execute(
-                    "UPDATE share_sets SET erase_at = ? WHERE session_id = ? AND erase_at = 0",
-                    (erase_at, share_set.session_id),
-                )
+                sql = "UPDATE share_sets SET erase_at = ? WHERE session_id = ? AND erase_at = 0"
+                self._execute(sql, erase_at, share_set.session_id)
 
     def cap_grace_period(self, latest: int) -> None:
         """Reschedule every erasure that is due after `latest` for that time, in Unix milliseconds."""
-        self._database.execute("UPDATE share_sets SET erase_at = ? WHERE erase_at > ?", (latest, latest))
+        self._execute("UPDATE share_sets SET erase_at = ? WHERE erase_at > ?", latest, latest)
 
     def due_for_erasure(self, now: int) -> list[ShareRecord]:
         """Return the sets whose scheduled time of erasure has come."""
@@ -223,17 +213,17 @@ class ShareStore:
         recycled. So its disk must be encrypted, and its backups must expire (docs/reference/security.md).
         """
         with self._changing_epoch(session_id):
-            self._database.execute(
-                "UPDATE share_sets SET state = ?, sealed = ? WHERE session_id = ?", (ERASED, b"", session_id)
+            self._execute(
+                "UPDATE share_sets SET state = ?, sealed = ? WHERE session_id = ?", ERASED, b"", session_id
             )
-            self._database.execute("DELETE FROM share_pairs WHERE session_id = ?", (session_id,))
+            self._execute("DELETE FROM share_pairs WHERE session_id = ?", session_id)
 
     # Quarantine
 
     def quarantine(self, vault_id: str) -> Quarantine | None:
         """Return the oldest quarantine of the vault, or None if the node is not quarantined in it."""
         source = "quarantine WHERE vault_id = ? ORDER BY since"
-        return next(iter(select(self._database, Quarantine, source, vault_id)), None)
+        return self._first(Quarantine, source, vault_id)
 
     def quarantines(self) -> list[Quarantine]:
         return select(self._database, Quarantine, "quarantine ORDER BY since, vault_id")
@@ -253,12 +243,12 @@ class ShareStore:
 
     def lift_quarantine(self, vault_id: str) -> bool:
         """End a vault's quarantine at the operator's request. Return False if there was none."""
-        return bool(self._database.execute("DELETE FROM quarantine WHERE vault_id = ?", (vault_id,)))
+        return bool(self._execute("DELETE FROM quarantine WHERE vault_id = ?", vault_id))
 
     def lift_older_quarantine(self, vault_id: str, role: str, epoch: int) -> None:
         """End a quarantine because the node has received a newer set than the missing one (R30)."""
-        self._database.execute(
-            "DELETE FROM quarantine WHERE vault_id = ? AND role = ? AND epoch < ?", (vault_id, role, epoch)
+        self._execute(
+            "DELETE FROM quarantine WHERE vault_id = ? AND role = ? AND epoch < ?", vault_id, role, epoch
         )
 
     def _where(self, condition: str, *values: str | int) -> list[ShareRecord]:

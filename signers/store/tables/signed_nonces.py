@@ -7,8 +7,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from mpc.encoding import tagged_hash
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select
+from signers.store.engine.rows import Table, insert, select
 from signers.store.tables.requests import RequestRecord
 
 # The kinds of transaction that use a conflict key: anything but an empty transaction, an empty transaction
@@ -25,15 +24,12 @@ class NonceUse:
     request_id: str
 
 
-class SignedNonces:
+class SignedNonces(Table):
     """The `slots` and `compacted_nonces` tables.
 
     A row of `slots` links a conflict key to the hex digest of a request. When that request is compacted, the
     row becomes a `NonceUse` under a hash of the key, which is kept for ever.
     """
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def record(self, conflict_keys: Collection[str], digest: str, kind: str = PAYMENT) -> None:
         """Record a request's conflict keys. Call this in the transaction before the first signature share is
@@ -52,14 +48,14 @@ class SignedNonces:
 
     def keys_of(self, digest: str) -> list[str]:
         """Return the conflict keys for which this node signed in a request that is not compacted yet."""
-        return [key for (key,) in self._database.rows("SELECT slot FROM slots WHERE digest = ?", (digest,))]
+        return self._column("SELECT slot FROM slots WHERE digest = ?", digest)
 
     def compact(self, record: RequestRecord, keys: Collection[str], kind: str) -> None:
         """Move all conflict keys of a request to `compacted_nonces`, in the caller's transaction."""
         for key in keys:
             row = {"hash": _hash_key(key), "kind": kind, "request_id": record.request_id}
             insert(self._database, "compacted_nonces", row, once=True)
-        self._database.execute("DELETE FROM slots WHERE digest = ?", (record.digest,))
+        self._execute("DELETE FROM slots WHERE digest = ?", record.digest)
 
     def find_compacted(self, conflict_keys: Collection[str]) -> list[NonceUse]:
         """Return the uses of these conflict keys in requests that were compacted, or lost in a restore."""
@@ -69,9 +65,9 @@ class SignedNonces:
         marks = ", ".join("?" * len(keys))
         sql = f"""SELECT slot, kind, SUBSTR(digest, 1, 16) FROM slots WHERE slot IN ({marks})
             AND NOT EXISTS (SELECT 1 FROM requests WHERE requests.digest = slots.digest)"""  # noqa: S608
-        restored = [NonceUse(*row) for row in self._database.rows(sql, tuple(keys.values()))]
+        restored = [NonceUse(*row) for row in self._rows(sql, *keys.values())]
         sql = f"SELECT hash, kind, request_id FROM compacted_nonces WHERE hash IN ({marks})"  # noqa: S608
-        return restored + [NonceUse(keys[hash], *use) for hash, *use in self._database.rows(sql, tuple(keys))]
+        return restored + [NonceUse(keys[hash], *use) for hash, *use in self._rows(sql, *keys)]
 
 
 def _hash_key(key: str) -> bytes:

@@ -3,8 +3,7 @@
 from dataclasses import dataclass
 
 from mpc.encoding import tagged_hash
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select, upsert
+from signers.store.engine.rows import Table, insert, upsert
 
 
 @dataclass(frozen=True)
@@ -41,35 +40,30 @@ class ExternalIdBinding:
     paid: int = 1
 
 
-class SignedRequestStore:
+class SignedRequestStore(Table):
     """The `signed_requests` and `external_id_hashes` tables."""
 
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
-
     def get(self, digest: str) -> SignedRequestRecord | None:
-        records = select(self._database, SignedRequestRecord, "signed_requests WHERE digest = ?", digest)
-        return next(iter(records), None)
+        return self._first(SignedRequestRecord, "signed_requests WHERE digest = ?", digest)
 
     def add(self, record: SignedRequestRecord, now: int) -> bool:
         """Store a result in place of an earlier problem. Return False if its digest or message is taken."""
         with self._database.transaction():
-            self._database.execute("DELETE FROM signed_requests WHERE keep_until < ?", (now,))
+            self._execute("DELETE FROM signed_requests WHERE keep_until < ?", now)
             sql = "DELETE FROM signed_requests WHERE digest = ? AND problem <> ''"
-            self._database.execute(sql, (record.digest,))
+            self._execute(sql, record.digest)
             if record.problem:
                 # Anybody can make up a bad signature, so these rows must not outnumber the requests.
-                self._database.execute(
-                    """DELETE FROM signed_requests WHERE problem <> ''
+                sql = """DELETE FROM signed_requests WHERE problem <> ''
                     AND NOT EXISTS (SELECT 1 FROM requests WHERE requests.digest = signed_requests.digest)"""
-                )
+                self._execute(sql)
             return insert(self._database, "signed_requests", vars(record), once=True)
 
     def delete_expired(self, now: int, limit: int) -> int:
         """Delete up to `limit` results that are no longer needed, and return their number."""
         sql = """DELETE FROM signed_requests
             WHERE digest IN (SELECT digest FROM signed_requests WHERE keep_until < ? LIMIT ?)"""
-        return self._database.execute(sql, (now, limit))
+        return self._execute(sql, now, limit)
 
     def binding(self, record: SignedRequestRecord) -> ExternalIdBinding | None:
         """Return the payments to which the record's external id is bound, or None if it is not bound yet."""
@@ -77,7 +71,7 @@ class SignedRequestStore:
         sql = """SELECT 0, payments_hash, request_id, 1 FROM external_ids
             WHERE requester = ? AND external_id = ? UNION ALL
             SELECT 1, payments_hash, request_id, paid FROM external_id_hashes WHERE hash = ? ORDER BY 1"""
-        rows = self._database.rows(sql, (record.requester, record.external_id, _hash_external_id(record)))
+        rows = self._rows(sql, record.requester, record.external_id, _hash_external_id(record))
         return ExternalIdBinding(*rows[0][1:]) if rows else None
 
     def bind(self, record: SignedRequestRecord, request_id: str, *, paid: bool = True) -> None:

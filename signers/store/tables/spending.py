@@ -11,8 +11,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import astuple, dataclass
 
 from chains.decoders.effects import Asset
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import insert, select, upsert
+from signers.store.engine.rows import Table, insert, select, upsert
 
 DAY_MS = 24 * 3600 * 1000
 # The values of the column `summed`. An older release writes `_UNKNOWN` rows.
@@ -50,11 +49,8 @@ class _PaymentRow:
         return SignedPayment(self.time, frozenset(json.loads(self.slots)), _decode(self.paid))
 
 
-class SpendingLog:
+class SpendingLog(Table):
     """The `payments` and `spending_totals` tables. Callers write in an exclusive transaction."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def add(self, digest: str, vault_id: str, payments: Iterable[SignedPayment]) -> None:
         """Record the payments of a request, and delete expired ones. Further attempts of the request add
@@ -76,7 +72,7 @@ class SpendingLog:
             return
         if len(current) < len(related):
             sql = "DELETE FROM payments WHERE vault_id = ? AND time <= ?"
-            self._database.execute(sql, (vault_id, expired_by))
+            self._execute(sql, vault_id, expired_by)
         for row in current:
             uses.update(row.payment().slots)
             self._set_summed(row, _CONFLICTING)
@@ -94,7 +90,7 @@ class SpendingLog:
             return
         self._repair_total(vault_id)
         removed = self._select("digest = ?", digest)
-        self._database.execute("DELETE FROM payments WHERE digest = ?", (digest,))
+        self._execute("DELETE FROM payments WHERE digest = ?", digest)
         self._save_total(vault_id, _adjust(self._load_total(vault_id), (), removed))
 
     def last_24_hours(self, vault_id: str, now: int, except_digest: str) -> list[SignedPayment]:
@@ -143,19 +139,19 @@ class SpendingLog:
         """
         if any(row.summed == _UNKNOWN for row in not_summed):
             return True
-        rows = self._database.rows("SELECT oldest FROM spending_totals WHERE vault_id = ?", (vault_id,))
+        rows = self._rows("SELECT oldest FROM spending_totals WHERE vault_id = ?", vault_id)
         return (int(rows[0][0]) if rows else 0) != self._oldest_time(vault_id)
 
     def _oldest_time(self, vault_id: str) -> int:
         sql = "SELECT MIN(time) FROM payments WHERE vault_id = ?"
-        return int(self._database.rows(sql, (vault_id,))[0][0] or 0)
+        return int(self._rows(sql, vault_id)[0][0] or 0)
 
     def _repair_total(self, vault_id: str) -> None:
         """Compute the vault's total anew if it is stale."""
         if not self._is_total_stale(vault_id, self._find_not_summed(vault_id)):
             return
         sql = "UPDATE payments SET summed = ? WHERE vault_id = ?"
-        self._database.execute(sql, (_IN_TOTAL, vault_id))
+        self._execute(sql, _IN_TOTAL, vault_id)
         slots = {row: row.payment().slots for row in self._select("vault_id = ?", vault_id)}
         uses = Counter(key for keys in slots.values() for key in keys)
         conflicting = [row for row, keys in slots.items() if any(uses[key] > 1 for key in keys)]
@@ -168,10 +164,10 @@ class SpendingLog:
 
     def _set_summed(self, row: _PaymentRow, summed: int) -> None:
         sql = "UPDATE payments SET summed = ? WHERE digest = ? AND position = ?"
-        self._database.execute(sql, (summed, row.digest, row.position))
+        self._execute(sql, summed, row.digest, row.position)
 
     def _load_total(self, vault_id: str) -> _Paid:
-        rows = self._database.rows("SELECT paid FROM spending_totals WHERE vault_id = ?", (vault_id,))
+        rows = self._rows("SELECT paid FROM spending_totals WHERE vault_id = ?", vault_id)
         return _decode(rows[0][0]) if rows else ()
 
     def _save_total(self, vault_id: str, total: _Paid) -> None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from functools import cache
 
 from signers.store.engine.database import NodeDatabase, Row
+from signers.store.engine.rows import Table
 from signers.store.tables.requests import IS_OPEN, OPEN, PEER, REFUSED
 from signers.store.tables.sessions import CLOSED
 from wire.votes.approval import APPROVE
@@ -83,25 +84,23 @@ class OutboxItem:
     body: Row = field(repr=False, compare=False)
 
 
-class UndeliveredItems:
+class UndeliveredItems(Table):
     """The undelivered items in all tables of one node."""
 
     def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
+        super().__init__(database)
         # These decisions have been delivered, but their flags are not written to the database yet.
         self._unflushed: set[OutboxItem] = set()
 
     def of_kind(self, kind: OutboxKind) -> list[OutboxItem]:
         """Return the undelivered items of one kind."""
-        rows = self._database.rows(
-            f"SELECT {', '.join(kind.key + kind.body)} {kind.source} ORDER BY {kind.order}"
-        )
+        rows = self._rows(f"SELECT {', '.join(kind.key + kind.body)} {kind.source} ORDER BY {kind.order}")
         items = (OutboxItem(kind, row[: len(kind.key)], row[len(kind.key) :]) for row in rows)
         return [item for item in items if item not in self._unflushed]
 
     def of_kinds(self, kinds: tuple[OutboxKind, ...]) -> list[OutboxItem]:
         """Return the undelivered items of several kinds. This takes a single query if there are none."""
-        (has_items_by_kind,) = self._database.rows(_any_undelivered_sql(kinds))
+        (has_items_by_kind,) = self._rows(_any_undelivered_sql(kinds))
         return [
             item
             for kind, has_items in zip(kinds, has_items_by_kind, strict=True)
@@ -136,20 +135,19 @@ class UndeliveredItems:
         node has taken part after all.
         """
         self.flush_marks()
-        self._database.execute(
+        self._execute(
             f"""UPDATE decisions SET delivered = 0 WHERE {DECISION.matters} AND (decision <> ?
             OR (SELECT verdict FROM requests WHERE requests.digest = decisions.digest) <> ?)""",  # noqa: S608
-            (APPROVE, REFUSED),
+            APPROVE,
+            REFUSED,
         )
-        self._database.execute(
-            "UPDATE requests SET refusal_sent = 0 WHERE state = ? AND verdict = ? AND attempt = 0",
-            (OPEN, REFUSED),
-        )
+        sql = "UPDATE requests SET refusal_sent = 0 WHERE state = ? AND verdict = ? AND attempt = 0"
+        self._execute(sql, OPEN, REFUSED)
 
     def _mark(self, item: OutboxItem) -> None:
         kind = item.kind
         same = " AND ".join(f"{column} = ?" for column in kind.key)
-        self._database.execute(f"UPDATE {kind.table} SET {kind.mark} = 1 WHERE {same}", item.key)  # noqa: S608
+        self._execute(f"UPDATE {kind.table} SET {kind.mark} = 1 WHERE {same}", *item.key)  # noqa: S608
 
 
 @cache

@@ -2,25 +2,20 @@
 
 from chains.confusables import mixes_alphabets
 from signers.errors import NodeError, sanitize
-from signers.store.engine.database import NodeDatabase
-from signers.store.engine.rows import upsert
+from signers.store.engine.rows import Table, upsert
 from wire.holders.pairing import MAX_VAULT_NAME
 
 
-class VaultNames:
+class VaultNames(Table):
     """The `vault_names` table. Like the labels of pins, the names are for display only."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def all(self) -> dict[str, str]:
         """Return the names by vault id."""
-        return {row[0]: row[1] for row in self._database.rows("SELECT vault_id, name FROM vault_names")}
+        return {row[0]: row[1] for row in self._rows("SELECT vault_id, name FROM vault_names")}
 
     def get(self, vault_id: str) -> str:
         """Return the name of a vault, or "" if the holder has not named it."""
-        rows = self._database.rows("SELECT name FROM vault_names WHERE vault_id = ?", (vault_id,))
-        return str(rows[0][0]) if rows else ""
+        return self._value("SELECT name FROM vault_names WHERE vault_id = ?", vault_id, default="")
 
     def label(self, vault_id: str) -> str:
         """Return the name of a vault in quotes, or its id if it has no name."""

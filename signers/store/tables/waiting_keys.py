@@ -7,9 +7,8 @@ key is erased when the operator says so.
 from dataclasses import dataclass, field, replace
 
 from mpc.encoding import tagged_hash
-from signers.store.engine.database import NodeDatabase
 from signers.store.engine.encryption import AssociatedData, DataKey
-from signers.store.engine.rows import insert, select
+from signers.store.engine.rows import Table, insert, select
 from wire.intents.intent import ExpectedKey
 
 IMPORT, EXPORT = "import", "export"
@@ -41,25 +40,22 @@ class WaitingKey:
         return AssociatedData(f"{self.purpose}-key", node_id, vault_id=self.vault_id, session_id=self.name)
 
 
-class WaitingKeyStore:
+class WaitingKeyStore(Table):
     """The `private_keys` table."""
-
-    def __init__(self, database: NodeDatabase) -> None:
-        self._database = database
 
     def add(self, key: WaitingKey) -> None:
         """Store a key, unless one of that name is stored already."""
         insert(self._database, "private_keys", vars(key), once=True)
 
     def get(self, name: str) -> WaitingKey | None:
-        return next(iter(select(self._database, WaitingKey, "private_keys WHERE name = ?", name)), None)
+        return self._first(WaitingKey, "private_keys WHERE name = ?", name)
 
     def all(self) -> list[WaitingKey]:
         return select(self._database, WaitingKey, "private_keys ORDER BY made_at, name")
 
     def erase(self, name: str) -> bool:
         """Delete a key, and return whether it existed. The caller must then call `NodeStore.scrub_later`."""
-        return self._database.execute("DELETE FROM private_keys WHERE name = ?", (name,)) == 1
+        return self._execute("DELETE FROM private_keys WHERE name = ?", name) == 1
 
 
 def import_name(vault_id: str, keys: tuple[ExpectedKey, ...]) -> str:
