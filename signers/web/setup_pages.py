@@ -15,7 +15,7 @@ from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import notification_transport
 from signers.workflow.node import SignerNode
-from wire.codec.canonical_json import CanonicalError, parse_json
+from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard, identity_hash
 from wire.holders.passkey_credential import PasskeyCredential
@@ -181,6 +181,6 @@ def _fingerprint(card: HolderCard) -> bytes:
 def _parse_credential(text: str) -> PasskeyCredential:
     """Parse a passkey credential from JSON. Raises NodeError bad_passkey."""
     try:
-        return PasskeyCredential.from_json(parse_json(text.encode()))
+        return PasskeyCredential.from_text(text)
     except (CanonicalError, WireError) as error:
         raise NodeError("bad_passkey", f"the link does not contain a valid passkey: {error}") from None

@@ -16,7 +16,7 @@ from functools import cache, lru_cache, partial
 from types import UnionType
 from typing import Annotated, Any, ClassVar, Self, get_args, get_origin, get_type_hints
 
-from wire.codec.canonical_json import Json, canonical_bytes, parse_canonical
+from wire.codec.canonical_json import Json, canonical_bytes, parse_canonical, parse_json
 from wire.codec.fields import FieldReader, WireError
 
 # Larger documents are not cached, so that a sender of ever new documents cannot fill the memory.
@@ -163,6 +163,11 @@ class Record:
         Signatures are not verified unless the subclass says so.
         """
         return cls.from_fields(FieldReader(value, path or cls.NAME))
+
+    @classmethod
+    def from_text(cls, text: str) -> Self:
+        """Parse a record from JSON that need not be canonical. Raises `CanonicalError` or `WireError`."""
+        return cls.from_json(parse_json(text.encode()))
 
     @classmethod
     def parse(cls, data: bytes) -> Self:

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from signers.coordinator.responses import ShownCheckpoint
 from signers.store.engine.rows import Table, insert
 from wire.audit_checkpoint import SEEN, WitnessStatement, compare_checkpoints
-from wire.codec.canonical_json import canonical_bytes, parse_json
 
 # The node keeps this many countersigned checkpoints, which is one day at one a minute. The newest one covers
 # all earlier rows.
@@ -32,16 +31,16 @@ class AuditStatements(Table):
         rows = self._rows(
             "SELECT word FROM audit_words WHERE verdict = ? ORDER BY sequence DESC LIMIT 1", SEEN
         )
-        return _parse(rows[0][0]) if rows else None
+        return WitnessStatement.from_text(rows[0][0]) if rows else None
 
     def alarms(self) -> list[WitnessStatement]:
         """Return the first alarm of each kind that was raised since the last call of `forget`."""
         rows = self._rows("SELECT word FROM audit_words WHERE verdict <> ? ORDER BY verdict", SEEN)
-        return [_parse(statement) for (statement,) in rows]
+        return [WitnessStatement.from_text(statement) for (statement,) in rows]
 
     def add(self, statement: WitnessStatement) -> None:
         """Store a signed statement, and delete all but the newest `MAX_KEPT` countersignatures."""
-        text = canonical_bytes(statement.to_json()).decode()
+        text = statement.encode().decode()
         row = {"verdict": statement.verdict, "sequence": statement.checkpoint.sequence, "word": text}
         insert(self._database, "audit_words", row)
         sql = """DELETE FROM audit_words WHERE verdict = ? AND sequence NOT IN
@@ -87,7 +86,3 @@ def witness_checkpoint(
     ).signed_by(sign)
     statements.add(statement)
     return statement
-
-
-def _parse(text: str) -> WitnessStatement:
-    return WitnessStatement.from_json(parse_json(text.encode()))

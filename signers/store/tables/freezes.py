@@ -3,7 +3,6 @@
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.rows import Table, upsert
-from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.intents.intent import Intent
 from wire.votes.freeze import SignedFreeze
 
@@ -26,7 +25,7 @@ class Freezes(Table):
             "vault_id": freeze.vault_id,
             "node_id": freeze.card.node_id,
             "time": freeze.time,
-            "word": canonical_bytes(freeze.to_json()).decode(),
+            "word": freeze.encode().decode(),
             "lifted": 0,
         }
         with self._database.transaction():
@@ -38,7 +37,7 @@ class Freezes(Table):
     def active(self, vault_id: str) -> list[SignedFreeze]:
         """Return the freezes of the vault that have not been lifted, oldest first."""
         sql = "SELECT word FROM freezes WHERE vault_id = ? AND lifted = 0 ORDER BY time"
-        return [SignedFreeze.from_json(parse_json(row[0].encode())) for row in self._rows(sql, vault_id)]
+        return [SignedFreeze.from_text(text) for text in self._column(sql, vault_id)]
 
     def lift(self, change: Intent) -> None:
         """Lift the freezes that a verified PolicyChange lifts, including named ones that arrive later."""

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from signers.coordinator.responses import HistoryDocuments
 from signers.store.engine.rows import Table
-from wire.codec.canonical_json import canonical_bytes, parse_json
+from wire.codec.canonical_json import parse_json
 from wire.intents.intent import Intent
 
 # The node keeps this many of each vault's newest requests, which is more than eight months of a daily
@@ -28,7 +28,12 @@ class RequestHistory(Table):
         sql = """INSERT INTO history (digest, vault_id, request_id, documents, proved) VALUES (?, ?, ?, ?, ?)
             ON CONFLICT (digest) DO UPDATE SET documents = excluded.documents, proved = excluded.proved"""
         self._execute(
-            sql, documents.digest, intent.vault_id, intent.request_id, _encode(documents), int(proved)
+            sql,
+            documents.digest,
+            intent.vault_id,
+            intent.request_id,
+            documents.encode().decode(),
+            int(proved),
         )
         # The coordinator chooses the ids, and a running ceremony needs its request's votes again.
         sql = """DELETE FROM history WHERE vault_id = ? AND digest NOT IN (SELECT digest FROM history
@@ -62,10 +67,6 @@ class RequestHistory(Table):
             rows = self._rows("SELECT documents FROM history WHERE digest = ?", digest)
             documents += [_decode(text) for (text,) in rows]
         return documents
-
-
-def _encode(documents: HistoryDocuments) -> str:
-    return canonical_bytes(documents.to_json()).decode()
 
 
 def _decode(text: str) -> HistoryDocuments:

@@ -1,8 +1,7 @@
 """Stored introductions: signed statements that a holder has pinned another node."""
 
-from signers.store.engine.database import NodeDatabase, Row
+from signers.store.engine.database import NodeDatabase
 from signers.store.engine.rows import Table, insert
-from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.holders.introduction import SignedIntroduction
 
 
@@ -24,7 +23,7 @@ class IntroductionStore(Table):
             "digest": introduction.digest.hex(),
             "node_id": introduction.node_id,
             "introducer": introduction.introducer,
-            "word": canonical_bytes(introduction.to_json()).decode(),
+            "word": introduction.encode().decode(),
             "delivered": int(delivered),
         }
         new = insert(self._database, "introductions", row, once=True)
@@ -34,7 +33,7 @@ class IntroductionStore(Table):
     def for_request(self, digest: str) -> list[SignedIntroduction]:
         """Return the introductions for a request."""
         sql = "SELECT word FROM introductions WHERE digest = ? ORDER BY node_id, introducer"
-        return [_parse_row(row) for row in self._rows(sql, digest)]
+        return [SignedIntroduction.from_text(text) for text in self._column(sql, digest)]
 
     def introducers_by_node(self) -> dict[str, list[str]]:
         """Return, for each introduced node id, the ids of all holders who have introduced it."""
@@ -56,7 +55,3 @@ class IntroductionStore(Table):
     def revision(self) -> int:
         """Return a value that changes whenever this process stores a new introduction."""
         return self._added_count
-
-
-def _parse_row(row: Row) -> SignedIntroduction:
-    return SignedIntroduction.from_json(parse_json(row[0].encode()))

@@ -4,7 +4,6 @@ from dataclasses import dataclass
 
 from signers.store.engine.rows import Table, upsert
 from signers.store.tables.requests import IS_OPEN, STRENGTH
-from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.votes.approval import APPROVE, DECISIONS
 from wire.votes.passkey_approval import PasskeyApproval
 
@@ -25,7 +24,7 @@ class PasskeyVoteStore(Table):
 
         A stronger decision replaces a weaker one (R13), and an accepted vote replaces a refused one.
         """
-        digest, text = vote.digest.hex(), canonical_bytes(vote.to_json()).decode()
+        digest, text = vote.digest.hex(), vote.encode().decode()
         weaker = [name for name in DECISIONS if STRENGTH[name] < STRENGTH[vote.decision]]
         return upsert(
             self._database,
@@ -53,13 +52,13 @@ class PasskeyVoteStore(Table):
     def accepted(self, digest: str) -> list[PasskeyApproval]:
         """Return the accepted votes on a request."""
         sql = "SELECT vote FROM passkey_votes WHERE digest = ? AND code = '' ORDER BY node_id"
-        return [_parse_vote(row[0]) for row in self._rows(sql, digest)]
+        return [PasskeyApproval.from_text(text) for text in self._column(sql, digest)]
 
     def get(self, digest: str, node_id: str) -> StoredPasskeyVote | None:
         """Return one holder's vote on a request, accepted or refused, or None."""
         sql = "SELECT vote, code FROM passkey_votes WHERE digest = ? AND node_id = ?"
         rows = self._rows(sql, digest, node_id)
-        return StoredPasskeyVote(_parse_vote(rows[0][0]), rows[0][1]) if rows else None
+        return StoredPasskeyVote(PasskeyApproval.from_text(rows[0][0]), rows[0][1]) if rows else None
 
     def for_open_requests(self, node_id: str) -> list[StoredPasskeyVote]:
         """Return one holder's votes on all open requests, accepted or refused."""
@@ -67,7 +66,7 @@ class PasskeyVoteStore(Table):
             f"SELECT vote, code FROM passkey_votes WHERE node_id = ? AND {IS_OPEN} ORDER BY digest",  # noqa: S608
             node_id,
         )
-        return [StoredPasskeyVote(_parse_vote(vote), code) for vote, code in rows]
+        return [StoredPasskeyVote(PasskeyApproval.from_text(vote), code) for vote, code in rows]
 
     def record_counter(self, vote: PasskeyApproval, counter: int) -> bool:
         """Record a passkey's signature counter, and return whether it is lower than in an earlier vote (R9).
@@ -82,7 +81,3 @@ class PasskeyVoteStore(Table):
         row = {"credential_id": credential_id, "counter": counter, "time": vote.time}
         upsert(self._database, "passkey_counters", "credential_id", row)
         return bool(rows) and counter < rows[0][0]
-
-
-def _parse_vote(text: str) -> PasskeyApproval:
-    return PasskeyApproval.from_json(parse_json(text.encode()))

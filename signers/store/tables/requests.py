@@ -7,7 +7,7 @@ from functools import lru_cache
 from signers.coordinator.responses import RequestDocuments
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.rows import Table, insert, select, upsert
-from wire.codec.canonical_json import canonical_bytes, parse_json
+from wire.codec.canonical_json import parse_json
 from wire.node_api.open_request_limits import MAX_OPEN_BYTES, MAX_OPEN_REQUESTS, NodeLoad
 from wire.policy.vault_policy import policy_hash
 from wire.votes.approval import APPROVE, DECISIONS, REJECT, WITHDRAW, NodeApproval
@@ -240,7 +240,7 @@ class RequestStore(Table):
 
         A rejection or withdrawal replaces an approval, but never the other way round (R13).
         """
-        digest, text = approval.digest.hex(), canonical_bytes(approval.to_json()).decode()
+        digest, text = approval.digest.hex(), approval.encode().decode()
         weaker = [name for name in DECISIONS if STRENGTH[name] < STRENGTH[approval.decision]]
         marks = ", ".join("?" * len(weaker)) or "''"
         return upsert(
@@ -296,4 +296,4 @@ class RequestStore(Table):
 @lru_cache(maxsize=256)
 def _parse_approval(text: str) -> NodeApproval:
     """Parse a stored decision. The result is cached, because every step of a request reads its decisions."""
-    return NodeApproval.from_json(parse_json(text.encode()))
+    return NodeApproval.from_text(text)

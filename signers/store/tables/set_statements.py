@@ -2,7 +2,6 @@
 
 from signers.store.engine.rows import Table, insert
 from wire.ceremonies.share_set_statement import ABANDONED, SignedSetStatement
-from wire.codec.canonical_json import canonical_bytes, parse_json
 
 
 class SetStatementStore(Table):
@@ -15,7 +14,7 @@ class SetStatementStore(Table):
             "node_id": statement.node_id,
             "state": statement.state,
             "group_id": statement.group_id,
-            "statement": canonical_bytes(statement.to_json()).decode(),
+            "statement": statement.encode().decode(),
             "delivered": int(not own),
         }
         insert(self._database, "statements", row, once=True)
@@ -33,7 +32,7 @@ class SetStatementStore(Table):
         rows = self._rows(
             "SELECT statement FROM statements WHERE group_id = ? AND state = ?", group_id, ABANDONED
         )
-        statements = [SignedSetStatement.from_json(parse_json(row[0].encode())) for row in rows]
+        statements = [SignedSetStatement.from_text(row[0]) for row in rows]
         return sorted(
             statements, key=lambda statement: (-statement.epoch, -statement.time, statement.node_id)
         )
