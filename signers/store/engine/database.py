@@ -6,8 +6,8 @@ SQL is written once, with `?` for parameters and with the types BLOB and SERIAL.
 
 import sqlite3
 import threading
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -42,19 +42,16 @@ class NodeDatabase(Protocol):
 
     def rows(self, sql: str, parameters: Sequence[Any] = ()) -> list[Row]: ...
 
-    @contextmanager
-    def transaction(self) -> Iterator[None]:
+    def transaction(self) -> AbstractContextManager[None]:
         """Run the block atomically. It is durable when the block ends.
 
         A nested block is atomic too, and becomes durable when the outermost block ends.
         """
 
-    @contextmanager
-    def exclusive_transaction(self) -> Iterator[None]:
+    def exclusive_transaction(self) -> AbstractContextManager[None]:
         """Run the block in a transaction that excludes other such transactions, in any process or thread."""
 
-    @contextmanager
-    def read_snapshot(self) -> Iterator[None]:
+    def read_snapshot(self) -> AbstractContextManager[None]:
         """Let all reads in the block see the same state, without blocking writers. It must not be nested."""
 
     def revision(self) -> object:
@@ -63,8 +60,7 @@ class NodeDatabase(Protocol):
         Return None if the database cannot tell, in which case nothing may be cached.
         """
 
-    @contextmanager
-    def cached_reads(self) -> Iterator[None]:
+    def cached_reads(self) -> AbstractContextManager[None]:
         """Allow reads in this block to be cached.
 
         Writes by other processes may become visible only after the block, or in the next transaction.
@@ -118,29 +114,21 @@ class PerThreadDatabase:
     def rows(self, sql: str, parameters: Sequence[Any] = ()) -> list[Row]:
         return self._thread_database().rows(sql, parameters)
 
-    @contextmanager
-    def transaction(self) -> Iterator[None]:
-        with self._thread_database().transaction():
-            yield
+    def transaction(self) -> AbstractContextManager[None]:
+        return self._thread_database().transaction()
 
-    @contextmanager
-    def exclusive_transaction(self) -> Iterator[None]:
-        with self._thread_database().exclusive_transaction():
-            yield
+    def exclusive_transaction(self) -> AbstractContextManager[None]:
+        return self._thread_database().exclusive_transaction()
 
-    @contextmanager
-    def read_snapshot(self) -> Iterator[None]:
-        with self._thread_database().read_snapshot():
-            yield
+    def read_snapshot(self) -> AbstractContextManager[None]:
+        return self._thread_database().read_snapshot()
 
     @property
     def folder(self) -> Path:
         return self._thread_database().folder
 
-    @contextmanager
-    def cached_reads(self) -> Iterator[None]:
-        with self._thread_database().cached_reads():
-            yield
+    def cached_reads(self) -> AbstractContextManager[None]:
+        return self._thread_database().cached_reads()
 
     def revision(self) -> object:
         return None  # Each connection has its own counter, so their values cannot be compared.
