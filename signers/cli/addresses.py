@@ -99,6 +99,3 @@ def _build_attestation(store: NodeStore, vault: str) -> dict[str, str]:
         "no_share",
         f"this node has not taken part in creating the active shares of vault {vault}: ask another holder",
     )
-
-
-COMMANDS: tuple[click.Command, ...] = (addresses,)

@@ -122,6 +122,3 @@ def _check_tls_files(certificate: Path, key: Path) -> None:
     except OSError:
         message = f"{certificate.name} and {key.name} are not a PEM certificate and its private key"
         raise NodeError("bad_certificate", message) from None
-
-
-COMMANDS: tuple[click.Command, ...] = (api,)

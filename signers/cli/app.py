@@ -108,6 +108,3 @@ class _NodeFolder:
         options = self.context.with_explicit_state().to_arguments()
         arguments = (*options, "app", "--no-browser", "--port", str(self.port))
         program.set_start_at_login(self.context.state, arguments if enabled else None)
-
-
-COMMANDS: tuple[click.Command, ...] = (app,)

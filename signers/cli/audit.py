@@ -52,6 +52,3 @@ def forget(context: CliContext) -> None:
     """
     with context.open_node_store() as store:
         store.audit_statements.forget()
-
-
-COMMANDS = (audit,)

@@ -200,6 +200,3 @@ def _print_summary(backup_file: BackupFile) -> None:
         click.echo(
             f"  and {room_keys - _LISTED_ROOM_KEYS:,} more shares of wallets and of the node's own API"
         )
-
-
-COMMANDS: tuple[click.Command, ...] = (backup, restore)

@@ -111,6 +111,3 @@ def _print_credential(credential: PasskeyCredential) -> None:
     click.echo(sanitize(f"passkey      {credential.label or '(no name)'}, {credential.algorithm}"))
     click.echo(f"  site         {credential.rp_id}, on {', '.join(credential.origins)}")
     click.echo(format_fingerprint(credential.fingerprint(), indent=2))
-
-
-COMMANDS: tuple[click.Command, ...] = (card,)

@@ -46,7 +46,8 @@ HELP_SECTIONS = {
     "Maintain and troubleshoot": ("self-test", "log", "audit", "evidence", "clock", "change-password"),
     "Use the node API and user wallets": ("api", "wallet-signer", "wallet-party"),
 }
-# The modules of this package, each with the commands in its `COMMANDS`.
+# The modules of this package, each with its commands. The function of `a-b` is `a_b`, or `a_b_` if that
+# name is taken.
 _MODULES = {
     "addresses": ("addresses",),
     "api": ("api",),
@@ -82,12 +83,13 @@ class _MainGroup(ErrorReportingGroup):
         if module is None:
             return None
         try:
-            commands: tuple[click.Command, ...] = import_module(f"signers.cli.{module}").COMMANDS
+            names: dict[str, click.Command] = vars(import_module(f"signers.cli.{module}"))
         except ImportError as error:
             if module != "api" or error.name not in ("starlette", "uvicorn"):
                 raise
             return _without_api
-        return next(command for command in commands if command.name == cmd_name)
+        function = cmd_name.replace("-", "_")
+        return names.get(f"{function}_") or names[function]
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]

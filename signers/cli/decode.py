@@ -224,6 +224,3 @@ def _has_more(effect: Effect) -> bool:
     if isinstance(effect, PaymentEffect):
         return effect.asset.unsure or effect != PaymentEffect(effect.asset, effect.amount, effect.to)
     return isinstance(effect, AllowanceEffect)
-
-
-COMMANDS: tuple[click.Command, ...] = (decode,)

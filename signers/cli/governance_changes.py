@@ -109,6 +109,3 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
             )
         node.accept_change(digest)
     click.echo("Accepted. The node applies the change when the coordinator next shows it.")
-
-
-COMMANDS: tuple[click.Command, ...] = (changes,)

@@ -206,6 +206,3 @@ def _print_summary(
             click.echo(
                 f"      Without systemd, start it with: {context.format_command('confirm-page', '--keep')}"
             )
-
-
-COMMANDS: tuple[click.Command, ...] = (join,)

@@ -168,6 +168,3 @@ def forget(context: CliContext, name: str) -> None:
     with context.unlock_node() as node:
         key_import_export.erase_waiting_key(node, "".join(name.split()).lower())
     click.echo("Erased the key.")
-
-
-COMMANDS: tuple[click.Command, ...] = (import_, export, private_keys)

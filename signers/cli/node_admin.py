@@ -220,7 +220,7 @@ def _overlap_warnings(store: NodeStore) -> Iterator[tuple[str, str, str]]:
 
 
 @click.group("clock")
-def clock_commands() -> None:
+def clock_() -> None:
     """Manage the protection against clock rollback.
 
     The node records the latest time that it has seen. While the clock is behind that time, the node does
@@ -228,7 +228,7 @@ def clock_commands() -> None:
     """
 
 
-@clock_commands.command("reset")
+@clock_.command("reset")
 @pass_context
 def reset_clock(context: CliContext) -> None:
     """Trust the system clock again after it ran ahead.
@@ -298,14 +298,3 @@ def _print_identity(store: NodeStore, *, with_words: bool = True) -> None:
     click.echo(Fingerprint.from_keys(card.signing_key, card.encryption_key).format(with_words=with_words))
     click.echo(f"{'kind':<13}{card.kind}, software {__version__}")
     click.echo(f"{'coordinator':<13}{store.setting('coordinator') or '(not enrolled)'}")
-
-
-COMMANDS: tuple[click.Command, ...] = (
-    init,
-    info,
-    enrol,
-    log,
-    policy,
-    clock_commands,
-    change_password,
-)

@@ -31,6 +31,3 @@ def notify(context: CliContext, off: bool) -> None:
         if click.confirm("Did it arrive, and are you the only person who can read it?", abort=True):
             node.notifier.address = address
             click.echo("The running node now sends notifications to this address.")
-
-
-COMMANDS: tuple[click.Command, ...] = (notify,)

@@ -76,6 +76,3 @@ def _is_chosen(node: SignerNode, proposal: PairingProposal) -> bool:
         notes = " (new to this node)" * is_new + " (only deals)" * (not entry.receives)
         click.echo(f"  {number}. {kind:<8} {entry_name(node, entry)}{notes}")
     return click.confirm("Are all these people on the call?")
-
-
-COMMANDS: tuple[click.Command, ...] = (pair,)

@@ -263,14 +263,3 @@ def _deliver_decision(node: SignerNode, outcome: str) -> None:
         )
         return
     click.echo(outcome)
-
-
-COMMANDS: tuple[click.Command, ...] = (
-    requests,
-    show,
-    approve,
-    withdraw,
-    reject,
-    freeze,
-    confirm_page,
-)

@@ -19,6 +19,3 @@ def run(context: CliContext, coordinator: str) -> None:
         if coordinator:
             store.set_setting("coordinator", check_url(coordinator))
         run_node(store, context.load_secret(store), context.state)
-
-
-COMMANDS: tuple[click.Command, ...] = (run,)

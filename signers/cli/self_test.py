@@ -35,6 +35,3 @@ def self_test(context: CliContext) -> None:
         raise NodeError(
             "self_test_failed", f"keep no key shares on this computer until these pass: {', '.join(failed)}"
         )
-
-
-COMMANDS: tuple[click.Command, ...] = (self_test,)

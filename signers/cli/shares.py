@@ -185,6 +185,3 @@ def lift_quarantine(context: CliContext, vault: str) -> None:
             raise NodeError("not_quarantined", f"vault {vault} is not in quarantine")
         node.store.log("quarantine_lifted", f"the operator lifted the quarantine of vault {vault}")
     click.echo(f"Lifted the quarantine of vault {vault}.")
-
-
-COMMANDS: tuple[click.Command, ...] = (keys, shares, evidence, quarantine)

@@ -197,6 +197,3 @@ def _run_commands(commands: list[tuple[str, ...]], context: CliContext) -> None:
                 f"{' '.join(command)}: {failure}; to start the node without systemd, run:"
                 f" {context.format_command('run')}",
             )
-
-
-COMMANDS: tuple[click.Command, ...] = (unit,)

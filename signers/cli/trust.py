@@ -301,11 +301,3 @@ def _parse_target(target: str, kind: str | None) -> tuple[str, bytes, bytes, str
     except (CanonicalError, WireError) as error:
         raise NodeError("bad_card", f"{path.name}: {error}") from None
     return card.node_id, card.signing_key, card.encryption_key, kind or card.kind
-
-
-COMMANDS: tuple[click.Command, ...] = (
-    pin,
-    unpin,
-    pins,
-    anchor,
-)

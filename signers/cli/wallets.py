@@ -176,6 +176,3 @@ def _outcome_to_json(outcome: DeviceResult) -> dict[str, object]:
             else {}
         ),
     }
-
-
-COMMANDS: tuple[click.Command, ...] = (wallet_signer, wallet_party)

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from importlib import import_module
 
+import click
 import pytest
 
 from product import ROOT
@@ -51,8 +52,16 @@ def test_the_running_node_loads_no_rooms_wallets_or_other_commands(world: World)
 
 @pytest.mark.parametrize("module", commands._MODULES)
 def test_every_command_of_a_module_can_be_found(module: str) -> None:
-    offered = import_module(f"signers.cli.{module}").COMMANDS
+    values = vars(import_module(f"signers.cli.{module}")).values()
+    defined = {
+        each
+        for each in values
+        if isinstance(each, click.Command) and each.callback.__module__ == f"signers.cli.{module}"
+    }
+    offered = defined.difference(*(getattr(each, "commands", {}).values() for each in defined))
     assert sorted(command.name for command in offered) == sorted(commands._MODULES[module])
+    for command in offered:
+        assert commands.main.get_command(click.Context(commands.main), command.name) is command
 
 
 def test_a_mistyped_command_gets_a_suggestion(world: World) -> None:
