@@ -20,12 +20,16 @@ from quorate.dashboard.address_book.table_pages import (
     undo_edit,
 )
 from quorate.dashboard.address_book.tables import TABLES, Row, Table
-from quorate.dashboard.forms.base import MemberContext, add_service_error, form_view, redirect_after_post
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    as_form_errors,
+    form_view,
+    redirect_after_post,
+)
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from tss.models import TssRequest
 from tss.services.proposed_tokens import check_proposed_tokens
-from vaults.errors import ServiceError
 from vaults.models import Vault
 
 _TEMPLATE = "address_book/draft"
@@ -71,11 +75,9 @@ def review_draft(request: HttpRequest, vault_id: str) -> HttpResponse:
         del form.fields["description"]
     warnings: list[str] = []
     if form.is_valid() and request.POST.get("act") != "change":
-        try:
+        with as_form_errors(form):
             # The form's version ensures that the draft which is submitted below is this draft.
             warnings = check_proposed_tokens(vault, draft.policy_changes())
-        except ServiceError as error:
-            add_service_error(form, error)
     if context["has_key"]:
 
         def create(values: dict[str, Any]) -> TssRequest:
@@ -87,14 +89,12 @@ def review_draft(request: HttpRequest, vault_id: str) -> HttpResponse:
             ctx, form, create, (_TEMPLATE, "preview"), spares_signed=True, warnings=warnings, **context
         )
     if form.is_valid():
-        try:
+        with as_form_errors(form):
             drafts.apply_draft(vault, ctx.member, version=form.cleaned_data["version"])
             messages.success(request, "The changes are saved. They apply when the vault gets its key.")
             for warning in warnings:
                 messages.warning(request, warning)
             return redirect_after_post(tables_url)
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(form, _TEMPLATE, button="Save changes", **context)
 
 

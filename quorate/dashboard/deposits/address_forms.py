@@ -9,13 +9,17 @@ from django.urls import reverse
 
 from chains.evm_networks import display_name, evm_chain
 from mpc.xpub import HARDENED
-from quorate.dashboard.forms.base import MemberContext, add_service_error, form_view, redirect_after_post
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    as_form_errors,
+    form_view,
+    redirect_after_post,
+)
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.deposits import rescans
 from quorate.deposits.selectors import followed_chains
 from quorate.payments import addresses
 from quorate.payments.models import WatchedAddress
-from vaults.errors import ServiceError
 from vaults.models import Vault
 from wire.codec.client_fields import MAX_EXTERNAL_ID
 
@@ -120,10 +124,8 @@ def _handle(
     """Call the service with the form's fields, and return to the list of addresses."""
     tab = reverse("admin:vault_receive", args=[vault.pk])
     if form.is_valid():
-        try:
+        with as_form_errors(form):
             result = service(actor=ctx.actor, vault=vault, **form.cleaned_data)
             query = f"?find={result.checksummed}" if isinstance(result, WatchedAddress) else ""
             return redirect_after_post(f"{tab}{query}#watched")
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(form, title=title, button=title, back=f"{tab}#watched", **texts)

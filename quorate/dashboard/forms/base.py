@@ -6,6 +6,7 @@ Security Policy.
 
 import re
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import wraps
 from typing import Any, TypeVar
@@ -140,6 +141,21 @@ def form_view(view: View) -> View:
 def redirect_after_post(url: str) -> HttpResponse:
     """Redirect after a successful POST, so that reloading the page does not repeat the action."""
     return HttpResponseRedirect(url)
+
+
+class as_form_errors(AbstractContextManager[object]):
+    """A block that a ServiceError ends. The error is added to the form, and the view continues.
+
+    This is a class, because mypy assumes that a generator-based context manager suppresses nothing.
+    """
+
+    def __init__(self, form: forms.Form) -> None:
+        self._form = form
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> bool:
+        if isinstance(error, ServiceError):
+            add_service_error(self._form, error)
+        return isinstance(error, ServiceError)
 
 
 def add_service_error(form: forms.Form, error: ServiceError) -> None:

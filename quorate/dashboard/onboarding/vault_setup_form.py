@@ -20,6 +20,7 @@ from quorate.dashboard.emails import invitation_emails
 from quorate.dashboard.forms.base import (
     MemberContext,
     add_service_error,
+    as_form_errors,
     check_recent_login,
     form_view,
     redirect_after_post,
@@ -135,11 +136,8 @@ def change_invited_holders(request: HttpRequest, vault_id: str) -> HttpResponse:
         initial = {"holders": "\n".join(usernames), "threshold": plan.threshold}
     form = InvitedHoldersForm(ctx.post_data, initial=initial)
     if form.is_valid() and check_recent_login(request, form):
-        try:
-            with transaction.atomic():
-                return _invite_holders(ctx, vault, form.cleaned_data)
-        except ServiceError as error:
-            add_service_error(form, error)
+        with as_form_errors(form), transaction.atomic():
+            return _invite_holders(ctx, vault, form.cleaned_data)
     caution = "A person whom you remove here stays a member. Disable their account under “Members” if needed."
     return _render(ctx, form, f"Holders of {vault.name}", caution)
 
@@ -150,11 +148,9 @@ def cancel_setup(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, "")
     form = forms.Form(ctx.post_data)
     if form.is_valid():
-        try:
+        with as_form_errors(form):
             key_plans.cancel_plan(actor=ctx.actor, vault=vault)
             return redirect_after_post(reverse("admin:setup"))
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(
         form,
         title=f"Cancel the set-up of {vault.name}",

@@ -8,7 +8,7 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from quorate.dashboard.forms.base import (
-    add_service_error,
+    as_form_errors,
     check_recent_login,
     form_view,
     get_or_404,
@@ -16,7 +16,6 @@ from quorate.dashboard.forms.base import (
     require_member,
 )
 from vaults import services
-from vaults.errors import ServiceError
 from vaults.models import ApiKey, Member
 from vaults.scopes import ALL_SCOPES, READ_SCOPES
 from vaults.text_validation import split_commas
@@ -87,7 +86,7 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
             "valid_ips": split_commas(values["valid_ips"]),
             "expires_at": values["expires_at"] and datetime.combine(values["expires_at"], time.max, UTC),
         }
-        try:
+        with as_form_errors(form):
             if values["public_key"]:
                 services.register_api_key(public_key=values["public_key"], **arguments)
                 return redirect_after_post(reverse("desk:api_keys", args=[organisation_id]))
@@ -95,8 +94,6 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
             return ctx.render(
                 "api_key_secret", title=f"API secret of {generated.api_key.name}", made=generated
             )
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(
         form,
         title="New API key",
@@ -112,10 +109,8 @@ def revoke_key(request: HttpRequest, key_id: str) -> HttpResponse:
     ctx = require_member(request, api_key.organisation_id)
     form, back = forms.Form(ctx.post_data), reverse("desk:api_keys", args=[api_key.organisation_id])
     if form.is_valid():
-        try:
+        with as_form_errors(form):
             services.revoke_api_key(actor=ctx.actor, api_key=api_key)
             return redirect_after_post(back)
-        except ServiceError as error:
-            add_service_error(form, error)
     lead = "API clients that use this key lose access immediately. This cannot be undone."
     return ctx.render_form(form, title=f"Revoke {api_key.name}", lead=lead, button="Revoke key", back=back)

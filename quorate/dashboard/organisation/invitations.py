@@ -12,7 +12,7 @@ from quorate.accounts.services import invitations, recovery
 from quorate.dashboard.emails import invitation_emails
 from quorate.dashboard.forms.base import (
     MemberContext,
-    add_service_error,
+    as_form_errors,
     check_recent_login,
     form_view,
     redirect_after_post,
@@ -20,7 +20,6 @@ from quorate.dashboard.forms.base import (
 )
 from quorate.dashboard.organisation.invitation_status import describe_invitation
 from quorate.dashboard.organisation.member_fields import ROLE_FIELD, load_member, require_exclusive_user
-from vaults.errors import ServiceError
 from vaults.models import Member
 from vaults.scopes import VOTING_ROLES
 
@@ -50,24 +49,21 @@ def invite(request: HttpRequest, organisation_id: str) -> HttpResponse:
     form, has_smtp = InviteMemberForm(ctx.post_data), invitation_emails.is_smtp_configured()
     if form.is_valid() and check_recent_login(request, form):
         values = form.cleaned_data
-        try:
-            with transaction.atomic():
-                member = invitations.create_member(
-                    actor=ctx.actor,
-                    organisation=ctx.organisation,
-                    username=values["username"],
-                    name=values["name"],
-                    email=values["email"],
-                    role=values["role"],
-                )
-                return _issue_invitation(
-                    ctx,
-                    member,
-                    by_email=has_smtp and bool(values["email"]),
-                    may_add_node=values["may_add_node"] and member.role in VOTING_ROLES,
-                )
-        except ServiceError as error:
-            add_service_error(form, error)
+        with as_form_errors(form), transaction.atomic():
+            member = invitations.create_member(
+                actor=ctx.actor,
+                organisation=ctx.organisation,
+                username=values["username"],
+                name=values["name"],
+                email=values["email"],
+                role=values["role"],
+            )
+            return _issue_invitation(
+                ctx,
+                member,
+                by_email=has_smtp and bool(values["email"]),
+                may_add_node=values["may_add_node"] and member.role in VOTING_ROLES,
+            )
     delivery = (
         "The new member gets a link by e-mail. If you enter no address, you get the link to pass on."
         if has_smtp
@@ -103,12 +99,10 @@ def manage_invitation(request: HttpRequest, member_id: str) -> HttpResponse:
         if act == "email" and not has_smtp:
             form.add_error(None, "This coordinator has no mail server (SMTP). Create a link instead.")
         elif check_recent_login(request, form):
-            try:
+            with as_form_errors(form):
                 require_exclusive_user(ctx, member.user)
                 may_add_node = invitation is not None and invitation.may_add_node
                 return _issue_invitation(ctx, member, by_email=act == "email", may_add_node=may_add_node)
-            except ServiceError as error:
-                add_service_error(form, error)
     return ctx.render(
         "invitation",
         status=400 if form.errors else 200,
@@ -149,10 +143,8 @@ def add_own_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
     ctx = require_member(request, organisation_id, "mpc_key_group.read")
     form, code = forms.Form(ctx.post_data), ""
     if form.is_valid() and check_recent_login(request, form):
-        try:
+        with as_form_errors(form):
             code = invitations.create_own_enrolment_code(ctx.member)
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render(
         "own_node",
         status=400 if form.errors else 200,

@@ -11,7 +11,7 @@ from django.urls import reverse
 from quorate.accounts.services import invitations, recovery
 from quorate.dashboard.forms.base import (
     MemberContext,
-    add_service_error,
+    as_form_errors,
     check_recent_login,
     form_view,
     redirect_after_post,
@@ -62,7 +62,7 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
     initial = {"role": member.role, "email": user.email, "enabled": user.is_active}
     form = EditMemberForm(ctx.post_data, initial=initial)
     if form.is_valid() and check_recent_login(request, form):
-        try:
+        with as_form_errors(form):
             if request.POST.get("act") == "code":
                 return _render_recovery_link(
                     ctx,
@@ -71,8 +71,6 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
                 )
             _apply_member_changes(ctx, member, form.cleaned_data)
             return redirect_after_post(reverse("desk:people", args=[member.organisation_id]))
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(
         form,
         title=member.name,

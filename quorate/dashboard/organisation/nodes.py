@@ -11,7 +11,7 @@ from django.utils.http import url_has_allowed_host_and_scheme
 from quorate.accounts.services import invitations
 from quorate.dashboard.forms.base import (
     MemberContext,
-    add_service_error,
+    as_form_errors,
     check_recent_login,
     form_view,
     get_or_404,
@@ -19,7 +19,6 @@ from quorate.dashboard.forms.base import (
     require_member,
 )
 from vaults import services
-from vaults.errors import ServiceError
 from vaults.models import Member, Node
 
 
@@ -63,7 +62,7 @@ def new_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
         initial = {"owner": str(owner.pk), "name": owner.name}
     form = NewNodeForm(ctx.post_data, ctx, initial=initial)
     if form.is_valid() and check_recent_login(request, form):
-        try:
+        with as_form_errors(form):
             code = services.create_enrolment_code(
                 actor=ctx.actor,
                 organisation=ctx.organisation,
@@ -77,8 +76,6 @@ def new_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
                 link=invitations.node_link(ctx.base_url, code),
                 next_url=next_url,
             )
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(
         form,
         title="Add a node",
@@ -98,12 +95,10 @@ def assign_owner(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     ctx = require_member(request, node.organisation_id)
     form = NodeOwnerForm(ctx.post_data, ctx, initial={"owner": str(node.owner_id or "")})
     if form.is_valid() and check_recent_login(request, form):
-        try:
+        with as_form_errors(form):
             member = form.members.get(form.cleaned_data["owner"])
             services.assign_node_owner(actor=ctx.actor, node=node, owner=member)
             return redirect_after_post(reverse("admin:nodes"))
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(
         form, title=f"Owner of {node.name}", button="Save", back=reverse("admin:nodes"), needs_recent=True
     )

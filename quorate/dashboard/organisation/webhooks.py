@@ -10,14 +10,13 @@ from foundation.events.models import EndpointStatus, WebhookEndpoint
 from quorate.dashboard.display.labels import humanize_sentence
 from quorate.dashboard.forms.base import (
     MemberContext,
-    add_service_error,
+    as_form_errors,
     form_view,
     get_or_404,
     redirect_after_post,
     require_member,
 )
 from quorate.webhooks import selectors, services, signing
-from vaults.errors import ServiceError
 
 _EVENTS = [
     (name, f"{humanize_sentence(text).removesuffix('.')} ({name})") for name, text in EVENT_TYPES.items()
@@ -48,13 +47,11 @@ def new_webhook(request: HttpRequest, organisation_id: str) -> HttpResponse:
     ctx = require_member(request, organisation_id, "webhook.edit")
     form = NewWebhookForm(ctx.post_data)
     if form.is_valid():
-        try:
+        with as_form_errors(form):
             endpoint = services.create_endpoint(
                 actor=ctx.actor, organisation=ctx.organisation, **form.cleaned_data
             )
             return redirect_after_post(reverse("desk:webhook", args=[endpoint.id]))
-        except ServiceError as error:
-            add_service_error(form, error)
     back = reverse("desk:webhooks", args=[organisation_id])
     return ctx.render_form(form, title="New webhook", button="Add webhook", back=back)
 
@@ -66,11 +63,9 @@ def webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
     form = forms.Form(ctx.post_data)
     if form.is_valid():
         ctx, endpoint = _load_endpoint(request, endpoint_id, "webhook.edit")
-        try:
+        with as_form_errors(form):
             _perform_action(ctx, endpoint, request.POST.get("act", ""))
             return redirect_after_post(request.path)
-        except ServiceError as error:
-            add_service_error(form, error)
     may_edit = ctx.has_scope("webhook.edit")
     newest = next(iter(signing.valid_secrets(endpoint, timezone.now())))
     return ctx.render(

@@ -7,7 +7,12 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.display import labels
-from quorate.dashboard.forms.base import MemberContext, add_service_error, form_view, require_member
+from quorate.dashboard.forms.base import (
+    MemberContext,
+    as_form_errors,
+    form_view,
+    require_member,
+)
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
@@ -20,7 +25,7 @@ from quorate.payments.preparation import PreparedTransfers
 from tss.models import TssRequest
 from tss.services import replace_request
 from vaults import policies
-from vaults.errors import ServiceError, wrong_state
+from vaults.errors import wrong_state
 from wire.signing.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE
 
 
@@ -86,7 +91,7 @@ def replace_transfer(request: HttpRequest, transfer_id: str) -> HttpResponse:
     form = FeeBumpForm(ctx.post_data, initial={"instead": request.GET.get("instead", "same")})
     prepared: replacement.PreparedReplacement | None = None
     if form.is_valid() and request.POST.get("act") != "change":
-        try:
+        with as_form_errors(form):
             attempts = transfer.attempts.all()
             if transfer.is_open and all(each.state == AttemptState.PENDING for each in attempts):
                 # Cancelling would end the request at once, which is not what the preview describes.
@@ -94,8 +99,6 @@ def replace_transfer(request: HttpRequest, transfer_id: str) -> HttpResponse:
             prepared = replacement.prepare_replacement(
                 transfer, cancels=form.cleaned_data["instead"] == "nothing", rise=form.cleaned_data["rise"]
             )
-        except ServiceError as error:
-            add_service_error(form, error)
 
     def create(values: dict[str, Any]) -> TssRequest:
         assert prepared is not None  # noqa: S101 - the form has an error otherwise
@@ -123,12 +126,10 @@ def fill_gap(request: HttpRequest, transfer_id: str) -> HttpResponse:
     prepared: PreparedTransfers | None = None
     no_gap = "The queue of this address has no gap to fill."
     if form.is_valid() and request.POST.get("act") != "change":
-        try:
+        with as_form_errors(form):
             if nonce is None:
                 raise wrong_state(no_gap)
             prepared = replacement.prepare_gap_filler(transfer.account, nonce)
-        except ServiceError as error:
-            add_service_error(form, error)
 
     def create(values: dict[str, Any]) -> TssRequest:
         assert prepared is not None  # noqa: S101 - the form has an error otherwise

@@ -12,7 +12,7 @@ from chains.evm_networks import display_name, evm_chain
 from foundation.app_settings import app_settings
 from quorate.dashboard.forms.base import (
     MemberContext,
-    add_service_error,
+    as_form_errors,
     check_recent_login,
     form_view,
     get_or_404,
@@ -24,7 +24,6 @@ from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares
 from quorate.dashboard.views import get_vault_or_404
 from quorate.rpc.models import RpcKey
 from quorate.rpc.rpc_keys import NewRpcKey, create_key, revoke_key
-from vaults.errors import ServiceError
 from vaults.models import GroupType, Vault
 from vaults.representation import addresses
 from wire.address_list import AddressQuery
@@ -100,7 +99,7 @@ def new_rpc_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = _require_vault_admin(request, vault_id)
     form = NewRpcKeyForm(ctx.post_data, vault)
     if form.is_valid() and check_recent_login(request, form):
-        try:
+        with as_form_errors(form):
             last_day = form.cleaned_data["expires_at"]
             created = create_key(
                 actor=ctx.actor,
@@ -112,8 +111,6 @@ def new_rpc_key(request: HttpRequest, vault_id: str) -> HttpResponse:
             chain = form.cleaned_data["chain"]
             context = _solana_key_context(created) if chain == _SOLANA else {"url": created.url(chain)}
             return ctx.render("rpc_key", title=f"RPC key {created.key.name}", vault=vault, **context)
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(
         form,
         title="New RPC key",
@@ -131,11 +128,9 @@ def revoke_rpc_key(request: HttpRequest, tool_id: str) -> HttpResponse:
     ctx = require_member(request, key.vault.organisation_id)
     form, back = forms.Form(ctx.post_data), reverse("desk:tools", args=[key.vault_id])
     if form.is_valid():
-        try:
+        with as_form_errors(form):
             revoke_key(actor=ctx.actor, key=key)
             return redirect_after_post(back)
-        except ServiceError as error:
-            add_service_error(form, error)
     lead = (
         "Clients that use this key lose access immediately. Requests that are awaiting approval are not "
         "cancelled."

@@ -5,7 +5,7 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
 from quorate.dashboard.forms.base import (
-    add_service_error,
+    as_form_errors,
     check_recent_login,
     form_view,
     redirect_after_post,
@@ -16,7 +16,6 @@ from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
 from quorate.payments.settlement import settle_transfer
 from vaults import policies
-from vaults.errors import ServiceError
 
 
 class SettlementForm(forms.Form):
@@ -42,11 +41,9 @@ def settle(request: HttpRequest, transfer_id: str) -> HttpResponse:
     form, page = SettlementForm(ctx.post_data), reverse("admin:transfer", args=[transfer.pk])
     if form.is_valid() and check_recent_login(request, form):
         paid, note = form.cleaned_data["outcome"] == "paid", form.cleaned_data["note"]
-        try:
+        with as_form_errors(form):
             settle_transfer(actor=ctx.actor, transfer=transfer, paid=paid, note=note)
             return redirect_after_post(page)
-        except ServiceError as error:
-            add_service_error(form, error)
     (line,) = transfer_details.describe_transfers([transfer], policies.current_policy(transfer.vault).book)
     payment = f"{line.title} to {line.name or transfer.recipient} on {line.chain}"
     return ctx.render_form(

@@ -15,6 +15,7 @@ from quorate.dashboard.display import labels
 from quorate.dashboard.forms.base import (
     MemberContext,
     add_service_error,
+    as_form_errors,
     form_view,
     redirect_after_post,
     require_member,
@@ -147,14 +148,12 @@ def _make_action_view(name: str) -> Callable[..., HttpResponse]:
         ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE)
         form = forms.Form(ctx.post_data)
         if form.is_valid():
-            try:
+            with as_form_errors(form):
                 warnings = check_resubmitted_tokens(row) if name == "again" else []
                 changed = service(actor=ctx.actor, request=row)
                 for warning in warnings:
                     messages.warning(request, warning)
                 return redirect_after_post(reverse("admin:request", args=[changed.id]))
-            except ServiceError as error:
-                add_service_error(form, error)
         summary = summaries.summary_sentence(row)
         back = reverse("admin:request", args=[row.id])
         return ctx.render_form(

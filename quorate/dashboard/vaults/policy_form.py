@@ -10,7 +10,7 @@ from django.urls import reverse
 
 from quorate.dashboard.address_book.edits import content_id
 from quorate.dashboard.display.labels import label_for
-from quorate.dashboard.forms.base import add_service_error, form_view, redirect_after_post
+from quorate.dashboard.forms.base import as_form_errors, form_view, redirect_after_post
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.policy_overview import CREATOR_LABELS
 from quorate.dashboard.vaults.vault_forms import require_vault_member
@@ -19,7 +19,6 @@ from tss.models import RequestType, TssRequest
 from tss.services import create_request
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
-from vaults.errors import ServiceError
 from wire.intents.intent import EXPORT, REQUEST_TYPES
 from wire.policy.vault_policy import CREATORS, VaultPolicy
 
@@ -137,11 +136,9 @@ def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
         return preview_or_submit(ctx, form, create, title=title, lead=lead, back=back, spares_signed=True)
     del form.fields["description"]
     if form.is_valid():
-        try:
+        with as_form_errors(form):
             set_first_policy(actor=ctx.actor, vault=vault, changes=form.policy_changes(form.cleaned_data))
             return redirect_after_post(back)
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(
         form,
         title=title,

@@ -14,7 +14,7 @@ from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import (
     MemberContext,
-    add_service_error,
+    as_form_errors,
     form_view,
     redirect_after_post,
     require_member,
@@ -42,7 +42,7 @@ from quorate.dashboard.vaults.vault_state import (
 from tss.builders import RequestParams
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.services import create_request, guarded_group_changes
-from vaults.errors import ServiceError, wrong_state
+from vaults.errors import wrong_state
 from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
 from vaults.representation import is_online
 from vaults.selectors import groups_in_use
@@ -182,11 +182,9 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     if form.is_valid():
         # Naming the holder's own node cancels the choice.
         changed, new_id = (undoable, node.pk) if is_undo else (vacant, form.cleaned_data["new_tss_node_id"])
-        try:
+        with as_form_errors(form):
             _set_replacement(ctx, changed, new_id)
             return redirect_after_post(request.path)
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render(
         "replace_node",
         status=400 if form.errors else 200,

@@ -8,7 +8,7 @@ from django.urls import reverse
 
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.display.labels import group_name, label_for
-from quorate.dashboard.forms.base import add_service_error, form_view, redirect_after_post
+from quorate.dashboard.forms.base import as_form_errors, form_view, redirect_after_post
 from quorate.dashboard.forms.guided_flow import (
     BACK_UP,
     ERASE_OLD_SHARES,
@@ -34,7 +34,6 @@ from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports.erasure_progress import get_erasure_progress
 from tss.requests.preconditions import find_unfinished_dealing
 from tss.services import create_request
-from vaults.errors import ServiceError
 from vaults.models import Group, GroupType, Vault
 from vaults.services import schedule_refresh
 from wire.intents.intent import CONVERTED, RETIRED
@@ -155,11 +154,9 @@ def schedule(request: HttpRequest, vault_id: str) -> HttpResponse:
         group = next(
             candidate for candidate in groups if str(candidate.id) == form.cleaned_data["target_group_id"]
         )
-        try:
+        with as_form_errors(form):
             schedule_refresh(actor=ctx.actor, group=group, every_days=form.cleaned_data["every_days"])
             return redirect_after_post(back)
-        except ServiceError as error:
-            add_service_error(form, error)
     lead = (
         "The coordinator requests a key share rotation at this interval. Each rotation still needs approval "
         "by the holders or by their node rules."

@@ -11,7 +11,7 @@ from foundation.app_settings import app_settings
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import (
     MemberContext,
-    add_service_error,
+    as_form_errors,
     form_view,
     redirect_after_post,
     require_member,
@@ -34,7 +34,6 @@ from tss.builders.source_holders import is_own_node
 from tss.models import RequestType, TssRequest
 from tss.services import create_request, request_first_key
 from vaults import selectors, services
-from vaults.errors import ServiceError
 from vaults.models import Group, GroupStatus, GroupType, NodeKind, Organisation, Vault
 from wire.typed_input import normalize_text
 
@@ -144,11 +143,9 @@ def rename(request: HttpRequest, vault_id: str) -> HttpResponse:
         reverse("admin:vault", args=[vault.id]),
     )
     if form.is_valid():
-        try:
+        with as_form_errors(form):
             services.update_vault(actor=ctx.actor, vault=vault, name=form.cleaned_data["name"])
             return redirect_after_post(back)
-        except ServiceError as error:
-            add_service_error(form, error)
     return ctx.render_form(form, title=f"Rename {vault.name}", button="Rename", back=back)
 
 
