@@ -24,9 +24,12 @@ from quorate.accounts import sessions
 from quorate.dashboard.account_urls import LOGIN
 from quorate.dashboard.display.labels import as_sentence, humanize_sentence
 from quorate.dashboard.permissions import Viewer, get_viewer
+from tss.builders import RequestParams
+from tss.models import TssRequest
+from tss.services import create_request
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
-from vaults.models import Member, Organisation, Role
+from vaults.models import Member, Organisation, Role, Vault
 from vaults.scopes import role_allows
 from vaults.selectors import parse_id
 
@@ -71,6 +74,10 @@ class MemberContext:
         """Return the URL of a login that leads back to this page, or "" if the user logged in recently."""
         is_recent = sessions.is_recent_login(self.request)
         return "" if is_recent else f"{LOGIN}?{urlencode({'next': self.request.get_full_path()})}"
+
+    def create_request(self, vault: Vault, type: str, **params: Any) -> TssRequest:
+        """Create a request in the member's name. `params` are further fields of `RequestParams`."""
+        return create_request(RequestParams(actor=self.actor, vault=vault, type=type, **params))
 
     def render(self, template: str, *, status: int = 200, **context: Any) -> HttpResponse:
         """Render one of the forms' templates with the admin site's context."""

@@ -14,9 +14,7 @@ from quorate.dashboard.forms.base import MemberContext, form_view
 from quorate.dashboard.forms.typed_fields import VerbatimTextField
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
-from tss.builders import RequestParams
 from tss.models import RequestType, TssRequest
-from tss.services import create_request
 from vaults.models import GroupType, Vault
 from wire.intents.sign_batch import BatchItem, SignBatch
 
@@ -117,14 +115,11 @@ def create_sign_request(
     ctx: MemberContext, vault: Vault, batch: SignBatch, values: dict[str, Any], external_id: str = ""
 ) -> TssRequest:
     """Create a Sign request for `batch`, taking the group and the note from the form's cleaned data."""
-    return create_request(
-        RequestParams(
-            actor=ctx.actor,
-            vault=vault,
-            type=RequestType.SIGN,
-            batch=batch,
-            target_group_id=values.get("target_group_id", ""),
-            description=values["description"],
-            external_id=external_id,
-        )
+    return ctx.create_request(
+        vault,
+        RequestType.SIGN,
+        batch=batch,
+        target_group_id=values.get("target_group_id", ""),
+        description=values["description"],
+        external_id=external_id,
     )

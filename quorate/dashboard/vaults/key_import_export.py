@@ -13,9 +13,7 @@ from quorate.dashboard.requests.request_actions import RequestForm, preview_or_s
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.dashboard.vaults.vault_state import load_vault_state
 from tss.api.key_import import KeyImportBody
-from tss.builders import RequestParams
 from tss.models import RequestType, TssRequest
-from tss.services import create_request
 from vaults import services
 from vaults.errors import invalid
 from vaults.models import GroupType
@@ -55,14 +53,8 @@ def export_key(request: HttpRequest, vault_id: str) -> HttpResponse:
 
     def create(values: dict[str, Any]) -> TssRequest:
         recipient = _parse_node_output(values["printed"], ExportRecipient, command)
-        return create_request(
-            RequestParams(
-                actor=ctx.actor,
-                vault=vault,
-                type=RequestType.EXPORT,
-                recipient=recipient,
-                description=values["description"],
-            )
+        return ctx.create_request(
+            vault, RequestType.EXPORT, recipient=recipient, description=values["description"]
         )
 
     return preview_or_submit(
@@ -100,15 +92,12 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
             threshold=values["threshold"],
             holders=holders,
         )
-        return create_request(
-            RequestParams(
-                actor=ctx.actor,
-                vault=vault,
-                type=RequestType.IMPORT,
-                target_group_id=str(group.id),
-                brought=imported_keys,
-                description=values["description"],
-            )
+        return ctx.create_request(
+            vault,
+            RequestType.IMPORT,
+            target_group_id=str(group.id),
+            brought=imported_keys,
+            description=values["description"],
         )
 
     return preview_or_submit(

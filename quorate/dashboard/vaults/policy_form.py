@@ -14,9 +14,7 @@ from quorate.dashboard.forms.base import as_form_errors, form_view, redirect_aft
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.policy_overview import CREATOR_LABELS
 from quorate.dashboard.vaults.vault_forms import require_vault_member
-from tss.builders import RequestParams
 from tss.models import RequestType, TssRequest
-from tss.services import create_request
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
 from wire.intents.intent import EXPORT, REQUEST_TYPES
@@ -122,14 +120,11 @@ def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
     if vault.root_keys.exists():
 
         def create(values: dict[str, Any]) -> TssRequest:
-            return create_request(
-                RequestParams(
-                    actor=ctx.actor,
-                    vault=vault,
-                    type=RequestType.POLICY_CHANGE,
-                    policy=form.policy_changes(values),
-                    description=values["description"],
-                )
+            return ctx.create_request(
+                vault,
+                RequestType.POLICY_CHANGE,
+                policy=form.policy_changes(values),
+                description=values["description"],
             )
 
         lead = "The Main group must approve this change under the current vault policy."

@@ -39,9 +39,8 @@ from quorate.dashboard.vaults.vault_state import (
     load_vault_states,
     replace_links,
 )
-from tss.builders import RequestParams
 from tss.models import OPEN_STATES, RequestType, TssRequest
-from tss.services import create_request, guarded_group_changes
+from tss.services import guarded_group_changes
 from vaults.errors import wrong_state
 from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
 from vaults.representation import is_online
@@ -262,11 +261,7 @@ def recover(request: HttpRequest, vault_id: str) -> HttpResponse:
         return render_obstacle(ctx, state.no_key_obstacle(), **page)
 
     def create(values: dict[str, Any]) -> TssRequest:
-        return create_request(
-            RequestParams(
-                actor=ctx.actor, vault=vault, type=_RECOVERY, target_group_id=str(main.id), **values
-            )
-        )
+        return ctx.create_request(vault, _RECOVERY, target_group_id=str(main.id), **values)
 
     problems = {
         group: state.find_quorum_obstacle(group, _RECOVERY) for group in state.groups_of(GroupType.RECOVERY)

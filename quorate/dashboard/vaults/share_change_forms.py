@@ -29,11 +29,9 @@ from quorate.dashboard.requests.request_actions import RequestForm, preview_or_s
 from quorate.dashboard.vaults import group_page
 from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
 from quorate.dashboard.vaults.vault_state import VaultState, join_node_names, load_vault_state, replace_links
-from tss.builders import RequestParams
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports.erasure_progress import get_erasure_progress
 from tss.requests.preconditions import find_unfinished_dealing
-from tss.services import create_request
 from vaults.models import Group, GroupType, Vault
 from vaults.services import schedule_refresh
 from wire.intents.intent import CONVERTED, RETIRED
@@ -88,7 +86,7 @@ def refresh(request: HttpRequest, vault_id: str) -> HttpResponse:
     left_out = [problem for problem in problems.values() if problem is not None]
 
     def create(values: dict[str, Any]) -> TssRequest:
-        return create_request(RequestParams(actor=ctx.actor, vault=vault, type=RequestType.REFRESH, **values))
+        return ctx.create_request(vault, RequestType.REFRESH, **values)
 
     voters = " ".join(
         f"{label_for(group.type)}: {join_node_names(state.remaining_nodes(group))}." for group in groups
@@ -193,17 +191,14 @@ def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
         raise Http404("group")
 
     def create(values: dict[str, Any]) -> TssRequest:
-        return create_request(
-            RequestParams(
-                actor=ctx.actor,
-                vault=vault,
-                type=RequestType.RESHARE,
-                target_group_id=group_id,
-                holders=HoldersForm.holder_choices(values),
-                threshold=values["threshold"],
-                description=values["description"],
-                accept_overlap=values.get("accept_overlap", False),
-            )
+        return ctx.create_request(
+            vault,
+            RequestType.RESHARE,
+            target_group_id=group_id,
+            holders=HoldersForm.holder_choices(values),
+            threshold=values["threshold"],
+            description=values["description"],
+            accept_overlap=values.get("accept_overlap", False),
         )
 
     offer = offer_nodes(ctx, lambda node: state.explain_exclusion(node, group))
@@ -251,11 +246,7 @@ def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
         return render_obstacle(ctx, state.no_key_obstacle(), **page)
 
     def create(values: dict[str, Any]) -> TssRequest:
-        return create_request(
-            RequestParams(
-                actor=ctx.actor, vault=vault, type=RequestType.ERASE, target_group_id=group_id, **values
-            )
-        )
+        return ctx.create_request(vault, RequestType.ERASE, target_group_id=group_id, **values)
 
     guide = Guide(
         RequestType.ERASE,
@@ -325,9 +316,7 @@ def promote(request: HttpRequest, vault_id: str) -> HttpResponse:
     form = PromoteGroupForm(ctx.post_data, groups)
 
     def create(values: dict[str, Any]) -> TssRequest:
-        return create_request(
-            RequestParams(actor=ctx.actor, vault=vault, type=RequestType.ROLE_CHANGE, **values)
-        )
+        return ctx.create_request(vault, RequestType.ROLE_CHANGE, **values)
 
     return preview_or_submit(
         ctx,

@@ -9,9 +9,7 @@ from quorate.dashboard.forms.base import form_view
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from tss import freezes
-from tss.builders import RequestParams
 from tss.models import RequestType, TssRequest
-from tss.services import create_request
 from vaults.errors import wrong_state
 
 
@@ -23,14 +21,8 @@ def unfreeze(request: HttpRequest, vault_id: str) -> HttpResponse:
     def create(values: dict[str, Any]) -> TssRequest:
         if freezes.find_active_freeze(vault.pk) is None:
             raise wrong_state("This vault is not frozen.")
-        return create_request(
-            RequestParams(
-                actor=ctx.actor,
-                vault=vault,
-                type=RequestType.POLICY_CHANGE,
-                policy={},
-                description=values["description"],
-            )
+        return ctx.create_request(
+            vault, RequestType.POLICY_CHANGE, policy={}, description=values["description"]
         )
 
     return preview_or_submit(

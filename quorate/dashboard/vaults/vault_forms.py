@@ -29,10 +29,9 @@ from quorate.dashboard.permissions import get_viewer
 from quorate.dashboard.requests.request_actions import CREATE_REQUEST_SCOPE, RequestForm
 from quorate.dashboard.vaults.vault_state import VaultState, explain_old_software, load_vault_state
 from quorate.dashboard.views import get_vault_or_404
-from tss.builders import RequestParams
 from tss.builders.source_holders import is_own_node
 from tss.models import RequestType, TssRequest
-from tss.services import create_request, request_first_key
+from tss.services import request_first_key
 from vaults import selectors, services
 from vaults.models import Group, GroupStatus, GroupType, NodeKind, Organisation, Vault
 from wire.typed_input import normalize_text
@@ -259,16 +258,13 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
             threshold=values["threshold"],
             holders=holders,
         )
-        return create_request(
-            RequestParams(
-                actor=ctx.actor,
-                vault=vault,
-                type=request_type,
-                target_group_id=str(group.id),
-                source_group_id=str(main.id),
-                description=values["description"],
-                accept_overlap=values["accept_overlap"],
-            )
+        return ctx.create_request(
+            vault,
+            request_type,
+            target_group_id=str(group.id),
+            source_group_id=str(main.id),
+            description=values["description"],
+            accept_overlap=values["accept_overlap"],
         )
 
     offer = offer_nodes(ctx, state.explain_exclusion)
