@@ -11,18 +11,25 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Generic, TypeVar
 
+from foundation.runtime.thread_pool import release_connection
+
 logger = logging.getLogger(__name__)
 
 K = TypeVar("K")
+# Threads are created on demand, so this only limits the number of keys that can stall at once.
+_MAX_THREADS = 64
 
 
 class KeyedPool(Generic[K]):
     """A pool that calls `run(key)`, and calls it again while it returns True.
 
-    `size` returns the number of threads. It is called on first use, when the settings are loaded.
+    `size` returns the number of threads. It is called on first use, when the settings are loaded. A thread
+    releases its database connection after each run.
     """
 
-    def __init__(self, name: str, run: Callable[[K], bool], size: Callable[[], int]) -> None:
+    def __init__(
+        self, name: str, run: Callable[[K], bool], size: Callable[[], int] = lambda: _MAX_THREADS
+    ) -> None:
         self._name, self._run, self._size = name, run, size
         self._lock = threading.Lock()
         # This maps each queued or running key to whether it was dispatched again in the meantime.
@@ -50,6 +57,7 @@ class KeyedPool(Generic[K]):
             more = self._run(key)
         except Exception:
             logger.exception("the %s pool failed to process %s", self._name, key)
+        release_connection()
         with self._lock:
             # A process that is shutting down takes no more work. The next process finds the rows.
             if (more or self._dispatched[key]) and threading.main_thread().is_alive():

@@ -8,7 +8,6 @@ from celery import shared_task
 from foundation.app_settings import app_settings
 from foundation.runtime import task_queue
 from foundation.runtime.keyed_pool import KeyedPool
-from foundation.runtime.thread_pool import release_connection
 from quorate.dashboard import retention
 from quorate.dashboard.emails import approver_emails, invitation_emails
 from quorate.dashboard.onboarding import key_plans
@@ -25,10 +24,7 @@ _MAIL_THREADS = 4
 def _send(email: tuple[Callable[[int], bool], int]) -> bool:
     """Call a function that sends an e-mail with the id of its row. The next sweep retries after a failure."""
     send, row_id = email
-    try:
-        send(row_id)
-    finally:
-        release_connection()
+    send(row_id)
     return False
 
 

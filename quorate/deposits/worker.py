@@ -10,7 +10,6 @@ from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, LeaseLost, unleased
-from foundation.runtime.thread_pool import release_connection
 from quorate.deposits import balance_check
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.models import ChainCursor, VaultScan
@@ -23,8 +22,6 @@ from vaults.models import Curve, RootKey
 
 _PAUSE, _MAX_PAUSE = timedelta(seconds=1), timedelta(seconds=10)
 _MAX_LATE_START = timedelta(days=1)
-# Threads are created on demand, so this only limits the number of chains that can stall at once.
-_MAX_THREADS = 64
 
 
 def create_cursors() -> None:
@@ -47,20 +44,17 @@ def due_cursors() -> "QuerySet[ChainCursor]":
 
 def follow_chain(chain_id: int) -> bool:
     """Make one pass over the chain if it is due, and return whether the next pass is due at once."""
-    try:
-        lease = Lease.claim(due_cursors().filter(chain_id=chain_id), seconds=app_settings.JOB_LEASE_S)
-        if lease is not None:
-            try:
-                with suppress(LeaseLost):
-                    return _Pass(LeasedChain(lease)).run()
-            finally:
-                lease.release()
-        return False
-    finally:
-        release_connection()
+    lease = Lease.claim(due_cursors().filter(chain_id=chain_id), seconds=app_settings.JOB_LEASE_S)
+    if lease is not None:
+        try:
+            with suppress(LeaseLost):
+                return _Pass(LeasedChain(lease)).run()
+        finally:
+            lease.release()
+    return False
 
 
-pool = KeyedPool("deposits", follow_chain, lambda: _MAX_THREADS)
+pool = KeyedPool("deposits", follow_chain)
 
 
 class _Pass:

@@ -16,7 +16,6 @@ from foundation.app_settings import app_settings
 from foundation.runtime import db_clock, task_queue
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, LeaseLost, unleased
-from foundation.runtime.thread_pool import release_connection
 from quorate.payments import accounts
 from quorate.payments.balances import list_balance_assets, try_read_balance
 from quorate.payments.errors import ProviderUnavailable
@@ -30,8 +29,6 @@ REFRESH = "payments.tasks.refresh_balances"
 # Pages cannot cause refreshes more often than this, however many people reload them.
 MIN_AGE = timedelta(seconds=15)
 _BACKGROUND_INTERVAL = timedelta(hours=1)
-# Threads are created on demand, so this only limits the number of chains that can stall at once.
-_MAX_THREADS = 64
 
 
 class Holding(TypedDict):
@@ -102,28 +99,25 @@ def due_snapshots() -> "QuerySet[BalanceSnapshot]":
 
 def refresh_next_snapshot(chain_id: int) -> bool:
     """Refresh the chain's next due snapshot, and return whether there was one."""
+    lease_s = app_settings.JOB_LEASE_S
+    # An invalidation during the refresh overwrites this time, and thereby causes another refresh.
+    marker = db_clock.now() + timedelta(seconds=lease_s)
+    lease = Lease.claim(due_snapshots().filter(chain_id=chain_id), seconds=lease_s, look_at=marker)
+    if lease is None:
+        return False
     try:
-        lease_s = app_settings.JOB_LEASE_S
-        # An invalidation during the refresh overwrites this time, and thereby causes another refresh.
-        marker = db_clock.now() + timedelta(seconds=lease_s)
-        lease = Lease.claim(due_snapshots().filter(chain_id=chain_id), seconds=lease_s, look_at=marker)
-        if lease is None:
-            return False
-        try:
-            changes = _try_to_read(lease)
-            lease.fenced_row().update(checked_at=db_clock.now_for_write(), **changes)
-            next_time = db_clock.now_for_write() + _BACKGROUND_INTERVAL
-            lease.fenced_row().filter(look_at=marker).update(look_at=next_time)
-        except LeaseLost:
-            pass  # Another worker has taken over.
-        finally:
-            lease.release()
-        return True
+        changes = _try_to_read(lease)
+        lease.fenced_row().update(checked_at=db_clock.now_for_write(), **changes)
+        next_time = db_clock.now_for_write() + _BACKGROUND_INTERVAL
+        lease.fenced_row().filter(look_at=marker).update(look_at=next_time)
+    except LeaseLost:
+        pass  # Another worker has taken over.
     finally:
-        release_connection()
+        lease.release()
+    return True
 
 
-pool = KeyedPool("balances", refresh_next_snapshot, lambda: _MAX_THREADS)
+pool = KeyedPool("balances", refresh_next_snapshot)
 
 
 def _try_to_read(lease: Lease[BalanceSnapshot]) -> dict[str, Any]:

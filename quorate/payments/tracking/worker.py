@@ -14,7 +14,6 @@ from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, unleased
-from foundation.runtime.thread_pool import release_connection
 from quorate.payments import queue
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, AttemptState, TransferState
@@ -28,8 +27,6 @@ _NOW = timedelta(0)
 # for finality or for people, and while the coordinator merely watches transactions that it does not send.
 _SHORT, _MEDIUM, _LONG = timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes=5)
 _RECENT = timedelta(minutes=2)
-# Threads are created on demand, so this only limits the number of chains that can stall at once.
-_MAX_THREADS = 64
 
 
 def due_accounts() -> "QuerySet[Account]":
@@ -39,25 +36,22 @@ def due_accounts() -> "QuerySet[Account]":
 
 def track_next_account(chain_id: int) -> bool:
     """Make one pass over the chain's next due account, and return whether there was one."""
+    due, lease_s = due_accounts().filter(chain_id=chain_id), app_settings.JOB_LEASE_S
+    # A wake-up during the pass overwrites this time, and thereby causes another pass.
+    marker = db_clock.now() + timedelta(seconds=lease_s)
+    lease = Lease.claim(due, seconds=lease_s, look_at=marker)
+    if lease is None:
+        return False
     try:
-        due, lease_s = due_accounts().filter(chain_id=chain_id), app_settings.JOB_LEASE_S
-        # A wake-up during the pass overwrites this time, and thereby causes another pass.
-        marker = db_clock.now() + timedelta(seconds=lease_s)
-        lease = Lease.claim(due, seconds=lease_s, look_at=marker)
-        if lease is None:
-            return False
-        try:
-            pause = _track(lease.row)
-            look_at = None if pause is None else db_clock.now_for_write() + pause
-            lease.fenced_row().filter(look_at=marker).update(look_at=look_at)
-        finally:
-            lease.release()
-        return True
+        pause = _track(lease.row)
+        look_at = None if pause is None else db_clock.now_for_write() + pause
+        lease.fenced_row().filter(look_at=marker).update(look_at=look_at)
     finally:
-        release_connection()
+        lease.release()
+    return True
 
 
-pool = KeyedPool("payments", track_next_account, lambda: _MAX_THREADS)
+pool = KeyedPool("payments", track_next_account)
 
 
 def _track(account: Account) -> timedelta | None:
