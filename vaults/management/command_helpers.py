@@ -5,15 +5,19 @@ import json
 from argparse import ArgumentTypeError
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, TypeVar
 
 from django.contrib.auth.models import User
+from django.core.exceptions import ObjectDoesNotExist
 from django.core.management.base import CommandError, OutputWrapper
+from django.db.models import Model, QuerySet
 
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Member, Organisation
 from wire.user_input import UserInputError, normalize_id
+
+M = TypeVar("M", bound=Model)
 
 
 def shell_actor() -> Actor:
@@ -50,21 +54,17 @@ def as_command_errors() -> Iterator[None]:
         raise CommandError(error.message) from error
 
 
-def parse_typed_id(text: str) -> str | None:
-    """Return the canonical form of an id that a user typed, or None if it is invalid."""
+def find_by_id(rows: "QuerySet[M]", text: str, missing: str) -> M:
+    """Return the row whose UUID was typed as `text`. Raises CommandError with the message `missing`."""
     try:
-        return normalize_id(text)
-    except UserInputError:
-        return None
+        return rows.get(pk=normalize_id(text))
+    except (UserInputError, ObjectDoesNotExist):
+        raise CommandError(missing) from None
 
 
 def find_organisation(text: str) -> Organisation:
     """Return the organisation with the id `text`. Raises CommandError if there is none."""
-    key = parse_typed_id(text)
-    organisation = Organisation.objects.filter(pk=key).first() if key else None
-    if organisation is None:
-        raise CommandError(f"The organisation {text} does not exist.")
-    return organisation
+    return find_by_id(Organisation.objects.all(), text, f"The organisation {text} does not exist.")
 
 
 def resolve_organisation(text: str) -> Organisation:

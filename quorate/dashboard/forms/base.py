@@ -117,12 +117,12 @@ def require_member(request: HttpRequest, organisation_id: Any, scope: str = "") 
     return MemberContext(request, viewer, member)
 
 
-def get_or_404(rows: "QuerySet[M]", text: str) -> M:
+def get_or_404(rows: "QuerySet[M]", text: str, what: str = "item") -> M:
     """Return the row whose primary key is the UUID in `text`. Raises Http404."""
     key = parse_id(text)
     row = rows.filter(pk=key).first() if key else None
     if row is None:
-        raise Http404("item")
+        raise Http404(what)
     return row
 
 

@@ -11,7 +11,6 @@ from django.urls import reverse
 from chains.evm_networks import display_name, evm_chain
 from foundation.app_settings import app_settings
 from quorate.dashboard.forms.base import (
-    MemberContext,
     as_form_errors,
     check_recent_login,
     form_view,
@@ -19,9 +18,7 @@ from quorate.dashboard.forms.base import (
     redirect_after_post,
     require_member,
 )
-from quorate.dashboard.permissions import get_viewer
-from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares
-from quorate.dashboard.views import get_vault_or_404
+from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
 from quorate.rpc.models import RpcKey
 from quorate.rpc.rpc_keys import NewRpcKey, create_key, revoke_key
 from vaults.models import GroupType, Vault
@@ -30,18 +27,9 @@ from wire.address_list import AddressQuery
 from wire.codec.fields import WireError
 
 
-def _require_vault_admin(request: HttpRequest, vault_id: str) -> tuple[MemberContext, Vault]:
-    """Return the context and the vault. Like API keys, RPC keys are managed only by administrators.
-
-    Raises Http404 or PermissionDenied.
-    """
-    vault = get_vault_or_404(get_viewer(request), vault_id)  # type: ignore[arg-type]
-    return require_member(request, vault.organisation_id), vault
-
-
 @form_view
 def rpc_key_list(request: HttpRequest, vault_id: str) -> HttpResponse:
-    ctx, vault = _require_vault_admin(request, vault_id)
+    ctx, vault = require_vault_member(request, vault_id, scope="")
     keys = (
         RpcKey.objects.filter(vault=vault).select_related("owner__user").order_by("revoked_at", "-created_at")
     )
@@ -96,7 +84,7 @@ def _solana_key_context(created: NewRpcKey) -> dict[str, Any]:
 @form_view
 def new_rpc_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create an RPC key and show it once."""
-    ctx, vault = _require_vault_admin(request, vault_id)
+    ctx, vault = require_vault_member(request, vault_id, scope="")
     form = NewRpcKeyForm(ctx.post_data, vault)
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form):

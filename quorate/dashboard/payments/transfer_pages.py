@@ -6,12 +6,13 @@ from typing import Any
 
 from django.db.models import Count, Exists, OuterRef, QuerySet, Window
 from django.db.models.functions import RowNumber
-from django.http import Http404, HttpRequest, JsonResponse
+from django.http import HttpRequest, JsonResponse
 from django.urls import reverse
 
 from chains.amounts import format_decimal
 from chains.evm_networks import display_name, evm_chain
 from quorate.dashboard import actions
+from quorate.dashboard.forms.base import get_or_404
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.views import TemplateAndContext, live_update_response
@@ -21,7 +22,6 @@ from tss.models import State
 from tss.reports.explanation import explain_request
 from vaults import policies
 from vaults.models import Vault
-from vaults.selectors import parse_id
 from wire.policy.address_book import AddressBook
 
 # A queue shows its first transfers, which are those that can delay the others.
@@ -66,11 +66,7 @@ def transfer_live(request: HttpRequest, viewer: Viewer, transfer_id: str) -> Jso
 def get_transfer_or_404(viewer: Viewer, transfer_id: str) -> Transfer:
     """Return the transfer with this id. Raises Http404 if it does not exist or the viewer may not see it."""
     rows = Transfer.objects.select_related("account", "vault").prefetch_related("attempts__request")
-    key = parse_id(transfer_id)
-    transfer = viewer.filter_visible(rows, "organisation").filter(pk=key).first() if key else None
-    if transfer is None:
-        raise Http404("transfer")
-    return transfer
+    return get_or_404(viewer.filter_visible(rows, "organisation"), transfer_id, "transfer")
 
 
 def _transfer_context(viewer: Viewer, transfer: Transfer) -> dict[str, Any]:

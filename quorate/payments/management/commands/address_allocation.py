@@ -9,8 +9,8 @@ from quorate.payments import addresses, restore_guard
 from quorate.payments.models import AddressCounter
 from vaults.management.command_helpers import (
     as_command_errors,
+    find_by_id,
     int_in_range,
-    parse_typed_id,
     print_json,
     shell_actor,
 )
@@ -47,10 +47,7 @@ class Command(BaseCommand):
             print_json(self.stdout, stopped=len(started))
 
     def _start(self, vault_id: str, index: int) -> None:
-        key = parse_typed_id(vault_id)
-        vault = Vault.objects.filter(pk=key).first() if key else None
-        if vault is None:
-            raise CommandError(f"The vault {vault_id} does not exist.")
+        vault = find_by_id(Vault.objects.all(), vault_id, f"The vault {vault_id} does not exist.")
         with as_command_errors():
             addresses.state_first_free_index(actor=shell_actor(), vault=vault, index=index)
         print_json(self.stdout, vault_id=str(vault.pk), next_index=index)

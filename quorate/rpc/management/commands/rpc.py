@@ -9,7 +9,7 @@ from argparse import ArgumentTypeError
 from datetime import timedelta
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import BaseCommand, CommandParser
 from django.utils import timezone
 
 from chains.evm_networks import evm_chain_id
@@ -17,9 +17,9 @@ from quorate.rpc.models import RpcKey
 from quorate.rpc.rpc_keys import create_key, revoke_key
 from vaults.management.command_helpers import (
     as_command_errors,
+    find_by_id,
     find_member,
     int_in_range,
-    parse_typed_id,
     print_json,
     shell_actor,
 )
@@ -91,10 +91,9 @@ class Command(BaseCommand):
 
 
 def _add(options: dict[str, Any]) -> dict[str, Any]:
-    id = parse_typed_id(options["vault"])
-    vault = Vault.objects.filter(pk=id).first() if id else None
-    if vault is None:
-        raise CommandError(f"There is no vault with the id {options['vault']}.")
+    vault = find_by_id(
+        Vault.objects.all(), options["vault"], f"There is no vault with the id {options['vault']}."
+    )
     days = options["expires_days"]
     new_key = create_key(
         actor=shell_actor(),
@@ -121,10 +120,11 @@ def _owner_and_expiry(key: RpcKey) -> dict[str, str | None]:
 
 
 def _revoke(options: dict[str, Any]) -> dict[str, Any]:
-    id = parse_typed_id(options["key"])
-    key = RpcKey.objects.select_related("vault").filter(pk=id).first() if id else None
-    if key is None:
-        raise CommandError(f"There is no RPC key with the id {options['key']}.")
+    key = find_by_id(
+        RpcKey.objects.select_related("vault"),
+        options["key"],
+        f"There is no RPC key with the id {options['key']}.",
+    )
     revoke_key(actor=shell_actor(), key=key)
     return {"key": str(key.id), "revoked": True}
 

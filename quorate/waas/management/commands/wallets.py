@@ -13,9 +13,9 @@ from quorate.waas.models import Environment, IssuerKey
 from quorate.waas.services import environments
 from vaults.management.command_helpers import (
     as_command_errors,
+    find_by_id,
     find_organisation,
     int_in_range,
-    parse_typed_id,
     print_json,
     shell_actor,
 )
@@ -139,8 +139,4 @@ def _token(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def _environment(text: str) -> Environment:
-    key = parse_typed_id(text)
-    environment = Environment.objects.filter(pk=key).first() if key else None
-    if environment is None:
-        raise CommandError(f"The environment {text} does not exist.")
-    return environment
+    return find_by_id(Environment.objects.all(), text, f"The environment {text} does not exist.")
