@@ -9,14 +9,13 @@ import logging
 
 from mpc.errors import MPCError
 from mpc.signing import EARLY
-from signers.checks import RequestChecks
 from signers.checks.local_policy import LocalPolicy
 from signers.checks.verdict import ALREADY_ENDED
 from signers.coordinator.responses import StartOrder
 from signers.errors import RefusalError
-from signers.store.store import NodeStore
 from signers.store.tables.sessions import MAX_SESSIONS
 from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.decisions import RequestDecisions
 from signers.workflow.signing_sessions import SigningSessions
 from wire.node_api.node_api_limits import MAX_CEREMONIES
@@ -30,19 +29,13 @@ _MAX_STARTS_BY_EVENT = MAX_CEREMONIES // 2
 _OVERTAKEN = ("stale_attempt", "already_succeeded", ALREADY_ENDED)
 
 
-class StartAdmission:
+class StartAdmission(NodePart):
     """The handler of the start orders that one unlocked node receives."""
 
     def __init__(
-        self,
-        store: NodeStore,
-        checks: RequestChecks,
-        decisions: RequestDecisions,
-        runner: CeremonyRunner,
-        signing: SigningSessions,
+        self, node: NodeContext, decisions: RequestDecisions, runner: CeremonyRunner, signing: SigningSessions
     ) -> None:
-        self._store = store
-        self._checks = checks
+        super().__init__(node)
         self._decisions = decisions
         self._runner = runner
         self._signing = signing

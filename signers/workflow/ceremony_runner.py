@@ -21,15 +21,11 @@ from mpc.errors import MPCError, ProtocolAbort
 from mpc.keyshare import KeyShare
 from mpc.protocol import Step
 from mpc.session import SessionContext
-from signers.checks import CheckedRequest, RequestChecks
-from signers.checks.local_policy import LocalPolicy
+from signers.checks import CheckedRequest
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import NodeError, RefusalError, SessionAbort, sanitize
 from signers.session_channel import check_no_equivocation
 from signers.store.engine.database import STORAGE_FAILED
-from signers.store.engine.encryption import DataKey
-from signers.store.identity import NodeIdentity
-from signers.store.store import NodeStore
 from signers.store.tables import share_set_rules
 from signers.store.tables.group_ids import check_group_vault
 from signers.store.tables.held_keys import expected_keys, open_share
@@ -38,6 +34,7 @@ from signers.store.tables.share_set_rules import ACTIVATED, PREPARED
 from signers.store.tables.shares import ShareRecord, share_associated_data
 from signers.store.tables.waiting_keys import import_name
 from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony, index_of
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.ecdsa_setup import PENDING_PAIRS
 from signers.workflow.fault_evidence import store_envelope_evidence, store_protocol_evidence
 from signers.workflow.hello_round import HelloRound
@@ -53,25 +50,14 @@ DEADLINE_MS = 10 * 60 * 1000  # R15
 _MAX_TEXT = 500
 
 
-class CeremonyRunner:
+class CeremonyRunner(NodePart):
     """The runner of one unlocked node's ceremonies that create shares. It is not thread-safe."""
 
-    def __init__(
-        self,
-        store: NodeStore,
-        identity: NodeIdentity,
-        data_key: DataKey,
-        checks: RequestChecks,
-        load_rules: Callable[[], LocalPolicy],
-    ) -> None:
-        self._store = store
-        self._identity = identity
-        self._data_key = data_key
-        self._checks = checks
-        self._load_rules = load_rules
-        self._ceremonies = CeremonyCache(store, identity, data_key)
-        self._lifecycle = ShareLifecycle(store, identity, data_key, self._ceremonies)
-        self._hello = HelloRound(store, checks, self._ceremonies, self._lifecycle)
+    def __init__(self, node: NodeContext) -> None:
+        super().__init__(node)
+        self._ceremonies = CeremonyCache(node)
+        self._lifecycle = ShareLifecycle(node, self._ceremonies)
+        self._hello = HelloRound(node, self._ceremonies, self._lifecycle)
 
     # Starting
 

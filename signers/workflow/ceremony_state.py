@@ -10,12 +10,11 @@ from mpc.protocol import BROADCAST, Step
 from mpc.session import SessionContext
 from signers.errors import NodeError, SessionAbort
 from signers.session_channel import SessionChannel, participant_keys
-from signers.store.engine.encryption import AssociatedData, DataKey
-from signers.store.identity import NodeIdentity
-from signers.store.store import NodeStore
+from signers.store.engine.encryption import AssociatedData
 from signers.store.tables import share_set_rules
 from signers.store.tables.sessions import SessionRecord
 from signers.store.tables.share_set_rules import ACTIVATED, PREPARED, CeremonyRoster
+from signers.workflow.context import NodeContext, NodePart
 from wire.ceremonies.ceremony_context import dealing_source, session_context
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
@@ -76,13 +75,11 @@ def index_of(context: SessionContext, node_id: str) -> int:
     raise SessionAbort("not_a_participant", "this node is not a participant in this session")
 
 
-class CeremonyCache:
+class CeremonyCache(NodePart):
     """The ceremonies of one unlocked node: a cache in memory, backed by the encrypted state in the store."""
 
-    def __init__(self, store: NodeStore, identity: NodeIdentity, data_key: DataKey) -> None:
-        self._store = store
-        self._identity = identity
-        self._data_key = data_key
+    def __init__(self, node: NodeContext) -> None:
+        super().__init__(node)
         self._live: dict[str, LiveCeremony] = {}
 
     def load(self, record: SessionRecord) -> LiveCeremony:

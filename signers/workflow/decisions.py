@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable
 from dataclasses import replace
 
-from signers.checks import CheckedRequest, RequestChecks, decision_facts
+from signers.checks import CheckedRequest, decision_facts
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
 from signers.checks.local_policy import LocalPolicy
 from signers.checks.roster import UNPINNED
@@ -13,8 +13,6 @@ from signers.checks.vote_counting import parse_decisions_leniently
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
 from signers.store.backup_records import PASSWORD_STATE
-from signers.store.identity import NodeIdentity
-from signers.store.store import NodeStore
 from signers.store.tables.request_ids import MAY_REOPEN
 from signers.store.tables.requests import (
     ASK,
@@ -31,6 +29,7 @@ from signers.store.tables.requests import (
 from signers.store.tables.undelivered import REFUSAL
 from signers.workflow import event_notices, request_status
 from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.introduction_exchange import IntroductionExchange
 from signers.workflow.request_capacity import RequestCapacity
 from signers.workflow.request_description import describe_request
@@ -45,24 +44,17 @@ _MAX_REASON = 500
 _NO_DOCUMENTS = RequestDocuments("", "", "", "", "")
 
 
-class RequestDecisions:
+class RequestDecisions(NodePart):
     """The service that checks requests, stores the verdicts, and signs this node's decisions."""
 
     def __init__(
-        self,
-        store: NodeStore,
-        identity: NodeIdentity,
-        checks: RequestChecks,
-        runner: CeremonyRunner,
-        introductions: IntroductionExchange,
+        self, node: NodeContext, runner: CeremonyRunner, introductions: IntroductionExchange
     ) -> None:
-        self._store = store
-        self._identity = identity
-        self._checks = checks
+        super().__init__(node)
         self._runner = runner
         self._introductions = introductions
         self._last_inputs: object = None
-        self.capacity = RequestCapacity(store)
+        self.capacity = RequestCapacity(node.store)
 
     # The holder's decisions
 

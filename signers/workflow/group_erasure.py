@@ -3,25 +3,21 @@
 import logging
 from collections.abc import Iterable
 
-from signers.checks import RequestChecks
 from signers.coordinator.responses import ShownErasure
 from signers.errors import RefusalError, refuse_on_error, sanitize
-from signers.store.store import NodeStore
 from signers.workflow import event_notices
 from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.signing_sessions import SigningSessions
 
 log = logging.getLogger("quorate.node")
 
 
-class EraseHandler:
+class EraseHandler(NodePart):
     """The handler of the completed Erase requests that one unlocked node receives."""
 
-    def __init__(
-        self, store: NodeStore, checks: RequestChecks, runner: CeremonyRunner, signing: SigningSessions
-    ) -> None:
-        self._store = store
-        self._checks = checks
+    def __init__(self, node: NodeContext, runner: CeremonyRunner, signing: SigningSessions) -> None:
+        super().__init__(node)
         self._runner = runner
         self._signing = signing
         # The coordinator repeats an Erase every minute; the node logs the same refusal once.

@@ -3,12 +3,11 @@
 from collections.abc import Iterable
 
 from mpc.dealing import Dealing
-from signers.checks import RequestChecks
 from signers.errors import SessionAbort
-from signers.store.store import NodeStore
 from signers.store.tables import share_set_rules
 from signers.store.tables.share_set_rules import ACTIVATED, FINAL
 from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.share_lifecycle import ShareLifecycle
 from wire.ceremonies.ceremony_handshake import HandshakeNotes, ShareSetNote
 from wire.ceremonies.share_set_statement import ABANDONED, SignedSetStatement
@@ -21,14 +20,11 @@ from wire.votes.approval import APPROVE
 _MAX_DECISIONS, _MAX_SETS, _MAX_STATEMENTS = 100, 16, 16
 
 
-class HelloRound:
+class HelloRound(NodePart):
     """The builder of this node's notes for round 0, and the checks of the other participants' notes."""
 
-    def __init__(
-        self, store: NodeStore, checks: RequestChecks, ceremonies: CeremonyCache, lifecycle: ShareLifecycle
-    ) -> None:
-        self._store = store
-        self._checks = checks
+    def __init__(self, node: NodeContext, ceremonies: CeremonyCache, lifecycle: ShareLifecycle) -> None:
+        super().__init__(node)
         self._ceremonies = ceremonies
         self._lifecycle = lifecycle
 

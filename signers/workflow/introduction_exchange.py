@@ -14,10 +14,8 @@ from signers.checks.roster import UNPINNED
 from signers.coordinator.responses import RequestDocuments
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
-from signers.store.engine.encryption import DataKey
-from signers.store.identity import NodeIdentity
-from signers.store.store import NodeStore
 from signers.store.tables.undelivered import INTRODUCTION
+from signers.workflow.context import NodeContext, NodePart
 from wire.holders.introduction import SignedIntroduction
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
@@ -28,13 +26,11 @@ log = logging.getLogger("quorate.node")
 _PAUSE_S = 60.0
 
 
-class IntroductionExchange:
+class IntroductionExchange(NodePart):
     """The sender and receiver of one unlocked node's introductions."""
 
-    def __init__(self, store: NodeStore, identity: NodeIdentity, data_key: DataKey) -> None:
-        self._store = store
-        self._identity = identity
-        self._data_key = data_key
+    def __init__(self, node: NodeContext) -> None:
+        super().__init__(node)
         self._failed_at = float("-inf")
 
     def sign_introductions(self, documents: RequestDocuments) -> None:

@@ -33,6 +33,7 @@ from signers.workflow.admission import StartAdmission
 from signers.workflow.attachment_fetch import AttachmentFetcher
 from signers.workflow.ceremony_runner import CeremonyRunner
 from signers.workflow.compaction import CompactionSchedule
+from signers.workflow.context import NodeContext
 from signers.workflow.decisions import RequestDecisions
 from signers.workflow.event_loop import NodeEventLoop
 from signers.workflow.group_erasure import EraseHandler
@@ -90,24 +91,19 @@ class SignerNode:
         self.data_key = data_key
         self.identity = NodeIdentity.open(data_key, *store.sealed_identity())
         self.checks = RequestChecks(store, data_key)
-        self.runner = CeremonyRunner(store, self.identity, data_key, self.checks, self._current_policy)
-        self.signing = SigningSessions(store, self.identity, data_key, self.checks, self._current_policy)
-        self.introduction_exchange = IntroductionExchange(store, self.identity, data_key)
-        self.decisions = RequestDecisions(
-            store, self.identity, self.checks, self.runner, self.introduction_exchange
-        )
-        self.admission = StartAdmission(store, self.checks, self.decisions, self.runner, self.signing)
-        self.passkey_handler = PasskeyVoteHandler(store, self.checks, self.decisions, self.identity.node_id)
-        self.notifier = HolderNotifier(store, self.identity, data_key, self.checks, self.decisions)
-        self.erase_handler = EraseHandler(store, self.checks, self.runner, self.signing)
+        context = NodeContext(store, self.identity, data_key, self.checks, self._current_policy)
+        self.runner = CeremonyRunner(context)
+        self.signing = SigningSessions(context)
+        self.introduction_exchange = IntroductionExchange(context)
+        self.decisions = RequestDecisions(context, self.runner, self.introduction_exchange)
+        self.admission = StartAdmission(context, self.decisions, self.runner, self.signing)
+        self.passkey_handler = PasskeyVoteHandler(context, self.decisions)
+        self.notifier = HolderNotifier(context, self.decisions)
+        self.erase_handler = EraseHandler(context, self.runner, self.signing)
         self.attachment_fetcher = AttachmentFetcher(store)
-        self.policy_sync = PolicySync(
-            store, self.identity, data_key, self.checks, self.erase_handler, self.attachment_fetcher
-        )
+        self.policy_sync = PolicySync(context, self.erase_handler, self.attachment_fetcher)
         self.updates = UpdateHandler(
-            store=store,
-            identity=self.identity,
-            data_key=data_key,
+            context,
             runner=self.runner,
             signing=self.signing,
             decisions=self.decisions,

@@ -12,13 +12,11 @@ from concurrent.futures import Future
 from urllib.parse import quote
 
 from signers import threads
-from signers.checks import CheckedRequest, RequestChecks
+from signers.checks import CheckedRequest
 from signers.checks.local_policy import LocalPolicy
 from signers.coordinator.responses import TypedCode
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
-from signers.store.engine.encryption import AssociatedData, DataKey
-from signers.store.identity import NodeIdentity
-from signers.store.store import NodeStore
+from signers.store.engine.encryption import AssociatedData
 from signers.store.tables.notice_queue import HolderNotice
 from signers.store.tables.notification_log import MAX_CODE_ATTEMPTS
 from signers.store.tables.requests import RequestRecord
@@ -28,6 +26,7 @@ from signers.workflow.approval_notification import (
     build_notification,
     truncate,
 )
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.decisions import RequestDecisions
 from signers.workflow.event_notices import CHANNEL_SETTING
 from wire.votes.approval import APPROVE
@@ -42,21 +41,11 @@ _MAX_PER_HOUR = 20
 _FIRST_PAUSE_MS, _LONGEST_PAUSE_MS = 30 * 1000, _HOUR_MS
 
 
-class HolderNotifier:
+class HolderNotifier(NodePart):
     """The sender of one unlocked node's notifications, and the verifier of the codes that come back."""
 
-    def __init__(
-        self,
-        store: NodeStore,
-        identity: NodeIdentity,
-        data_key: DataKey,
-        checks: RequestChecks,
-        decisions: RequestDecisions,
-    ) -> None:
-        self._store = store
-        self._identity = identity
-        self._data_key = data_key
-        self._checks = checks
+    def __init__(self, node: NodeContext, decisions: RequestDecisions) -> None:
+        super().__init__(node)
         self._decisions = decisions
         self._sending: tuple[str, Future[None]] | None = None
 

@@ -7,11 +7,11 @@ so it proves who voted but not what the holder saw. The node follows it only whe
 import logging
 from collections.abc import Iterable
 
-from signers.checks import RequestChecks, decision_facts
+from signers.checks import decision_facts
 from signers.checks.local_policy import BY_PASSKEY, LocalPolicy
 from signers.errors import RefusalError
-from signers.store.store import NodeStore
 from signers.store.tables.requests import ASK, RequestRecord
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.decisions import RequestDecisions
 from wire.intents.intent import Intent
 from wire.votes.approval import APPROVE, REJECT
@@ -22,16 +22,12 @@ from wire.votes.webauthn_assertion import PasskeyError
 log = logging.getLogger("quorate.node")
 
 
-class PasskeyVoteHandler:
+class PasskeyVoteHandler(NodePart):
     """The handler that verifies, stores and applies the passkey votes of this node's own holder."""
 
-    def __init__(
-        self, store: NodeStore, checks: RequestChecks, decisions: RequestDecisions, own_id: str
-    ) -> None:
-        self._store = store
-        self._checks = checks
+    def __init__(self, node: NodeContext, decisions: RequestDecisions) -> None:
+        super().__init__(node)
         self._decisions = decisions
-        self._own_id = own_id
 
     def receive(self, votes: Iterable[PasskeyApproval]) -> bool:
         """Verify and store the votes that the coordinator presents. Return whether any of them is new."""
@@ -41,7 +37,7 @@ class PasskeyVoteHandler:
     def _receive_one(self, vote: PasskeyApproval) -> bool:
         digest = vote.digest.hex()
         record = self._store.requests.get(digest)
-        if vote.node_id != self._own_id or record is None or not record.manifest:
+        if vote.node_id != self._identity.node_id or record is None or not record.manifest:
             return False
         code, message = "", f"request {digest}: this node's holder voted to {vote.decision} with a passkey"
         try:
@@ -62,7 +58,9 @@ class PasskeyVoteHandler:
         The card in the request's roster is not used. Raises PasskeyError or RefusalError.
         """
         intent = Intent.parse(record.intent.encode())
-        counter = verify_passkey_for_intent(vote, intent, vote.digest, {self._own_id: self._store.card()})
+        counter = verify_passkey_for_intent(
+            vote, intent, vote.digest, {self._identity.node_id: self._store.card()}
+        )
         if vote.decision == APPROVE:
             self._checks.check_time(intent)
         if self._store.passkeys.record_counter(vote, counter):
@@ -75,7 +73,9 @@ class PasskeyVoteHandler:
     def apply_votes(self, policy: LocalPolicy) -> bool:
         """Act on the stored votes as far as this node's rules allow. Return whether it decided anything."""
         votes = [
-            stored.vote for stored in self._store.passkeys.for_open_requests(self._own_id) if not stored.code
+            stored.vote
+            for stored in self._store.passkeys.for_open_requests(self._identity.node_id)
+            if not stored.code
         ]
         return sum(self._apply_vote(vote, policy) for vote in votes) > 0
 
@@ -83,7 +83,7 @@ class PasskeyVoteHandler:
         """Turn one stored vote into this node's rejection, withdrawal or approval. Return whether it did."""
         digest = vote.digest.hex()
         record = self._store.requests.get(digest)
-        own_decision = self._store.requests.own_decision(digest, self._own_id)
+        own_decision = self._store.requests.own_decision(digest, self._identity.node_id)
         if record is None:
             return False
         if vote.decision == REJECT:

@@ -11,20 +11,18 @@ from collections.abc import Iterable
 from contextlib import suppress
 from itertools import islice
 
-from signers.checks import RequestChecks, policy_enforcement
+from signers.checks import policy_enforcement
 from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.policy_enforcement import KnownSet
 from signers.coordinator.responses import ShownGroup
 from signers.coordinator.transport import CoordinatorTransport
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
 from signers.store.engine.database import LockTakenOver
-from signers.store.engine.encryption import DataKey
-from signers.store.identity import NodeIdentity
-from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of
 from signers.store.tables.policy_status import PolicyStatus
 from signers.store.tables.sessions import SessionRecord
 from signers.workflow.attachment_fetch import AttachmentFetcher
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.group_erasure import EraseHandler
 from wire.holders.manifest import Manifest
 from wire.policy.policy_statement import KnownGroup, SignedPolicyStatement
@@ -38,22 +36,13 @@ _PAUSE_S = 60.0
 _VAULTS_PER_TURN = 4
 
 
-class PolicySync:
+class PolicySync(NodePart):
     """The queue of vaults whose policy statement one unlocked node has to exchange."""
 
     def __init__(
-        self,
-        store: NodeStore,
-        identity: NodeIdentity,
-        data_key: DataKey,
-        checks: RequestChecks,
-        erase_handler: EraseHandler,
-        attachment_fetcher: AttachmentFetcher,
+        self, node: NodeContext, erase_handler: EraseHandler, attachment_fetcher: AttachmentFetcher
     ) -> None:
-        self._store = store
-        self._identity = identity
-        self._data_key = data_key
-        self._checks = checks
+        super().__init__(node)
         self._erase_handler = erase_handler
         self._attachment_fetcher = attachment_fetcher
         self._due: dict[str, None] = {}

@@ -8,8 +8,6 @@ from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
 from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
 from signers.errors import NodeError, SessionAbort
-from signers.store.engine.encryption import DataKey
-from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore
 from signers.store.tables import share_set_rules
 from signers.store.tables.anchors import parse_certificate
@@ -19,6 +17,7 @@ from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, FINISHED, Sess
 from signers.store.tables.shares import Quarantine, ShareRecord, share_associated_data
 from signers.store.tables.waiting_keys import import_name
 from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony
+from signers.workflow.context import NodeContext, NodePart
 from wire.ceremonies.ceremony_handshake import ShareSetNote
 from wire.ceremonies.share_set_statement import ABANDONED, ERASED, SignedSetStatement
 from wire.intents.intent import Intent
@@ -35,15 +34,11 @@ class ShareMissing(SessionAbort):
     """The node has signed a final certificate, but has no share of its set."""
 
 
-class ShareLifecycle:
+class ShareLifecycle(NodePart):
     """The service that adopts, abandons, retires and erases the share sets of one unlocked node."""
 
-    def __init__(
-        self, store: NodeStore, identity: NodeIdentity, data_key: DataKey, ceremonies: CeremonyCache
-    ) -> None:
-        self._store = store
-        self._identity = identity
-        self._data_key = data_key
+    def __init__(self, node: NodeContext, ceremonies: CeremonyCache) -> None:
+        super().__init__(node)
         self._ceremonies = ceremonies
         # These are the hashes of the certificates that this process has handled, and of those that it could
         # not verify.

@@ -11,7 +11,7 @@ nothing that depends on the share, until its start order has passed the same che
 
 import logging
 import secrets
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
@@ -23,20 +23,18 @@ from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs
 from mpc.protocol import BROADCAST
 from mpc.signing import EARLY, SCHEMES, SIGN_ECDSA, RoundDelivery, SigningContext, SigningMachine, SigningStep
-from signers.checks import CheckedRequest, RequestChecks
-from signers.checks.local_policy import LocalPolicy
+from signers.checks import CheckedRequest
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import RefusalError, SessionAbort, sanitize
 from signers.session_channel import Equivocation, SessionChannel, participant_keys
 from signers.store.engine.cache import RevisionCache
-from signers.store.engine.encryption import DataKey
 from signers.store.identity import NodeIdentity
-from signers.store.store import NodeStore
 from signers.store.tables.evidence import EQUIVOCATION
 from signers.store.tables.held_keys import open_share
 from signers.store.tables.requests import SUCCEEDED
 from signers.store.tables.undelivered import MESSAGE, OutboxItem
 from signers.workflow.ceremony_runner import DEADLINE_MS
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.ecdsa_setup import PairwiseSetup
 from signers.workflow.share_lifecycle import find_certified_share
 from wire.ceremonies.ceremony_context import early_signer_sets, signing_context
@@ -140,23 +138,12 @@ class _SigningSession:
             self.machine = None
 
 
-class SigningSessions:
+class SigningSessions(NodePart):
     """The signing sessions of one node. Only one thread may use them at a time."""
 
-    def __init__(
-        self,
-        store: NodeStore,
-        identity: NodeIdentity,
-        data_key: DataKey,
-        checks: RequestChecks,
-        load_rules: Callable[[], LocalPolicy],
-    ) -> None:
-        self._store = store
-        self._identity = identity
-        self._data_key = data_key
-        self._checks = checks
-        self._load_rules = load_rules
-        self.pairwise_setup = PairwiseSetup(store, identity.node_id, data_key)
+    def __init__(self, node: NodeContext) -> None:
+        super().__init__(node)
+        self.pairwise_setup = PairwiseSetup(node.store, node.identity.node_id, node.data_key)
         self._sessions: dict[str, _SigningSession] = {}
         # These are the most recently ended sessions, whose start orders may still arrive late.
         self._ended: dict[str, None] = {}
@@ -166,7 +153,7 @@ class SigningSessions:
         self._shares: dict[str, tuple[KeyShare, Pairs | None]] = {}
         # This maps a group id and certificate hash to the id of that session, or to "" if the node has no
         # share.
-        self._share_session_ids = RevisionCache[str](store.database)
+        self._share_session_ids = RevisionCache[str](node.store.database)
 
     @contextmanager
     def transaction(self) -> Iterator[None]:

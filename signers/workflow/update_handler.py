@@ -12,14 +12,12 @@ from signers.coordinator.transport import (
     CoordinatorTransport,
 )
 from signers.errors import RefusalError, sanitize
-from signers.store.engine.encryption import DataKey
-from signers.store.identity import NodeIdentity
-from signers.store.store import NodeStore
 from signers.store.tables import audit_watch
 from signers.workflow import event_notices
 from signers.workflow.admission import StartAdmission
 from signers.workflow.attachment_fetch import AttachmentFetcher
 from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.decisions import RequestDecisions
 from signers.workflow.group_erasure import EraseHandler
 from signers.workflow.notifier import HolderNotifier
@@ -41,7 +39,7 @@ _AWAITING_APPROVAL = "AwaitingApproval"
 _MAX_PER_TRANSACTION = 32
 
 
-class UpdateHandler:
+class UpdateHandler(NodePart):
     """The handler that passes each part of a sync response or pushed event to the right part of a node.
 
     `transport` returns the node's connection to the coordinator, from which attachments are fetched.
@@ -49,10 +47,8 @@ class UpdateHandler:
 
     def __init__(
         self,
+        node: NodeContext,
         *,
-        store: NodeStore,
-        identity: NodeIdentity,
-        data_key: DataKey,
         runner: CeremonyRunner,
         signing: SigningSessions,
         decisions: RequestDecisions,
@@ -63,9 +59,7 @@ class UpdateHandler:
         attachment_fetcher: AttachmentFetcher,
         transport: Callable[[], CoordinatorTransport],
     ) -> None:
-        self._store = store
-        self._identity = identity
-        self._data_key = data_key
+        super().__init__(node)
         self._runner = runner
         self._signing = signing
         self._decisions = decisions
