@@ -10,7 +10,7 @@ certificate, or for another attempt, before which the node abandons the set (R26
 """
 
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 
 from mpc.certificate import Certificate
@@ -43,8 +43,6 @@ from wire.ceremonies.abort import Abort
 from wire.ceremonies.envelope import Envelope
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.intents.intent import Intent
-from wire.policy.vault_policy import VaultPolicy
 
 DEADLINE_MS = 10 * 60 * 1000  # R15
 _MAX_TEXT = 500
@@ -56,8 +54,8 @@ class CeremonyRunner(NodePart):
     def __init__(self, node: NodeContext) -> None:
         super().__init__(node)
         self._ceremonies = CeremonyCache(node)
-        self._lifecycle = ShareLifecycle(node, self._ceremonies)
-        self._hello = HelloRound(node, self._ceremonies, self._lifecycle)
+        self.lifecycle = ShareLifecycle(node, self._ceremonies)
+        self._hello = HelloRound(node, self._ceremonies, self.lifecycle)
 
     # Starting
 
@@ -175,7 +173,7 @@ class CeremonyRunner(NodePart):
             if older is not None:
                 self._abort_or_wait(older, "superseded", "a later attempt started")
             for session_id in self._ceremonies.to_abandon(ceremony):
-                self._lifecycle.abandon(session_id)
+                self.lifecycle.abandon(session_id)
 
     def _abort_or_wait(self, record: SessionRecord, code: str, message: str) -> None:
         """Abort a session, or set it to waiting if the node is bound to it, in the caller's transaction."""
@@ -268,7 +266,7 @@ class CeremonyRunner(NodePart):
                 if pairs:
                     self._store.shares.add_pending_pairs(record.session_id, pairs)
             elif step.certificate is not None:
-                self._lifecycle.adopt(record, ceremony, step.certificate)
+                self.lifecycle.adopt(record, ceremony, step.certificate)
                 self._store.sessions.finish(record.session_id, machine.round)
             elif self._store.shares.of_session(record.session_id) is not None:
                 self._activate(ceremony, record.session_id)
@@ -366,7 +364,7 @@ class CeremonyRunner(NodePart):
         code, message = f"ended_{ended.state}", ended.reason[:_MAX_TEXT]
         if is_active and ended.certificate:
             try:
-                self._lifecycle.adopt_and_finish(record, Certificate.parse(ended.certificate))
+                self.lifecycle.adopt_and_finish(record, Certificate.parse(ended.certificate))
                 bound = False
             except (MPCError, NodeError) as error:
                 code, message = "bad_certificate", str(error)[:_MAX_TEXT]
@@ -432,7 +430,7 @@ class CeremonyRunner(NodePart):
                     reason.code, f"session {record.session_id} round {record.round}: {reason.message}"
                 )
                 if stage == PREPARED:
-                    self._lifecycle.abandon(record.session_id)
+                    self.lifecycle.abandon(record.session_id)
                 # A node that has left sends nothing else. An undelivered `prepared` is of no use to anybody
                 # (R13).
                 self._store.sessions.drop_undelivered(record.session_id)
@@ -454,22 +452,6 @@ class CeremonyRunner(NodePart):
         # A node that is bound continues, however late the messages arrive.
         if self._store.now() - record.started_at > DEADLINE_MS and not self._ceremonies.stage(record):
             raise _deadline_error()
-
-    # Share sets
-
-    def retire_group(self, intent: Intent, policy: VaultPolicy) -> list[str]:
-        """Carry out a verified Erase, as `ShareLifecycle.retire_group` describes."""
-        return self._lifecycle.retire_group(intent, policy)
-
-    def erase_due(self, forget: Callable[[str], None]) -> bool:
-        """Erase the shares whose grace period has ended (R26), as `ShareLifecycle.erase_due` describes."""
-        return self._lifecycle.erase_due(forget)
-
-    def handle_certificates(self, certificates: Iterable[bytes]) -> bool:
-        """Handle final certificates that the coordinator sends unasked. Return whether anything changed (R26,
-        R30).
-        """
-        return self._lifecycle.handle_certificates(certificates)
 
 
 def _deadline_error() -> SessionAbort:

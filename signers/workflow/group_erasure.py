@@ -42,7 +42,7 @@ class EraseHandler(NodePart):
             return False
         with self._store.database.transaction():
             self._store.history.save(shown.as_history(), proved=True)
-            retired = self._runner.retire_group(checked.intent, checked.policy)
+            retired = self._runner.lifecycle.retire_group(checked.intent, checked.policy)
             if retired:
                 event_notices.notify_group_erased(self._store, checked.intent, checked.policy)
         for session_id in retired:

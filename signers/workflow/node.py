@@ -386,7 +386,7 @@ class SignerNode:
         self.notifier.send_next(policy)
         self.runner.enforce_deadlines()
         self.signing.enforce_deadlines()
-        self.runner.erase_due(self.signing.forget_share)
+        self.runner.lifecycle.erase_due(self.signing.forget_share)
 
     @property
     def wants_sync(self) -> bool:

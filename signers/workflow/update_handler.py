@@ -83,7 +83,7 @@ class UpdateHandler(NodePart):
         progressed = self._erase_handler.handle(response.erasures)
         # Certificates come before `closed`, which may delete the request that names what a certificate
         # retires (R26).
-        progressed = self._runner.handle_certificates(response.certificates) or progressed
+        progressed = self._runner.lifecycle.handle_certificates(response.certificates) or progressed
         # Passkey votes come before `closed` too: a rejection that ended the request binds this node for ever
         # (R13).
         progressed = self._passkey_handler.receive(response.passkeys) or progressed

@@ -197,7 +197,7 @@ def test_r26_a_certificate_that_names_a_compacted_request_retires_nothing(keyed)
     compact(keyed)
     context = replace(certificate.statement.context, digest=bytes.fromhex(request.digest))
     renamed = replace(certificate, statement=replace(certificate.statement, context=context))
-    assert not keyed.nodes["a"].runner._lifecycle._handle_left_out(request.intent.vault_id, renamed)
+    assert not keyed.nodes["a"].runner.lifecycle._handle_left_out(request.intent.vault_id, renamed)
 
 
 def test_r13_a_rejection_outlives_compaction(keyed):

@@ -112,7 +112,7 @@ def test_a_peers_signed_claim_of_a_later_epoch_quarantines_the_node(world: World
 def test_r30_a_quarantine_names_the_role_whose_share_set_is_missing(world: World) -> None:
     """Be it the one that deals or the one that receives."""
     intent, shares = world.ask.refresh().intent, world.store("a").shares
-    settlement, main = world.nodes["a"].runner._lifecycle, intent.target
+    settlement, main = world.nodes["a"].runner.lifecycle, intent.target
     other = replace(main, group_id="other-1", role="recovery")
     note = ShareSetNote(GROUP, 2, 1, bytes(32), b"", "final")
     for source, target in ((main, other), (other, main)):
@@ -178,7 +178,7 @@ def test_a_rolled_back_node_that_abandoned_a_certified_set_is_quarantined(world:
     world.mailbox.attempt(request)
     world.sync("a")
     assert states(world, "a") == [ABANDONED]
-    world.nodes["a"].runner.handle_certificates([certificate])
+    world.nodes["a"].runner.lifecycle.handle_certificates([certificate])
     quarantine = world.store("a").shares.quarantine(VAULT)
     assert quarantine is not None
     assert (quarantine.code, quarantine.epoch) == ("rolled_back", 2)

@@ -77,7 +77,7 @@ def test_r26_the_certificate_of_another_vault_erases_nothing(world: World, make_
     elsewhere.keygen()
     foreign = elsewhere.run(elsewhere.ask.refresh()).ceremony.certificate
     world.keygen()
-    assert not world.nodes["a"].runner.handle_certificates([foreign])
+    assert not world.nodes["a"].runner.lifecycle.handle_certificates([foreign])
     world.sync()
     assert states(world, "a", epoch=1) == [FINAL]
 
@@ -135,7 +135,7 @@ def test_r26_the_certificate_of_a_request_that_the_node_refused_erases_nothing(m
     assert record is not None
     assert record.code == "bad_retires"
     certificate = run_without_checks(world, request)
-    assert not world.nodes["a"].runner.handle_certificates([certificate.encode()])
+    assert not world.nodes["a"].runner.lifecycle.handle_certificates([certificate.encode()])
     world.sync("a")
     assert store.anchors.certificate(certificate.hash(), world.nodes["a"].data_key) is not None
     assert states(world, "a", epoch=1) == [FINAL]
@@ -153,7 +153,7 @@ def test_r26_another_groups_certificate_with_an_accepted_requests_digest_erases_
     assert [each.group_id for each in accepted.intent.retires] == [GROUP]
     own = world.ask.refresh("signing-1")
     certificate = run_without_checks(world, own, digest=accepted.intent.digest())
-    assert not world.nodes["a"].runner.handle_certificates([certificate.encode()])
+    assert not world.nodes["a"].runner.lifecycle.handle_certificates([certificate.encode()])
     world.sync("a")
     assert world.store("a").anchors.certificate(certificate.hash(), world.nodes["a"].data_key) is not None
     assert states(world, "a", epoch=1) == [FINAL]

@@ -91,11 +91,11 @@ def test_r26_a_late_certificate_ends_only_the_sessions_that_conflict_with_it(wor
         )
     store.shares.add(replace(held, session_id=again, attempt=2))
     # It went on to the other attempt and activated that: the first one must not become final too.
-    assert not world.nodes["a"].runner.handle_certificates(shown)
+    assert not world.nodes["a"].runner.lifecycle.handle_certificates(shown)
     assert states(world, "a") == [ACTIVATED, ACTIVATED]
     # As a backup has them that is older than its signatures.
     store.database.execute("UPDATE share_sets SET state = ? WHERE state = ?", (PREPARED, ACTIVATED))
-    assert world.nodes["a"].runner.handle_certificates(shown)
+    assert world.nodes["a"].runner.lifecycle.handle_certificates(shown)
     assert states(world, "a") == [FINAL, ABANDONED]
     assert [each.session_id.hex() for each in store.statements.abandoned_in(GROUP)] == [again]
     now = {each.session_id: each.state for each in store.sessions.not_closed()}
