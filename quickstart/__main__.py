@@ -12,14 +12,12 @@ from types import FrameType
 import product
 from client import QuorateError
 from quickstart.anchors import TrustAnchors
-from quickstart.demo import Demo, DemoFailed, DemoOptions
-from quickstart.local_chain import LocalChainFailed
+from quickstart.demo import Demo, DemoOptions
+from quickstart.errors import DemoFailed
 from quickstart.nodes import DemoNode, DemoNodeError
 from quickstart.processes import ProcessDied
-from quickstart.recovery import RecoveryTestFailed, reveal_command
-from quickstart.scenario import ScenarioFailed
-from quickstart.transfers import TransferFailed
-from quickstart.wallets import WalletRequestFailed, refresh_commands
+from quickstart.recovery import reveal_command
+from quickstart.wallets import refresh_commands
 
 
 class DemoInterrupted(BaseException):
@@ -51,18 +49,7 @@ def main() -> int:
             _print_login_link(demo)
             _run_until_stopped(demo, echo)
         return 0
-    except (
-        DemoFailed,
-        ScenarioFailed,
-        RecoveryTestFailed,
-        WalletRequestFailed,
-        DemoNodeError,
-        LocalChainFailed,
-        TransferFailed,
-        ProcessDied,
-        QuorateError,
-        OSError,
-    ) as error:
+    except (DemoFailed, DemoNodeError, ProcessDied, QuorateError, OSError) as error:
         print(f"The quickstart failed: {error}", file=sys.stderr, flush=True)
         return 1
     except DemoInterrupted:

@@ -21,6 +21,7 @@ import urllib3
 import product
 from client import Quorate
 from quickstart import recovery, wallets
+from quickstart.errors import DemoFailed
 from quickstart.local_chain import CHAIN_ID, LocalChain
 from quickstart.nodes import DemoNode, in_parallel
 from quickstart.output import DemoOutput
@@ -28,10 +29,6 @@ from quickstart.processes import ROOT, ProcessSupervisor, python_command
 from quickstart.scenario import DemoScenario
 from quickstart.site_setup import NODES
 from quickstart.state_file import DemoStateFile
-
-
-class DemoFailed(Exception):
-    """An error that stops the demo. The message says why and what to do."""
 
 
 @dataclass(frozen=True)

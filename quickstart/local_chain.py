@@ -8,14 +8,11 @@ from typing import Any
 
 import urllib3
 
+from quickstart.errors import DemoFailed
 from quickstart.processes import ProcessSupervisor
 
 # This is anvil's usual id. No real chain has it, so the demo's transactions are valid nowhere else.
 CHAIN_ID = 31337
-
-
-class LocalChainFailed(Exception):
-    """A request that anvil did not answer with a result."""
 
 
 class LocalChain:
@@ -47,7 +44,7 @@ class LocalChain:
     def is_ready(self) -> bool:
         try:
             return bool(self._call("eth_chainId") == hex(CHAIN_ID))
-        except LocalChainFailed:
+        except DemoFailed:
             return False
 
     def set_balance(self, address: str, wei: int) -> None:
@@ -59,6 +56,6 @@ class LocalChain:
             with urllib3.PoolManager(retries=False) as pool:
                 return pool.request("POST", self.url, json=body, timeout=10.0).json()["result"]
         except (urllib3.exceptions.HTTPError, ValueError, KeyError) as error:
-            raise LocalChainFailed(
+            raise DemoFailed(
                 f"anvil did not answer {method} ({error!r}). Check logs/anvil.log in the state folder."
             ) from error

@@ -6,6 +6,7 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from quickstart.errors import DemoFailed
 from quickstart.nodes import DemoNode, in_parallel
 from quickstart.output import DemoOutput
 from quickstart.processes import ROOT
@@ -16,17 +17,13 @@ HOLDERS = ("alice", "carol")
 PROGRAM = ROOT / "verifier" / "quorate_recover.py"
 
 
-class RecoveryTestFailed(Exception):
-    """A failure to recover the key from the backups. The message has the recovery program's output."""
-
-
 def run_recovery_test(
     nodes: Mapping[str, DemoNode], folder: Path, record: DemoStateFile, output: DemoOutput
 ) -> None:
     """Back up the holders' nodes, test each restore, and verify the key's recovery without revealing it.
 
     `folder` receives the backups and passwords. It is emptied first, so that an interrupted test starts
-    again. Raises `RecoveryTestFailed` or `DemoNodeError`.
+    again. Raises `DemoFailed` or `DemoNodeError`.
     """
     started = time.monotonic()
     folder.mkdir(mode=0o700, exist_ok=True)
@@ -42,9 +39,7 @@ def run_recovery_test(
     command = [sys.executable, "-ES", str(PROGRAM), "verify", *map(str, files), "--passwords", str(passwords)]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     if result.returncode != 0:
-        raise RecoveryTestFailed(
-            f"The key cannot be recovered from the backups: {result.stdout}{result.stderr}"
-        )
+        raise DemoFailed(f"The key cannot be recovered from the backups: {result.stdout}{result.stderr}")
     output.detail(
         f"  Even without Quorate, {' and '.join(HOLDERS)}'s backups can recover the private keys of:"
     )

@@ -15,6 +15,7 @@ from coincurve import PublicKey
 from client import ApiError, Quorate
 from mpc.xpub import ExtendedPublicKey, parse_path
 from quickstart import payments, transfers
+from quickstart.errors import DemoFailed
 from quickstart.local_chain import LocalChain
 from quickstart.nodes import DemoNode, in_parallel
 from quickstart.output import DemoOutput
@@ -29,10 +30,6 @@ TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
 _OPEN = ("AwaitingApproval", "Approved", "Running")
 _WRONG_STATE, _PROVIDER_UNAVAILABLE = 2029, 90001
 _TIMEOUT_S = 120
-
-
-class ScenarioFailed(Exception):
-    """A step that did not end as expected. The message says why."""
 
 
 class _KeyAlreadyExists(Exception):
@@ -84,7 +81,7 @@ class DemoScenario:
         self._ids["service"] = record.data["service_node_id"]
 
     def run(self) -> None:
-        """Run every step that has not succeeded yet. Raises `ScenarioFailed`."""
+        """Run every step that has not succeeded yet. Raises `DemoFailed`."""
         main_after_recovery = tuple(SPARE if name == LOST else name for name in MAIN)
         main_group, signing_group, recovery_group = "main_group_id", "signing_group_id", "recovery_group_id"
         self._make_key(
@@ -143,7 +140,7 @@ class DemoScenario:
         for chain in ("btc", "eth", "sol"):
             shown = self._api.get(path, chain=chain, count="1")
             if shown != list_addresses(roots, AddressQuery(chain=chain, count=1)):
-                raise ScenarioFailed(
+                raise DemoFailed(
                     f"The coordinator shows {shown}, which is not derived from the key that the nodes hold."
                 )
             self._output.detail(f"  {chain:9} {shown['addresses'][0]['address']}")
@@ -195,7 +192,7 @@ class DemoScenario:
         root = ExtendedPublicKey.parse(self._coordinator_root_keys()["SECP256K1"], "secp256k1")
         key = root.derive(parse_path(SIGNING_PATH)).key
         if not PublicKey(key).verify(bytes.fromhex(signature["der"]), MESSAGE.encode()):
-            raise ScenarioFailed("The signature is not valid for the key that the nodes hold.")
+            raise DemoFailed("The signature is not valid for the key that the nodes hold.")
         self._output.detail(f"  The signature is valid for the public key {key.hex()}:")
         self._output.detail(f"  {signature['der']}")
 
@@ -225,14 +222,14 @@ class DemoScenario:
         self._record.update(paid=True)
 
     def _wait_for_refusal(self, request_id: str) -> str:
-        """Wait until a node refuses the request, and return its reason. Raises `ScenarioFailed`."""
+        """Wait until a node refuses the request, and return its reason. Raises `DemoFailed`."""
         deadline = time.monotonic() + _TIMEOUT_S
         while time.monotonic() < deadline:
             self._processes.check()
             if refusals := self._api.get(f"/requests/{request_id}/approvals")["refusals"]:
                 return str(refusals[0]["message"])
             time.sleep(0.1)
-        raise ScenarioFailed("No node refused the payment above the spending limit within two minutes.")
+        raise DemoFailed("No node refused the payment above the spending limit within two minutes.")
 
     def _create_request(self, type: str, target: str, description: str, *, source: str = "") -> str:
         """Create a TSS request and return its ID. `target` and `source` are the state file's keys of group
@@ -327,7 +324,7 @@ class DemoScenario:
                 break
             ended = f"The request ended in the state {request['state']}: {request['state_reason']}"
             if request["state"] not in payments.RETRY_STATES:
-                raise ScenarioFailed(ended)
+                raise DemoFailed(ended)
             self._output.show(f"  {ended.removesuffix('.')}. Submitting it again.")
             self._record.update(requests={name: id for name, id in requests.items() if name != step.name})
         self._check_group(step.group, step.holders)
@@ -419,7 +416,7 @@ class DemoScenario:
                 break
             if deadline is not None and time.monotonic() > deadline:
                 why = self._api.get(f"/requests/{request_id}/explain")["summary"]
-                raise ScenarioFailed(f"The request is still {request['state']} after two minutes: {why}")
+                raise DemoFailed(f"The request is still {request['state']} after two minutes: {why}")
             time.sleep(0.1)
         return request
 
@@ -457,13 +454,13 @@ class DemoScenario:
             held = in_parallel(lambda node: node.root_public_keys(data[group], epoch), nodes)
             different = [keys for keys in held if keys and keys != expected]
             if different:
-                raise ScenarioFailed(
+                raise DemoFailed(
                     f"A node has the root keys {different[0]}, but the coordinator shows {expected}."
                 )
             if all(held):
                 return
             if time.monotonic() > deadline:
-                raise ScenarioFailed("A holder's node did not store its key share within 30 seconds.")
+                raise DemoFailed("A holder's node did not store its key share within 30 seconds.")
 
     def _coordinator_root_keys(self) -> dict[str, str]:
         """Return the vault's root public keys by curve, as the coordinator reports them."""

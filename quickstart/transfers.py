@@ -6,6 +6,7 @@ from typing import Any
 
 from client import Quorate
 from quickstart import payments
+from quickstart.errors import DemoFailed
 from quickstart.local_chain import CHAIN_ID, LocalChain
 from quickstart.output import DemoOutput
 from quickstart.state_file import DemoStateFile
@@ -31,10 +32,6 @@ per_day = {{ ETH = "10" }}
 action = "{action}"
 """
 _TIMEOUT_S = 120
-
-
-class TransferFailed(Exception):
-    """A transfer that did not reach the expected state. The message says why."""
 
 
 class ExampleTransfers(payments.ExamplePayments):
@@ -88,11 +85,11 @@ class ExampleTransfers(payments.ExamplePayments):
             self._output.detail(f"  The transaction's hash is {mined['transaction_hash']}.")
 
     def _wait_for_state(self, transfer: dict[str, Any], state: str) -> dict[str, Any]:
-        """Return the transfer once it has this state. Raises `TransferFailed`."""
+        """Return the transfer once it has this state. Raises `DemoFailed`."""
         deadline = time.monotonic() + _TIMEOUT_S
         while transfer["state"] != state:
             if time.monotonic() > deadline:
-                raise TransferFailed(
+                raise DemoFailed(
                     f"Transfer {transfer['transfer_id']} is {transfer['state']} after two minutes, not"
                     f" {state}. Check the logs in the state folder. {transfer['state_reason']}"
                 )

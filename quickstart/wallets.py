@@ -13,6 +13,7 @@ from uuid import uuid4
 import urllib3
 
 import product
+from quickstart.errors import DemoFailed
 from quickstart.nodes import DemoNode
 from quickstart.output import DemoOutput
 from quickstart.private_files import write_atomically
@@ -43,10 +44,6 @@ public_key = \"\"\"
 """
 
 
-class WalletRequestFailed(Exception):
-    """A failed request to the wallet API, or a failed run of the client's party."""
-
-
 class DemoWallet(NamedTuple):
     """A wallet's ID, its active share set and its address."""
 
@@ -67,7 +64,7 @@ class DemoWalletUser:
     def request(self, path: str, body: dict[str, Any] | None = None, method: str = "POST") -> Any:
         """Send a request to `path` under /waas and return the JSON response.
 
-        The request is retried while the wallet signer is starting. Raises `WalletRequestFailed`.
+        The request is retried while the wallet signer is starting. Raises `DemoFailed`.
         """
         headers = {
             "Authorization": f"Bearer {self.token}",
@@ -85,7 +82,7 @@ class DemoWalletUser:
             if response.status < 400:
                 return response.json() if response.data else None
             if _SIGNER_UNAVAILABLE not in response.data or time.monotonic() > deadline:
-                raise WalletRequestFailed(f"{path}: {response.status} {response.data.decode()}")
+                raise DemoFailed(f"{path}: {response.status} {response.data.decode()}")
 
     def party_command(self, *arguments: str) -> tuple[str, ...]:
         """Return the arguments that run the client's party on this device from any working directory."""
@@ -94,12 +91,12 @@ class DemoWalletUser:
         return (*product.command_line("signer"), "wallet-party", *options, *arguments)
 
     def run_party(self, *arguments: str) -> Any:
-        """Run the client's party and return its JSON output. Raises `WalletRequestFailed`."""
+        """Run the client's party and return its JSON output. Raises `DemoFailed`."""
         result = subprocess.run(
             self.party_command(*arguments), capture_output=True, text=True, timeout=120, check=False
         )
         if result.returncode != 0:
-            raise WalletRequestFailed(result.stderr.strip())
+            raise DemoFailed(result.stderr.strip())
         return json.loads(result.stdout)
 
     def create_wallet(self, chain: str = "EVM", shares: int = 1, **options: Any) -> "DemoWallet":
@@ -168,7 +165,7 @@ def run_wallet_demo(
 ) -> None:
     """Start the wallet signer, create the user's wallet on the first run, and save its details in `record`.
 
-    Raises `DemoNodeError` or `WalletRequestFailed`.
+    Raises `DemoNodeError` or `DemoFailed`.
     """
     coordinator_url, saved = f"http://127.0.0.1:{record.data['port']}", record.data.get("waas")
     if saved:

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from quickstart.demo import Demo, DemoFailed, DemoOptions, _is_manual_approval
+from quickstart.demo import Demo, DemoOptions, _is_manual_approval
+from quickstart.errors import DemoFailed
 
 
 def write_setup(state, mode):

@@ -1,0 +1,5 @@
+"""The error that stops the demo."""
+
+
+class DemoFailed(Exception):
+    """An error that stops the demo. The message says why and what to do."""
