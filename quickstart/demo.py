@@ -165,17 +165,10 @@ class Demo:
                     "Remove the folder, or choose another with --state."
                 )
             people = ["--people"] if self._manual_approval else []
-            result = subprocess.run(
-                python_command("-m", "quickstart.site_setup", *people),
-                cwd=ROOT,
-                env=self._full_environment(),
-                capture_output=True,
-                text=True,
-                check=False,
+            printed = self._run_python(
+                ("-m", "quickstart.site_setup", *people), "The database could not be prepared"
             )
-            if result.returncode != 0:
-                raise DemoFailed(f"The database could not be prepared:\n{result.stderr.strip()}")
-            DemoStateFile(saved).update(**json.loads(result.stdout))
+            DemoStateFile(saved).update(**json.loads(printed))
         else:
             # An older version may have created the database.
             self._run_manage("migrate", "--no-input")
@@ -191,20 +184,21 @@ class Demo:
         return printed
 
     def _run_manage(self, *arguments: str) -> str:
+        return self._run_python(("manage.py", *arguments), f"manage.py {arguments[0]} failed")
+
+    def _run_python(self, arguments: tuple[str, ...], failure: str) -> str:
+        """Run Python with the coordinator's settings, and return its output. Raises DemoFailed."""
         result = subprocess.run(
-            python_command("manage.py", *arguments),
+            python_command(*arguments),
             cwd=ROOT,
-            env=self._full_environment(),
+            env={**os.environ, **self._environment},
             capture_output=True,
             text=True,
             check=False,
         )
         if result.returncode != 0:
-            raise DemoFailed(f"manage.py {arguments[0]} failed:\n{result.stderr.strip()}")
+            raise DemoFailed(f"{failure}:\n{result.stderr.strip()}")
         return result.stdout
-
-    def _full_environment(self) -> dict[str, str]:
-        return {**os.environ, **self._environment}
 
     def _start_coordinator(self, port: int, setup: dict[str, Any]) -> None:
         self.output.show(f"Starting the coordinator on 127.0.0.1, port {port}")
