@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -120,18 +121,7 @@ class SetupPlan:
         f" Default: {proxies.SYSTEM_CADDYFILE}."
     ),
 )
-def setup(
-    url: str,
-    organisation: str,
-    admin: str,
-    holders: str,
-    database_name: str,
-    redis: str,
-    port: int | None,
-    environment: Path,
-    unit_folder: Path,
-    caddy: Path | None,
-) -> None:
+def setup(holders: str, environment: Path, unit_folder: Path, caddy: Path | None, **others: Any) -> None:
     """Install a production coordinator on this machine.
 
     The command prompts for required values that are not given as options. It is safe to run again.
@@ -142,16 +132,11 @@ def setup(
     command line.
     """
     options = SetupOptions(
-        url=url,
-        organisation=organisation,
-        admin=admin,
         holders=_split_names(holders),
-        database_name=database_name,
-        redis=redis,
-        port=port,
         environment=environment.absolute(),
         units=unit_folder.absolute(),
         caddy=caddy.absolute() if caddy else None,
+        **others,
     )
     try:
         is_first = not options.environment.exists()

@@ -2,6 +2,7 @@
 
 import json
 from base64 import b64encode
+from typing import Any
 
 import click
 
@@ -43,18 +44,7 @@ from wire.codec.fields import WireError
     " the addresses.",
 )
 @pass_context
-def addresses(
-    context: CliContext,
-    vault: str,
-    chain: str,
-    type: str,
-    path: str,
-    prefix: str,
-    first: int,
-    count: int,
-    as_json: bool,
-    attest: bool,
-) -> None:
+def addresses(context: CliContext, /, vault: str, as_json: bool, attest: bool, **query: Any) -> None:
     """Print the addresses of VAULT.
 
     The addresses are derived from the root keys in this node's own store.
@@ -67,8 +57,7 @@ def addresses(
         raise NodeError("no_anchor", f"this node does not know vault {vault}")
     roots = [key.extended() for key in anchor_record.anchor.root_keys]
     try:
-        query = AddressQuery(chain=chain, type=type, path=path, prefix=prefix, first=first, count=count)
-        listing = list_addresses(roots, query)
+        listing = list_addresses(roots, AddressQuery(**query))
     except WireError as error:
         raise click.BadParameter(error.message, param_hint=f"--{error.field}") from None
     if exported_at:
