@@ -5,6 +5,7 @@ import click
 from mpc.errors import InvalidParameters
 from mpc.xpub import parse_path
 from signers.private_key_formats import ED25519_HEX
+from wire.holders.holder_card import NODE_KINDS
 from wire.user_input import UserInputError, normalize_id
 
 
@@ -37,3 +38,9 @@ ed25519_hex_option = click.option(
 
 
 words_option = click.option("--words", is_flag=True, help="Also print the 12 words that older nodes show.")
+kind_option = click.option(
+    "--kind",
+    type=click.Choice(NODE_KINDS),
+    default="api",
+    help="Who runs the node: `api` (default) for a holder, or `service` for the coordinator's operator.",
+)

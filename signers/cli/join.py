@@ -10,6 +10,7 @@ import click
 
 from product import NODE_PAGE_PORT
 from signers.checks import local_policy
+from signers.cli.arguments import kind_option
 from signers.cli.context import CliContext
 from signers.cli.systemd_unit import unit
 from signers.coordinator.transport import TransportError, check_url
@@ -21,7 +22,7 @@ from signers.store.identity import Fingerprint
 from signers.store.store import NodeStore
 from signers.web.access_code import persistent_access_code
 from signers.workflow.node import SignerNode, create_node
-from wire.holders.holder_card import NODE_KINDS, HolderCard
+from wire.holders.holder_card import HolderCard
 
 # The rest of an invitation's fragment opens the holder's account, and is of no use to the node.
 _INVITATION = re.compile(
@@ -40,12 +41,7 @@ _EXAMPLE_POLICY = Path(local_policy.__file__).with_name("policy.example.toml")
     envvar="QUORATE_NODE_ENROLMENT_CODE",
     help="A one-time enrolment code, unless URL is an invitation link.",
 )
-@click.option(
-    "--kind",
-    type=click.Choice(NODE_KINDS),
-    default="api",
-    help="Who runs the node: `api` (default) for a holder, or `service` for the coordinator's operator.",
-)
+@kind_option
 @click.option("--ask-password", is_flag=True, help="Protect the node with a password instead of a key file.")
 @click.option("--start", is_flag=True, help="Also start the node with systemd, as `unit --start` does.")
 @click.pass_context

@@ -12,6 +12,7 @@ from signers import __version__
 from signers.checks.call_rules import list_call_warnings
 from signers.checks.intent_checks import load_vault_policy
 from signers.checks.local_policy import AUTO, POLICY_FILE, LocalRule, load_policy
+from signers.cli.arguments import kind_option
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, RefusalError, format_utc, sanitize
 from signers.platforms import desktop
@@ -39,12 +40,7 @@ _NEW_IN_VERSION = {
 
 
 @click.command()
-@click.option(
-    "--kind",
-    type=click.Choice(["api", "service"]),
-    default="api",
-    help="Who runs the node: `api` (default) for a holder, or `service` for the coordinator's operator.",
-)
+@kind_option
 @pass_context
 def init(context: CliContext, kind: str) -> None:
     """Create a new node identity.
