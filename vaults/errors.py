@@ -107,3 +107,8 @@ def bad_status(choices: Iterable[str], field: str = "status") -> ServiceError:
 def wrong_state(message: str, field: str = "") -> ServiceError:
     """Return the error for an action that the object's current state does not allow (2029)."""
     return ServiceError(ErrorCode.WRONG_STATE, message, field)
+
+
+def duplicate(field: str, message: str) -> ServiceError:
+    """Return the error for a value that must be unique and is taken."""
+    return ServiceError(ErrorCode.DUPLICATE, f"{field}: {message}", field)

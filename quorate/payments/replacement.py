@@ -32,7 +32,7 @@ from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
 from vaults import policies
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, as_api_errors, wrong_state
+from vaults.errors import as_api_errors, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from wire.signing.fee_bump import (
     MIN_RISE,
@@ -298,7 +298,7 @@ def _find_cancellable_request(transfer: Transfer) -> TssRequest | None:
         message = (
             f"The transfer is part of a batch, which can be cancelled only as a whole: request {request.pk}."
         )
-        raise ServiceError(ErrorCode.WRONG_STATE, message)
+        raise wrong_state(message)
     return request
 
 

@@ -13,7 +13,7 @@ from nacl.signing import SigningKey
 
 from foundation.app_settings import app_settings
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
+from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import ApiKey, KeyCurve, Member, Organisation
 from vaults.scopes import ALL_SCOPES
 from vaults.text_validation import validate_name
@@ -105,9 +105,7 @@ def register_api_key(
                     expires_at=expires_at,
                 )
         except IntegrityError:
-            raise ServiceError(
-                ErrorCode.DUPLICATE, "public_key: is already registered", "public_key"
-            ) from None
+            raise duplicate("public_key", "is already registered") from None
         _record_audit_event(actor, "api_key.granted", api_key, {"public_key": key, "scopes": api_key.scopes})
     return api_key
 

@@ -161,10 +161,9 @@ def publish_card(*, node: Node, card: HolderCard) -> None:
     older = Node.objects.filter(pk=node.pk, card_version__lt=card.version)
     with transaction.atomic():
         if older.update(holder_card=card.to_json(), card_version=card.version) != 1:
-            raise ServiceError(
-                ErrorCode.WRONG_STATE,
+            raise wrong_state(
                 "The coordinator already has a newer card of this node, "
-                "or a different card with this version.",
+                "or a different card with this version."
             )
         detail = {"version": card.version, "method": card.method, "passkeys": len(card.credentials)}
         Actor.of_node(node).record_audit_event(
@@ -178,10 +177,8 @@ def assign_node_owner(*, actor: Actor, node: Node, owner: Member | None) -> Node
         raise invalid("owner", "is not a member of the node's organisation")
     with transaction.atomic():
         if Node.objects.filter(pk=node.pk, owner=node.owner_id).update(owner=owner) != 1:
-            raise ServiceError(
-                ErrorCode.WRONG_STATE,
-                "The node's owner was just changed by someone else. Reload and try again.",
-                "owner",
+            raise wrong_state(
+                "The node's owner was just changed by someone else. Reload and try again.", "owner"
             )
         if node.organisation_id is not None:
             outbox.emit(

@@ -12,7 +12,7 @@ from django.db import IntegrityError, transaction
 from django.utils import timezone
 
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, invalid
+from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import EnrolmentCode, Member, Organisation, Role
 from vaults.text_validation import validate_name
 
@@ -106,9 +106,7 @@ def create_user(
                     is_superuser=site_admin,
                 )
         except IntegrityError:
-            raise ServiceError(
-                ErrorCode.DUPLICATE, f"username: {username} is already taken", "username"
-            ) from None
+            raise duplicate("username", f"{username} is already taken") from None
         detail = {"username": username, "site_admin": site_admin}
         actor.record_audit_event("user.created", f"user:{user.pk}", detail)
 
@@ -169,9 +167,7 @@ def add_member(
             with transaction.atomic():
                 member = Member.objects.create(organisation=organisation, user=user, role=role, name=name)
         except IntegrityError:
-            raise ServiceError(
-                ErrorCode.DUPLICATE, "user: is already a member of the organisation", "user"
-            ) from None
+            raise duplicate("user", "is already a member of the organisation") from None
         actor.record_audit_event(
             "member.added", f"member:{member.id}", {"name": name, "role": role}, organisation.id
         )
@@ -184,7 +180,7 @@ def complete_member(*, actor: Actor, member: Member, role: str, name: str, passw
     with transaction.atomic():
         unused = User.objects.filter(pk=member.user_id, last_login=None, password=member.user.password)
         if member.user.has_usable_password() or not unused.update(password=password_hash):
-            raise ServiceError(ErrorCode.DUPLICATE, "user: is already a member of the organisation", "user")
+            raise duplicate("user", "is already a member of the organisation")
         _check_role(role)
         member.name, member.role = name, role
         member.save(update_fields=["name", "role"])
@@ -200,10 +196,8 @@ def change_role(*, actor: Actor, member: Member, role: str) -> Member:
     with transaction.atomic():
         swapped = Member.objects.filter(pk=member.pk, role=member.role).update(role=role)
         if swapped != 1:
-            raise ServiceError(
-                ErrorCode.WRONG_STATE,
-                "The member's role was just changed by someone else. Reload and try again.",
-                "role",
+            raise wrong_state(
+                "The member's role was just changed by someone else. Reload and try again.", "role"
             )
         detail = {"from": member.role, "to": role}
         actor.record_audit_event("member.role_changed", f"member:{member.id}", detail, member.organisation_id)

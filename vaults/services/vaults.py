@@ -11,7 +11,7 @@ from foundation.db import RawSql, execute_batch
 from foundation.events import outbox
 from vaults import policies, representation, row_counts, selectors
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
+from vaults.errors import ErrorCode, ServiceError, duplicate, invalid, wrong_state
 from vaults.models import Organisation, Project, RootKey, Vault, VaultType
 from vaults.text_validation import validate_name
 from wire.holders.manifest import MAX_PARTICIPANTS
@@ -180,9 +180,7 @@ def check_threshold(participants: int, threshold: int) -> None:
 
 
 def _duplicate_name(name: str) -> ServiceError:
-    return ServiceError(
-        ErrorCode.DUPLICATE, f"name: the organisation already has a vault named {name}", "name"
-    )
+    return duplicate("name", f"the organisation already has a vault named {name}")
 
 
 def announce_vault(vault: Vault, type: str) -> None:

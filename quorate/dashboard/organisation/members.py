@@ -22,7 +22,7 @@ from quorate.dashboard.onboarding.user_checklist import node_steps
 from quorate.dashboard.organisation.invitation_status import describe_invitation
 from quorate.dashboard.organisation.member_fields import ROLE_FIELD, load_member, require_exclusive_user
 from vaults import services
-from vaults.errors import ErrorCode, ServiceError
+from vaults.errors import wrong_state
 from vaults.models import Member, Node, Role
 
 
@@ -105,10 +105,7 @@ def _check_not_last_administrator(member: Member) -> None:
     """Raise ServiceError if the member is the organisation's last active administrator."""
     others = Member.objects.filter(organisation=member.organisation, role=Role.ADMIN, user__is_active=True)
     if member.role == Role.ADMIN and not others.exclude(pk=member.pk).exists():
-        raise ServiceError(
-            ErrorCode.WRONG_STATE,
-            "this member is the last administrator. Appoint another administrator first",
-        )
+        raise wrong_state("this member is the last administrator. Appoint another administrator first")
 
 
 def _render_recovery_link(ctx: MemberContext, member: Member, code: str) -> HttpResponse:
