@@ -13,11 +13,11 @@ from django.urls import reverse
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.forms.base import MemberContext
 from quorate.dashboard.forms.guided_flow import Obstacle
-from vaults.models import Group, Node, NodeKind, Role
+from vaults.models import Group, Node, NodeKind, Role, Vault
 from vaults.recovery_overlap import describe_overlap
 from vaults.representation import is_online
 from vaults.selectors import service_nodes
-from vaults.services import HolderChoice
+from vaults.services import HolderChoice, create_group
 from wire.holders.manifest import MAX_PARTICIPANTS
 
 NOT_OFFERED = "This choice is not available, or is no longer available. Choose from the list below."
@@ -141,6 +141,19 @@ class HoldersForm(forms.Form):
     def holder_choices(values: dict[str, Any]) -> list[HolderChoice]:
         """Return the selected holders in the form that the services expect."""
         return [HolderChoice(tss_node_id=node_id) for node_id in values["key_share_holders"]]
+
+
+def create_chosen_group(ctx: MemberContext, vault: Vault, type: str, values: dict[str, Any]) -> Group:
+    """Create a group with the holders and the threshold of a valid `HoldersForm`."""
+    holders, threshold = HoldersForm.holder_choices(values), values["threshold"]
+    return create_group(
+        actor=ctx.actor,
+        vault=vault,
+        type=type,
+        participants=len(holders),
+        threshold=threshold,
+        holders=holders,
+    )
 
 
 class OverlapCheckedForm(HoldersForm):

@@ -8,13 +8,12 @@ from django.urls import reverse
 
 from foundation.app_settings import app_settings
 from quorate.dashboard.forms.base import form_view
-from quorate.dashboard.forms.holder_fields import HoldersForm, offer_nodes
+from quorate.dashboard.forms.holder_fields import HoldersForm, create_chosen_group, offer_nodes
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.dashboard.vaults.vault_state import load_vault_state
 from tss.api.key_import import KeyImportBody
 from tss.models import RequestType, TssRequest
-from vaults import services
 from vaults.errors import invalid
 from vaults.models import GroupType
 from wire.codec.canonical_json import CanonicalError, parse_json
@@ -83,15 +82,7 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
 
     def create(values: dict[str, Any]) -> TssRequest:
         imported_keys = _parse_node_output(values["printed"], KeyImportBody, command).imported_keys()
-        holders = HoldersForm.holder_choices(values)
-        group = services.create_group(
-            actor=ctx.actor,
-            vault=vault,
-            type=GroupType.MAIN,
-            participants=len(holders),
-            threshold=values["threshold"],
-            holders=holders,
-        )
+        group = create_chosen_group(ctx, vault, GroupType.MAIN, values)
         return ctx.create_request(
             vault,
             RequestType.IMPORT,

@@ -22,6 +22,7 @@ from quorate.dashboard.forms.holder_fields import (
     HoldersForm,
     NodeOffer,
     OverlapCheckedForm,
+    create_chosen_group,
     group_label,
     offer_nodes,
 )
@@ -249,15 +250,7 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
         return render_obstacle(ctx, state.no_key_obstacle(), **page)
 
     def create(values: dict[str, Any]) -> TssRequest:
-        holders = HoldersForm.holder_choices(values)
-        group = services.create_group(
-            actor=ctx.actor,
-            vault=vault,
-            type=values["key_share_holder_group_type"],
-            participants=len(holders),
-            threshold=values["threshold"],
-            holders=holders,
-        )
+        group = create_chosen_group(ctx, vault, values["key_share_holder_group_type"], values)
         return ctx.create_request(
             vault,
             request_type,
