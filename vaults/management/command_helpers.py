@@ -90,3 +90,11 @@ def find_member(organisation: Organisation, username: str) -> Member:
     if member is None:
         raise CommandError(f"{username} is not a member of {organisation.name}.")
     return member
+
+
+def find_user(username: str) -> User:
+    """Return the user with this login name. Raises CommandError if there is none."""
+    user = User.objects.filter(username=User.normalize_username(username)).first()
+    if user is None:
+        raise CommandError(f"The user {username} does not exist.")
+    return user

@@ -12,6 +12,7 @@ from vaults import services
 from vaults.management.command_helpers import (
     as_command_errors,
     find_member,
+    find_user,
     print_json,
     resolve_organisation,
     shell_actor,
@@ -134,28 +135,21 @@ def _change_role(options: dict[str, Any]) -> dict[str, Any]:
 def _set_site_administrator(options: dict[str, Any]) -> dict[str, Any]:
     enabled = options["enabled"] == "yes"
     user = services.set_site_administrator(
-        actor=shell_actor(), user=_find_user(options["username"]), enabled=enabled
+        actor=shell_actor(), user=find_user(options["username"]), enabled=enabled
     )
     return {"username": user.username, "site_administrator": user.is_superuser}
 
 
 def _set_email(options: dict[str, Any]) -> dict[str, Any]:
     user = services.set_email(
-        actor=shell_actor(), user=_find_user(options["username"]), email=options["email"]
+        actor=shell_actor(), user=find_user(options["username"]), email=options["email"]
     )
     return {"username": user.username, "email": user.email}
 
 
 def _set_enabled(options: dict[str, Any], *, enabled: bool) -> dict[str, Any]:
-    user = services.set_enabled(actor=shell_actor(), user=_find_user(options["username"]), enabled=enabled)
+    user = services.set_enabled(actor=shell_actor(), user=find_user(options["username"]), enabled=enabled)
     return {"username": user.username, "enabled": user.is_active}
-
-
-def _find_user(username: str) -> User:
-    user = User.objects.filter(username=User.normalize_username(username)).first()
-    if user is None:
-        raise CommandError(f"The user {username} does not exist.")
-    return user
 
 
 def _set_node_owner(options: dict[str, Any]) -> dict[str, Any]:

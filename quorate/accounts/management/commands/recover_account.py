@@ -2,11 +2,10 @@
 
 from typing import Any
 
-from django.contrib.auth.models import User
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import BaseCommand, CommandParser
 
 from quorate.accounts.services import recovery
-from vaults.management.command_helpers import print_json, shell_actor
+from vaults.management.command_helpers import find_user, print_json, shell_actor
 
 
 class Command(BaseCommand):
@@ -16,9 +15,7 @@ class Command(BaseCommand):
         parser.add_argument("--username", required=True, help="the user's login name")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        user = User.objects.filter(username=User.normalize_username(options["username"])).first()
-        if user is None:
-            raise CommandError(f"The user {options['username']} does not exist.")
+        user = find_user(options["username"])
         code = recovery.create_recovery_code(actor=shell_actor(), user=user)
         minutes = int(recovery.LIFETIME.total_seconds() // 60)
         print_json(self.stdout, page="/account/recover", code=code, valid_minutes=minutes)
