@@ -3,10 +3,9 @@
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from chains.amounts import MAX_DECIMALS, format_decimal
 from chains.evm_networks import evm_chain_id
@@ -32,6 +31,8 @@ from wire.typed_input import (
     parse_symbol,
 )
 from wire.user_input import UserInputError
+
+T = TypeVar("T")
 
 # A row has one value for each column of its table, spelled as the policy spells it. It ends before an
 # optional column in which it has no value.
@@ -102,9 +103,9 @@ class Table(ABC):
     def keys(self, row: Row) -> tuple[Key, ...]:
         """Return the row's unique values. The first one identifies the row best."""
 
-    @abstractmethod
     def label(self, row: Row) -> str:
         """Return the row's name in a sentence."""
+        return f"{row[0]} on {chain_name(row[1])}"
 
     def cells(self, row: Row) -> Row:
         """Return the row as people read it."""
@@ -142,12 +143,9 @@ class _Recipients(Table):
         return [dict(zip(("name", "chain", "address", "memo"), row, strict=False)) for row in rows]
 
     def parse(self, cells: Mapping[str, str], context: ParseContext) -> Row:
-        with _reading(cells, "name") as text:
-            name = normalize_name(text)
-        with _reading(cells, "chain") as text:
-            chain = parse_chain(text)
-        with _reading(cells, "address") as text:
-            address = parse_address(text, chain)
+        name = _read(cells, "name", normalize_name)
+        chain = _read(cells, "chain", parse_chain)
+        address = _read(cells, "address", lambda text: parse_address(text, chain))
         if address == _ZERO_ADDRESS:
             raise CellError("address", "is the zero address, from which nobody can recover funds")
         memo = cells.get("memo", "")
@@ -165,9 +163,6 @@ class _Recipients(Table):
         return Key("name", (chain, name.casefold())), Key(
             "memo" if memo else "address", (chain, address, *memo)
         )
-
-    def label(self, row: Row) -> str:
-        return f"{row[0]} on {chain_name(row[1])}"
 
     def find_lookalikes(self, rows: Iterable[Row]) -> Iterator[tuple[Row, CellError]]:
         listed = list(rows)
@@ -201,17 +196,14 @@ class _Tokens(Table):
         ]
 
     def parse(self, cells: Mapping[str, str], context: ParseContext) -> Row:
-        with _reading(cells, "symbol") as text:
-            symbol = normalize_name(text)
-        with _reading(cells, "chain") as text:
-            chain = parse_chain(text)
+        symbol = _read(cells, "symbol", normalize_name)
+        chain = _read(cells, "chain", parse_chain)
         contract = ""
         if cells.get("contract"):
-            with _reading(cells, "contract") as text:
-                # A Cosmos coin has a denomination instead of a contract.
-                contract = normalize_name(text) if chain.endswith("(Cosmos)") else parse_address(text, chain)
-        with _reading(cells, "decimals") as text:
-            decimals = _parse_whole_number(text, 0, MAX_DECIMALS)
+            # A Cosmos coin has a denomination instead of a contract.
+            parse = normalize_name if chain.endswith("(Cosmos)") else lambda text: parse_address(text, chain)
+            contract = _read(cells, "contract", parse)
+        decimals = _read(cells, "decimals", lambda text: _parse_whole_number(text, 0, MAX_DECIMALS))
         preset = presets.find_by_contract(chain, contract)
         if preset and preset.decimals != decimals:
             raise CellError("decimals", f"must be {preset.decimals}, because this token is {preset.symbol}")
@@ -220,9 +212,6 @@ class _Tokens(Table):
     def keys(self, row: Row) -> tuple[Key, ...]:
         symbol, chain, contract, _ = row
         return Key("symbol", (chain, symbol.lower())), Key("contract", (chain, contract))
-
-    def label(self, row: Row) -> str:
-        return f"{row[0]} on {chain_name(row[1])}"
 
 
 class _Contracts(Table):
@@ -252,18 +241,14 @@ class _Contracts(Table):
         ]
 
     def parse(self, cells: Mapping[str, str], context: ParseContext) -> Row:
-        with _reading(cells, "name") as text:
-            name = normalize_name(text)
-        with _reading(cells, "chain") as text:
-            chain = parse_chain(text)
+        name = _read(cells, "name", normalize_name)
+        chain = _read(cells, "chain", parse_chain)
         if evm_chain_id(chain) is None:
             raise CellError("chain", "must be an EVM chain")
-        with _reading(cells, "address") as text:
-            address = parse_address(text, chain)
+        address = _read(cells, "address", lambda text: parse_address(text, chain))
         asset = ""
         if cells.get("asset"):
-            with _reading(cells, "asset") as text:
-                asset = parse_symbol(text, context.symbols)
+            asset = _read(cells, "asset", lambda text: parse_symbol(text, context.symbols))
         return _validate(
             self, NamedContract, (name, chain, address, cells.get("descriptor", "").lower(), asset)
         )
@@ -271,9 +256,6 @@ class _Contracts(Table):
     def keys(self, row: Row) -> tuple[Key, ...]:
         name, chain, address, *_ = row
         return Key("name", (chain, name.casefold())), Key("address", (chain, address))
-
-    def label(self, row: Row) -> str:
-        return f"{row[0]} on {chain_name(row[1])}"
 
     def find_lookalikes(self, rows: Iterable[Row]) -> Iterator[tuple[Row, CellError]]:
         return RECIPIENTS.find_lookalikes(rows)
@@ -308,14 +290,13 @@ class _Tiers(Table):
         return [{"above": above, "approvals": approvals} for approvals, above in tiers.items()]
 
     def parse(self, cells: Mapping[str, str], context: ParseContext) -> Row:
-        with _reading(cells, "amount") as text:
-            amount = context.parse_amount(text, MAX_DECIMALS)
+        amount = _read(cells, "amount", lambda text: context.parse_amount(text, MAX_DECIMALS))
         if amount >= 10 ** (_MAX_WHOLE_DIGITS + MAX_DECIMALS):
             raise CellError("amount", f"must have at most {_MAX_WHOLE_DIGITS} digits")
-        with _reading(cells, "symbol") as text:
-            symbol = parse_symbol(text, context.symbols)
-        with _reading(cells, "approvals") as text:
-            approvals = _parse_whole_number(text, MIN_APPROVALS, MAX_PARTICIPANTS)
+        symbol = _read(cells, "symbol", lambda text: parse_symbol(text, context.symbols))
+        approvals = _read(
+            cells, "approvals", lambda text: _parse_whole_number(text, MIN_APPROVALS, MAX_PARTICIPANTS)
+        )
         return _plain_amount(amount), symbol, str(approvals)
 
     def keys(self, row: Row) -> tuple[Key, ...]:
@@ -335,13 +316,12 @@ RECIPIENTS, TOKENS, CONTRACTS, TIERS = _Recipients(), _Tokens(), _Contracts(), _
 TABLES: Sequence[Table] = (RECIPIENTS, TOKENS, CONTRACTS, TIERS)
 
 
-@contextmanager
-def _reading(cells: Mapping[str, str], column: str) -> Iterator[str]:
-    """Provide the text of a required cell, and turn a parser's error into a `CellError` for that column."""
+def _read(cells: Mapping[str, str], column: str, parse: Callable[[str], T]) -> T:
+    """Parse a cell. Raises `CellError` if it is empty or invalid."""
     if not cells.get(column):
         raise CellError(column, "is missing")
     try:
-        yield cells[column]
+        return parse(cells[column])
     except UserInputError as error:
         raise CellError(column, str(error)) from None
 
