@@ -4,7 +4,7 @@ from typing import Any
 
 from django import forms
 from django.contrib import messages
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from chains.erc7730.descriptor import MAX_BYTES
@@ -13,7 +13,7 @@ from quorate.dashboard.address_book.edits import content_id
 from quorate.dashboard.address_book.entry_forms import EntryForm, draft_lead, open_draft
 from quorate.dashboard.address_book.table_pages import OUTDATED_ROW, READ_SCOPE, find_row, table_url
 from quorate.dashboard.address_book.tables import CONTRACTS, RECIPIENTS, TOKENS, Row
-from quorate.dashboard.forms.base import form_view, redirect_after_post
+from quorate.dashboard.forms.base import form_view
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from vaults import policies
 from vaults.descriptor_input import import_files
@@ -126,14 +126,14 @@ def edit_contract(request: HttpRequest, vault_id: str) -> HttpResponse:
         original = find_row(draft[CONTRACTS].rows, row_id) if row_id else ()
         if original is None:
             messages.warning(request, OUTDATED_ROW)
-            return redirect_after_post(back)
+            return HttpResponseRedirect(back)
         form = ContractForm(ctx.post_data, request.FILES or None, draft, original)
         if form.is_valid():
             if form.uploaded:
                 policies.store_attachments(vault, [form.uploaded.encode().decode()])
             form.save(request)
             preview = f"{reverse('desk:book_descriptor', args=[vault.id])}?row={content_id(form.row)}"
-            return redirect_after_post(preview if form.uploaded else back)
+            return HttpResponseRedirect(preview if form.uploaded else back)
     return ctx.render_form(
         form,
         title=f"{'Edit' if original else 'Add a'} contract",

@@ -5,7 +5,7 @@ from typing import Any
 from django import forms
 from django.contrib import messages
 from django.core.paginator import Paginator
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.address_book import drafts
@@ -20,12 +20,7 @@ from quorate.dashboard.address_book.table_pages import (
     undo_edit,
 )
 from quorate.dashboard.address_book.tables import TABLES, Row, Table
-from quorate.dashboard.forms.base import (
-    MemberContext,
-    as_form_errors,
-    form_view,
-    redirect_after_post,
-)
+from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from tss.models import TssRequest
@@ -65,11 +60,11 @@ def review_draft(request: HttpRequest, vault_id: str) -> HttpResponse:
         with drafts.edit_draft(vault, ctx.member) as draft:
             _change_draft(ctx, draft, action, request.POST[action])
         is_empty = not draft.edit_count and not draft.conflict_count
-        return redirect_after_post(tables_url if is_empty else request.get_full_path())
+        return HttpResponseRedirect(tables_url if is_empty else request.get_full_path())
     draft, version = drafts.load_draft(vault, ctx.member), request.POST.get("version")
     if draft.record.request_id and version == draft.record.submitted_version and version != draft.version:
         messages.warning(request, "This draft was already submitted, so no second request was created.")
-        return redirect_after_post(reverse("admin:request", args=[draft.record.request_id]))
+        return HttpResponseRedirect(reverse("admin:request", args=[draft.record.request_id]))
     form, context = DraftForm(ctx.post_data, draft), _page_context(request, vault, draft)
     if not context["has_key"]:
         del form.fields["description"]
@@ -94,7 +89,7 @@ def review_draft(request: HttpRequest, vault_id: str) -> HttpResponse:
             messages.success(request, "The changes are saved. They apply when the vault gets its key.")
             for warning in warnings:
                 messages.warning(request, warning)
-            return redirect_after_post(tables_url)
+            return HttpResponseRedirect(tables_url)
     return ctx.render_form(form, _TEMPLATE, button="Save changes", **context)
 
 

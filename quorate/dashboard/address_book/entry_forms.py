@@ -6,7 +6,7 @@ from typing import Any
 
 from django import forms
 from django.contrib import messages
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.defaultfilters import pluralize
 
 from chains.address_validation import ADDRESS_VALIDATORS
@@ -26,7 +26,7 @@ from quorate.dashboard.address_book.tables import (
     Row,
     Table,
 )
-from quorate.dashboard.forms.base import MemberContext, form_view, redirect_after_post
+from quorate.dashboard.forms.base import MemberContext, form_view
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.payments.csv_reader import CsvFileError, decode_csv
 from vaults.models import Vault
@@ -188,14 +188,14 @@ def edit_entry(request: HttpRequest, vault_id: str) -> HttpResponse:
         original = find_row(draft[table].rows, row_id) if row_id else ()
         if original is None:
             messages.warning(request, OUTDATED_ROW)
-            return redirect_after_post(table_url(vault, table))
+            return HttpResponseRedirect(table_url(vault, table))
         form = EntryForm(ctx.post_data, draft, table, original)
         if table is TOKENS and not original and (chain_id := request.GET.get("coin_of")):
             form.initial = {"chain": _OTHER_NETWORK, "other_chain": chain_id, "decimals": COIN_DECIMALS}
             form.fields["symbol"].help_text = _COIN_SYMBOL_HELP
         if form.is_valid():
             form.save(request)
-            return redirect_after_post(table_url(vault, table))
+            return HttpResponseRedirect(table_url(vault, table))
     return ctx.render_form(
         form,
         title=f"{'Edit' if original else 'Add a'} {table.noun}",
@@ -285,7 +285,7 @@ def import_table(request: HttpRequest, vault_id: str) -> HttpResponse:
                 before = draft[table].rows
                 draft.save(table, draft[table].changed(remove=before, add=form.result))
                 messages.success(request, _describe_import(table, before, form.result))
-                return redirect_after_post(table_url(vault, table))
+                return HttpResponseRedirect(table_url(vault, table))
     return ctx.render_form(
         form,
         title=f"Import {table.title.lower()}",
@@ -344,7 +344,7 @@ def add_presets(request: HttpRequest, vault_id: str) -> HttpResponse:
             draft.save(TOKENS, tokens.changed(add=form.rows))
             count = len(form.rows)
             messages.success(request, f"{count} token{pluralize(count, ' was,s were')} added to your draft.")
-            return redirect_after_post(table_url(vault, TOKENS))
+            return HttpResponseRedirect(table_url(vault, TOKENS))
     offers = [
         {
             "preset": preset,

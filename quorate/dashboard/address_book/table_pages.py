@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 
 from django.contrib import messages
 from django.core.paginator import Paginator
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from chains.evm_networks import TEST_NETWORKS
@@ -17,7 +17,7 @@ from quorate.dashboard.address_book.edits import Edit, content_id
 from quorate.dashboard.address_book.row_notes import RowNotes
 from quorate.dashboard.address_book.tables import RECIPIENTS, TABLES, TIERS, Row, Table
 from quorate.dashboard.exports.csv_writer import csv_response
-from quorate.dashboard.forms.base import MemberContext, form_view, redirect_after_post
+from quorate.dashboard.forms.base import MemberContext, form_view
 from quorate.dashboard.requests.request_actions import CREATE_REQUEST_SCOPE
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from tss.models import OPEN_STATES, RequestType
@@ -114,7 +114,7 @@ def show_table(request: HttpRequest, vault_id: str) -> HttpResponse:
                 undo_edit(ctx, draft, request.POST["undo"])
             else:
                 _remove_row(ctx, draft, table, request.POST.get("remove", ""))
-        return redirect_after_post(request.get_full_path())
+        return HttpResponseRedirect(request.get_full_path())
     draft, query = load_draft(vault, ctx.member), request.GET.get("q", "").strip()
     page = Paginator(_search(draft, table, query), PAGE_SIZE).get_page(request.GET.get("page"))
     notes = RowNotes(draft)

@@ -4,17 +4,12 @@ from collections.abc import Callable
 from typing import Any
 
 from django import forms
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from chains.evm_networks import display_name, evm_chain
 from mpc.xpub import HARDENED
-from quorate.dashboard.forms.base import (
-    MemberContext,
-    as_form_errors,
-    form_view,
-    redirect_after_post,
-)
+from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.deposits import rescans
 from quorate.deposits.selectors import followed_chains
@@ -127,5 +122,5 @@ def _handle(
         with as_form_errors(form):
             result = service(actor=ctx.actor, vault=vault, **form.cleaned_data)
             query = f"?find={result.checksummed}" if isinstance(result, WatchedAddress) else ""
-            return redirect_after_post(f"{tab}{query}#watched")
+            return HttpResponseRedirect(f"{tab}{query}#watched")
     return ctx.render_form(form, title=title, button=title, back=f"{tab}#watched", **texts)

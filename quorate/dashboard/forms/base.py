@@ -16,7 +16,7 @@ from django import forms
 from django.contrib import admin
 from django.core.exceptions import PermissionDenied
 from django.db.models import Model, QuerySet
-from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.views.decorators.http import require_http_methods
 
@@ -143,11 +143,6 @@ def form_view(view: View) -> View:
             raise
 
     return admin.site.admin_view(show)
-
-
-def redirect_after_post(url: str) -> HttpResponse:
-    """Redirect after a successful POST, so that reloading the page does not repeat the action."""
-    return HttpResponseRedirect(url)
 
 
 class as_form_errors(AbstractContextManager[object]):

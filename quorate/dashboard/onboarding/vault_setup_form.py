@@ -7,7 +7,7 @@ from typing import Any
 from django import forms
 from django.contrib import messages
 from django.db import transaction
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from chains.evm_networks import NETWORKS, evm_chain, labelled_name
@@ -23,7 +23,6 @@ from quorate.dashboard.forms.base import (
     as_form_errors,
     check_recent_login,
     form_view,
-    redirect_after_post,
     require_member,
 )
 from quorate.dashboard.models import KeyPlan
@@ -150,7 +149,7 @@ def cancel_setup(request: HttpRequest, vault_id: str) -> HttpResponse:
     if form.is_valid():
         with as_form_errors(form):
             key_plans.cancel_plan(actor=ctx.actor, vault=vault)
-            return redirect_after_post(reverse("admin:setup"))
+            return HttpResponseRedirect(reverse("admin:setup"))
     return ctx.render_form(
         form,
         title=f"Cancel the set-up of {vault.name}",
@@ -216,7 +215,7 @@ def _invite_holders(ctx: MemberContext, vault: Vault, values: dict[str, Any]) ->
     nodes = key_plans.find_holder_nodes(plan)
     if links := [(each, link) for each in members if not nodes[each] and (link := _invite(ctx, each))]:
         return ctx.render("holder_links", title=f"Links for the holders of {vault.name}", links=links)
-    return redirect_after_post(reverse("admin:setup"))
+    return HttpResponseRedirect(reverse("admin:setup"))
 
 
 def _find_or_create_member(ctx: MemberContext, entry: HolderEntry) -> Member:

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, time
 from typing import Any
 
 from django import forms
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.forms.base import (
@@ -12,7 +12,6 @@ from quorate.dashboard.forms.base import (
     check_recent_login,
     form_view,
     get_or_404,
-    redirect_after_post,
     require_member,
 )
 from vaults import services
@@ -89,7 +88,7 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
         with as_form_errors(form):
             if values["public_key"]:
                 services.register_api_key(public_key=values["public_key"], **arguments)
-                return redirect_after_post(reverse("desk:api_keys", args=[organisation_id]))
+                return HttpResponseRedirect(reverse("desk:api_keys", args=[organisation_id]))
             generated = services.generate_api_key(**arguments)
             return ctx.render(
                 "api_key_secret", title=f"API secret of {generated.api_key.name}", made=generated
@@ -111,6 +110,6 @@ def revoke_key(request: HttpRequest, key_id: str) -> HttpResponse:
     if form.is_valid():
         with as_form_errors(form):
             services.revoke_api_key(actor=ctx.actor, api_key=api_key)
-            return redirect_after_post(back)
+            return HttpResponseRedirect(back)
     lead = "API clients that use this key lose access immediately. This cannot be undone."
     return ctx.render_form(form, title=f"Revoke {api_key.name}", lead=lead, button="Revoke key", back=back)

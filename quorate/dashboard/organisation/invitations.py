@@ -3,7 +3,7 @@
 from django import forms
 from django.contrib import messages
 from django.db import transaction
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from foundation.runtime import task_queue
@@ -15,7 +15,6 @@ from quorate.dashboard.forms.base import (
     as_form_errors,
     check_recent_login,
     form_view,
-    redirect_after_post,
     require_member,
 )
 from quorate.dashboard.organisation.invitation_status import describe_invitation
@@ -95,7 +94,7 @@ def manage_invitation(request: HttpRequest, member_id: str) -> HttpResponse:
         act = form.cleaned_data["act"]
         if act == "revoke":
             invitations.revoke(actor=ctx.actor, member=member)
-            return redirect_after_post(request.path)
+            return HttpResponseRedirect(request.path)
         if act == "email" and not has_smtp:
             form.add_error(None, "This coordinator has no mail server (SMTP). Create a link instead.")
         elif check_recent_login(request, form):
@@ -126,7 +125,7 @@ def _issue_invitation(
     if by_email:
         task_queue.enqueue_on_commit(invitation_emails.SEND_TASK, invitation.pk)
         messages.success(ctx.request, f"The invitation is being sent to {invitation.email}.")
-        return redirect_after_post(reverse("desk:people", args=[member.organisation_id]))
+        return HttpResponseRedirect(reverse("desk:people", args=[member.organisation_id]))
     return ctx.render(
         "recovery_link",
         title=f"Invitation link for {member.name}",

@@ -5,7 +5,7 @@ from typing import Any
 
 from django import forms
 from django.db import transaction
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.accounts.services import invitations, recovery
@@ -14,7 +14,6 @@ from quorate.dashboard.forms.base import (
     as_form_errors,
     check_recent_login,
     form_view,
-    redirect_after_post,
     require_member,
 )
 from quorate.dashboard.onboarding.node_setup import load_progress
@@ -70,7 +69,7 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
                     recovery.create_recovery_code(actor=ctx.actor, user=require_exclusive_user(ctx, user)),
                 )
             _apply_member_changes(ctx, member, form.cleaned_data)
-            return redirect_after_post(reverse("desk:people", args=[member.organisation_id]))
+            return HttpResponseRedirect(reverse("desk:people", args=[member.organisation_id]))
     return ctx.render_form(
         form,
         title=member.name,

@@ -4,7 +4,7 @@ from typing import Any
 
 from django import forms
 from django.core.exceptions import BadRequest
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.utils.http import url_has_allowed_host_and_scheme
 
@@ -15,7 +15,6 @@ from quorate.dashboard.forms.base import (
     check_recent_login,
     form_view,
     get_or_404,
-    redirect_after_post,
     require_member,
 )
 from vaults import services
@@ -98,7 +97,7 @@ def assign_owner(request: HttpRequest, tss_node_id: str) -> HttpResponse:
         with as_form_errors(form):
             member = form.members.get(form.cleaned_data["owner"])
             services.assign_node_owner(actor=ctx.actor, node=node, owner=member)
-            return redirect_after_post(reverse("admin:nodes"))
+            return HttpResponseRedirect(reverse("admin:nodes"))
     return ctx.render_form(
         form, title=f"Owner of {node.name}", button="Save", back=reverse("admin:nodes"), needs_recent=True
     )

@@ -1,21 +1,14 @@
 """Pages for listing, creating and managing an organisation's webhook endpoints."""
 
 from django import forms
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.utils import timezone
 
 from foundation.events.catalogue import EVENT_TYPES
 from foundation.events.models import EndpointStatus, WebhookEndpoint
 from quorate.dashboard.display.labels import humanize_sentence
-from quorate.dashboard.forms.base import (
-    MemberContext,
-    as_form_errors,
-    form_view,
-    get_or_404,
-    redirect_after_post,
-    require_member,
-)
+from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view, get_or_404, require_member
 from quorate.webhooks import selectors, services, signing
 
 _EVENTS = [
@@ -51,7 +44,7 @@ def new_webhook(request: HttpRequest, organisation_id: str) -> HttpResponse:
             endpoint = services.create_endpoint(
                 actor=ctx.actor, organisation=ctx.organisation, **form.cleaned_data
             )
-            return redirect_after_post(reverse("desk:webhook", args=[endpoint.id]))
+            return HttpResponseRedirect(reverse("desk:webhook", args=[endpoint.id]))
     back = reverse("desk:webhooks", args=[organisation_id])
     return ctx.render_form(form, title="New webhook", button="Add webhook", back=back)
 
@@ -65,7 +58,7 @@ def webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
         ctx, endpoint = _load_endpoint(request, endpoint_id, "webhook.edit")
         with as_form_errors(form):
             _perform_action(ctx, endpoint, request.POST.get("act", ""))
-            return redirect_after_post(request.path)
+            return HttpResponseRedirect(request.path)
     may_edit = ctx.has_scope("webhook.edit")
     newest = next(iter(signing.valid_secrets(endpoint, timezone.now())))
     return ctx.render(

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, time
 from typing import Any
 
 from django import forms
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from chains.evm_networks import display_name, evm_chain
@@ -15,7 +15,6 @@ from quorate.dashboard.forms.base import (
     check_recent_login,
     form_view,
     get_or_404,
-    redirect_after_post,
     require_member,
 )
 from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
@@ -118,7 +117,7 @@ def revoke_rpc_key(request: HttpRequest, tool_id: str) -> HttpResponse:
     if form.is_valid():
         with as_form_errors(form):
             revoke_key(actor=ctx.actor, key=key)
-            return redirect_after_post(back)
+            return HttpResponseRedirect(back)
     lead = (
         "Clients that use this key lose access immediately. Requests that are awaiting approval are not "
         "cancelled."

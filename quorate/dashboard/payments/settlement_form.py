@@ -1,16 +1,10 @@
 """The form in which an administrator settles a payment whose outcome is unknown."""
 
 from django import forms
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from quorate.dashboard.forms.base import (
-    as_form_errors,
-    check_recent_login,
-    form_view,
-    redirect_after_post,
-    require_member,
-)
+from quorate.dashboard.forms.base import as_form_errors, check_recent_login, form_view, require_member
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
@@ -43,7 +37,7 @@ def settle(request: HttpRequest, transfer_id: str) -> HttpResponse:
         paid, note = form.cleaned_data["outcome"] == "paid", form.cleaned_data["note"]
         with as_form_errors(form):
             settle_transfer(actor=ctx.actor, transfer=transfer, paid=paid, note=note)
-            return redirect_after_post(page)
+            return HttpResponseRedirect(page)
     (line,) = transfer_details.describe_transfers([transfer], policies.current_policy(transfer.vault).book)
     payment = f"{line.title} to {line.name or transfer.recipient} on {line.chain}"
     return ctx.render_form(

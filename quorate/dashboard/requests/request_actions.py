@@ -7,7 +7,7 @@ from typing import Any
 from django import forms
 from django.contrib import messages
 from django.db import transaction
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard import selectors
@@ -17,7 +17,6 @@ from quorate.dashboard.forms.base import (
     add_service_error,
     as_form_errors,
     form_view,
-    redirect_after_post,
     require_member,
 )
 from quorate.dashboard.forms.typed_fields import NoteField
@@ -65,7 +64,7 @@ def preview_or_submit(
         with transaction.atomic():
             request = create(form.cleaned_data)
             if action == "send":
-                return redirect_after_post(reverse("admin:request", args=[request.id]))
+                return HttpResponseRedirect(reverse("admin:request", args=[request.id]))
             preview = _preview_context(ctx, request)
             # All checks have run by now. The rollback ensures that no approver is asked yet.
             transaction.set_rollback(True)
@@ -78,7 +77,7 @@ def preview_or_submit(
 def redirect_to_earlier(ctx: MemberContext, earlier: TssRequest) -> HttpResponse:
     """Respond to a repeated submission with the request that the first one created."""
     messages.warning(ctx.request, "This payment was already submitted, so no second request was created.")
-    return redirect_after_post(reverse("admin:request", args=[earlier.id]))
+    return HttpResponseRedirect(reverse("admin:request", args=[earlier.id]))
 
 
 def _preview_context(ctx: MemberContext, new_request: TssRequest) -> dict[str, Any]:
@@ -153,7 +152,7 @@ def _make_action_view(name: str) -> Callable[..., HttpResponse]:
                 changed = service(actor=ctx.actor, request=row)
                 for warning in warnings:
                     messages.warning(request, warning)
-                return redirect_after_post(reverse("admin:request", args=[changed.id]))
+                return HttpResponseRedirect(reverse("admin:request", args=[changed.id]))
         summary = summaries.summary_sentence(row)
         back = reverse("admin:request", args=[row.id])
         return ctx.render_form(

@@ -5,12 +5,12 @@ from typing import Any
 
 from django import forms
 from django.contrib import messages
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.address_book.edits import content_id
 from quorate.dashboard.display.labels import label_for
-from quorate.dashboard.forms.base import as_form_errors, form_view, redirect_after_post
+from quorate.dashboard.forms.base import as_form_errors, form_view
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.policy_overview import CREATOR_LABELS
 from quorate.dashboard.vaults.vault_forms import require_vault_member
@@ -115,7 +115,7 @@ def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
             "The vault policy has changed since you opened the form, so nothing was submitted. These are the "
             "current settings. Make your change again.",
         )
-        return redirect_after_post(request.path)
+        return HttpResponseRedirect(request.path)
     form, title = VaultPolicyForm(ctx.post_data, policy), f"Vault policy of {vault.name}"
     if vault.root_keys.exists():
 
@@ -133,7 +133,7 @@ def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
     if form.is_valid():
         with as_form_errors(form):
             set_first_policy(actor=ctx.actor, vault=vault, changes=form.policy_changes(form.cleaned_data))
-            return redirect_after_post(back)
+            return HttpResponseRedirect(back)
     return ctx.render_form(
         form,
         title=title,

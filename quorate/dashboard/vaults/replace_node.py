@@ -7,18 +7,12 @@ from typing import Any
 
 from django import forms
 from django.db import transaction
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.display.labels import label_for
-from quorate.dashboard.forms.base import (
-    MemberContext,
-    as_form_errors,
-    form_view,
-    redirect_after_post,
-    require_member,
-)
+from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view, require_member
 from quorate.dashboard.forms.guided_flow import (
     BACK_UP,
     ERASE_OLD_SHARES,
@@ -183,7 +177,7 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
         changed, new_id = (undoable, node.pk) if is_undo else (vacant, form.cleaned_data["new_tss_node_id"])
         with as_form_errors(form):
             _set_replacement(ctx, changed, new_id)
-            return redirect_after_post(request.path)
+            return HttpResponseRedirect(request.path)
     return ctx.render(
         "replace_node",
         status=400 if form.errors else 200,

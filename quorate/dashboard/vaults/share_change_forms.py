@@ -3,12 +3,12 @@
 from typing import Any
 
 from django import forms
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.display.labels import group_name, label_for
-from quorate.dashboard.forms.base import as_form_errors, form_view, redirect_after_post
+from quorate.dashboard.forms.base import as_form_errors, form_view
 from quorate.dashboard.forms.guided_flow import (
     BACK_UP,
     ERASE_OLD_SHARES,
@@ -154,7 +154,7 @@ def schedule(request: HttpRequest, vault_id: str) -> HttpResponse:
         )
         with as_form_errors(form):
             schedule_refresh(actor=ctx.actor, group=group, every_days=form.cleaned_data["every_days"])
-            return redirect_after_post(back)
+            return HttpResponseRedirect(back)
     lead = (
         "The coordinator requests a key share rotation at this interval. Each rotation still needs approval "
         "by the holders or by their node rules."

@@ -4,18 +4,12 @@ from collections.abc import Callable
 from typing import Any
 
 from django import forms
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from foundation.app_settings import app_settings
 from quorate.dashboard.display.labels import label_for
-from quorate.dashboard.forms.base import (
-    MemberContext,
-    as_form_errors,
-    form_view,
-    redirect_after_post,
-    require_member,
-)
+from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view, require_member
 from quorate.dashboard.forms.guided_flow import BACK_UP, Guide, Obstacle, render_obstacle, run_flow
 from quorate.dashboard.forms.holder_fields import (
     NOT_OFFERED,
@@ -145,7 +139,7 @@ def rename(request: HttpRequest, vault_id: str) -> HttpResponse:
     if form.is_valid():
         with as_form_errors(form):
             services.update_vault(actor=ctx.actor, vault=vault, name=form.cleaned_data["name"])
-            return redirect_after_post(back)
+            return HttpResponseRedirect(back)
     return ctx.render_form(form, title=f"Rename {vault.name}", button="Rename", back=back)
 
 
