@@ -355,11 +355,10 @@ def add_presets(request: HttpRequest, vault_id: str) -> HttpResponse:
         }
         for preset in PRESETS
     ]
-    return ctx.render(
+    return ctx.render_form(
+        form,
         "address_book/presets",
-        status=400 if form.errors else 200,
         title="Add well-known tokens",
-        form=form,
         vault=vault,
         main_offers=[offer for offer in offers if not offer["is_test"]],
         test_offers=[offer for offer in offers if offer["is_test"]],

@@ -102,16 +102,14 @@ def manage_invitation(request: HttpRequest, member_id: str) -> HttpResponse:
                 require_exclusive_user(ctx, member.user)
                 may_add_node = invitation is not None and invitation.may_add_node
                 return _issue_invitation(ctx, member, by_email=act == "email", may_add_node=may_add_node)
-    return ctx.render(
+    return ctx.render_form(
+        form,
         "invitation",
-        status=400 if form.errors else 200,
         title=f"Invitation of {member.name}",
-        form=form,
         member=member,
         state=describe_invitation(member),
         expires_at=invitation.code.expires_at if invitation and invitation.is_usable else None,
         can_email=has_smtp and bool(member.user.email),
-        login_url=ctx.login_url_unless_recent,
     )
 
 
@@ -144,13 +142,11 @@ def add_own_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form):
             code = invitations.create_own_enrolment_code(ctx.member)
-    return ctx.render(
+    return ctx.render_form(
+        form,
         "own_node",
-        status=400 if form.errors else 200,
         title="Add your signer node",
-        form=form,
         code=code,
         link=invitations.node_link(ctx.base_url, code),
         allowed=invitations.may_add_own_node(ctx.member),
-        login_url=ctx.login_url_unless_recent,
     )

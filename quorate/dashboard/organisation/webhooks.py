@@ -61,15 +61,14 @@ def webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
             return HttpResponseRedirect(request.path)
     may_edit = ctx.has_scope("webhook.edit")
     newest = next(iter(signing.valid_secrets(endpoint, timezone.now())))
-    return ctx.render(
+    return ctx.render_form(
+        form,
         "webhook",
         title="Webhook",
-        form=form,
         endpoint=endpoint,
         may_edit=may_edit,
         secret=newest.secret if may_edit else "",
         deliveries=selectors.deliveries(endpoint=endpoint).order_by("-created_at", "-id")[:20],
-        status=400 if form.errors else 200,
     )
 
 
