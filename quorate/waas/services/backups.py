@@ -7,14 +7,13 @@ from uuid import UUID
 from django.db import transaction
 from django.utils import timezone
 
-from foundation.events import outbox
 from foundation.runtime import pubsub
 from quorate.relay import services as relay
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, not_active, not_found
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, StoredShare, Wallet
 from quorate.waas.services.outcomes import expire
-from quorate.waas.services.start_ceremony import signer_key
+from quorate.waas.services.start_ceremony import announce, signer_key
 
 # The limit for the backups of one share set, and for the ciphertexts to which no backup refers yet.
 _MAX_STORED = 100
@@ -130,16 +129,8 @@ def _activate(caller: WalletCaller, share_set: ShareSet) -> None:
         # The exception also rolls back the superseding of the old set.
         raise not_active("The share set was abandoned before it could be activated. Start the refresh again.")
     environment = caller.environment
-    outbox.emit(
-        organisation_id=str(environment.organisation_id),
-        type="quorate.wallet.share_set_activated",
-        data={
-            "data_type": "Wallet",
-            "environment_id": str(environment.pk),
-            "wallet_id": str(share_set.wallet_id),
-            "share_set_id": str(share_set.pk),
-        },
-    )
+    ids = {"wallet_id": str(share_set.wallet_id), "share_set_id": str(share_set.pk)}
+    announce(caller, "quorate.wallet.share_set_activated", **ids)
     pubsub.notify([signer_key(environment.signer_id)])
     caller.actor.record_audit_event(
         "wallet.share_set_activated",

@@ -150,17 +150,7 @@ def export(*, caller: WalletCaller, wallet: Wallet, share_set: ShareSet, recipie
         ceremony = _create_ceremony(
             caller, wallet, WalletOperation.EXPORT, share_set=share_set, recipient=recipient
         )
-        environment = caller.environment
-        outbox.emit(
-            organisation_id=str(environment.organisation_id),
-            type="quorate.wallet.exported",
-            data={
-                "data_type": "Wallet",
-                "environment_id": str(environment.pk),
-                "wallet_id": str(wallet.pk),
-                "recipient": recipient,
-            },
-        )
+        announce(caller, "quorate.wallet.exported", wallet_id=str(wallet.pk), recipient=recipient)
     return ceremony
 
 
@@ -309,6 +299,12 @@ def _check_open_ceremony_limits(caller: WalletCaller, wallet: Wallet) -> None:
                 f"This {scope} already has {count} open ceremonies. Finish or cancel a ceremony first.",
                 _RETRY_S,
             )
+
+
+def announce(caller: WalletCaller, type: str, **fields: str) -> None:
+    """Emit a webhook event about a wallet. Call this in the transaction that changes the wallet."""
+    data = {"data_type": "Wallet", "environment_id": str(caller.environment.pk), **fields}
+    outbox.emit(organisation_id=str(caller.environment.organisation_id), type=type, data=data)
 
 
 def signer_key(node_id: str) -> str:
