@@ -59,34 +59,22 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         organisation = resolve_organisation(options["organisation"])
-        member = find_member(organisation, options["member"]) if options["member"] else None
-        scopes, valid_ips = split_commas(options["scopes"]), split_commas(options["valid_ips"])
         days = options["expires_days"]
-        expires_at = None if days is None else timezone.now() + timedelta(days=days)
+        arguments: dict[str, Any] = {
+            "actor": shell_actor(),
+            "organisation": organisation,
+            "name": options["name"],
+            "scopes": split_commas(options["scopes"]),
+            "member": find_member(organisation, options["member"]) if options["member"] else None,
+            "valid_ips": split_commas(options["valid_ips"]),
+            "expires_at": None if days is None else timezone.now() + timedelta(days=days),
+        }
         secret = None
         with as_command_errors():
             if options["public_key"]:
-                api_key = services.register_api_key(
-                    actor=shell_actor(),
-                    organisation=organisation,
-                    name=options["name"],
-                    public_key=options["public_key"],
-                    scopes=scopes,
-                    member=member,
-                    valid_ips=valid_ips,
-                    expires_at=expires_at,
-                )
+                api_key = services.register_api_key(public_key=options["public_key"], **arguments)
             else:
-                generated = services.generate_api_key(
-                    actor=shell_actor(),
-                    organisation=organisation,
-                    name=options["name"],
-                    scopes=scopes,
-                    member=member,
-                    curve=options["curve"],
-                    valid_ips=valid_ips,
-                    expires_at=expires_at,
-                )
+                generated = services.generate_api_key(curve=options["curve"], **arguments)
                 api_key, secret = generated.api_key, generated.secret
         print_json(
             self.stdout,
