@@ -37,7 +37,7 @@ from tss.representation import tallies_or_empty
 from tss.vote_tally import Tally, get_holder_decisions
 from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
 from vaults.representation import is_online
-from vaults.selectors import groups_in_use, parse_id
+from vaults.selectors import groups_in_use
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 
@@ -139,13 +139,6 @@ def find_request(viewer: Viewer, request_id: str) -> TssRequest | None:
     rows = TssRequest.objects.select_related("vault", "target_group", "organisation", "requester_member")
     rows = rows.prefetch_related(Prefetch("voters", voters), "approvals")
     return viewer.filter_visible(rows, "organisation").filter(pk=request_id).first()
-
-
-def find_vault(viewer: Viewer, vault_id: str) -> Vault | None:
-    """Return the vault with this id, or None if it does not exist or the viewer may not see it."""
-    key = parse_id(vault_id)
-    rows = Vault.objects.select_related("organisation").prefetch_related("root_keys")
-    return None if key is None else viewer.filter_visible(rows, "organisation").filter(pk=key).first()
 
 
 def vault_groups(vault: Vault) -> list[Group]:

@@ -15,6 +15,7 @@ from django.views.decorators.http import require_safe
 
 from quorate.dashboard import actions, selectors
 from quorate.dashboard.display import diagrams, labels
+from quorate.dashboard.forms.base import get_or_404
 from quorate.dashboard.onboarding.user_checklist import checklist_context
 from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer, get_viewer
@@ -190,7 +191,5 @@ def get_request_or_404(viewer: Viewer, request_id: str) -> TssRequest:
 
 def get_vault_or_404(viewer: Viewer, vault_id: str) -> Vault:
     """Return the vault with this id. Raises Http404 if it does not exist or the viewer may not see it."""
-    row = selectors.find_vault(viewer, vault_id)
-    if row is None:
-        raise Http404("vault")
-    return row
+    rows = Vault.objects.select_related("organisation").prefetch_related("root_keys")
+    return get_or_404(viewer.filter_visible(rows, "organisation"), vault_id, "vault")

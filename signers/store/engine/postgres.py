@@ -37,7 +37,7 @@ class PostgresDatabase:
         ensure_lock: Callable[[], None] | None = None,
     ) -> None:
         self._connect = connect
-        self._folder = folder
+        self.folder = folder
         self._ensure_process_lock = ensure_lock
         self._connection = self._open()
         self._locked: set[str] = set()
@@ -45,10 +45,6 @@ class PostgresDatabase:
         self._lock_session: tuple[int, datetime] | None = None
         self._ensure_lock_mutex = threading.Lock()
         self._depth = 0
-
-    @property
-    def folder(self) -> Path:
-        return self._folder
 
     def execute(self, sql: str, parameters: Sequence[Any] = ()) -> int:
         with self._session() as session, session.cursor() as cursor:
