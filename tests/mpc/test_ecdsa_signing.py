@@ -81,7 +81,7 @@ def test_protocol_version_1_still_produces_a_valid_signature(two_of_three: Cerem
     assert_valid(signature, item.message, signature.public_key)
 
 
-def test_N19_signing_the_same_message_repeatedly_never_reuses_a_nonce_point(two_of_three: Ceremony) -> None:
+def test_signing_the_same_message_repeatedly_never_reuses_a_nonce_point(two_of_three: Ceremony) -> None:
     """The same request signed again, in one batch and in sessions with the same names (R20)."""
     items = [SigningItem(bytes(31) + b"\x01")] * 4
     signatures = [each for _ in range(3) for each in sign(two_of_three, SIGN_ECDSA, (1, 2), *items)]

@@ -73,7 +73,7 @@ def test_an_invalid_share_is_blamed_on_its_holder_and_not_quoted(curve: str, sha
 
 
 @pytest.mark.parametrize("index", [0, 4])
-def test_an_index_without_a_holder_is_refused(index: int) -> None:
+def test_reconstruction_refuses_a_share_index_out_of_range(index: int) -> None:
     ceremony = run_keygen(2, 3)
     shares = {1: ceremony.shares[1].secret_share("ed25519"), index: bytes(32)}
     with pytest.raises(InvalidParameters, match="indices must be between 1 and 3"):

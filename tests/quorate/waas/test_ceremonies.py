@@ -321,7 +321,7 @@ def test_an_encrypted_backup_can_be_recovered_until_its_share_set_is_replaced(
     )
 
 
-def test_A01_a_user_cannot_recover_the_encrypted_backups_of_another_user(
+def test_a_user_cannot_recover_the_encrypted_backups_of_another_user(
     wallet_env: WalletTestEnvironment,
 ) -> None:
     mine, theirs = wallet_env.wallet(), wallet_env.wallet(subject="mallory")

@@ -88,7 +88,7 @@ def test_a_stream_ends_with_an_error_when_its_token_becomes_invalid(
     assert nothing == ""
 
 
-def test_A01_a_wallet_of_another_user_returns_the_same_404_as_an_unknown_wallet(
+def test_a_wallet_of_another_user_returns_the_same_404_as_an_unknown_wallet(
     wallet_env: WalletTestEnvironment,
 ) -> None:
     wallet_id = wallet_env.wallet()
@@ -156,7 +156,7 @@ def test_a_signer_sync_with_an_unknown_or_malformed_field_is_refused(
     ] == [0, 1, 1]
 
 
-def test_A01_ceremonies_of_others_are_neither_shown_nor_cancelled(wallet_env: WalletTestEnvironment) -> None:
+def test_ceremonies_of_others_are_neither_shown_nor_cancelled(wallet_env: WalletTestEnvironment) -> None:
     room_id = wallet_env.opened(f"{wallet_env.wallet()}/refresh")["roomId"]
     path = f"ceremonies/{room_id}"
     same_name = WalletTestEnvironment.make()

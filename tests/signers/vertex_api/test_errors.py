@@ -2,6 +2,8 @@
 decisions.
 """
 
+import select
+import socket
 import sqlite3
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -209,9 +211,12 @@ def test_a_key_of_another_user_or_scheme_is_reported_as_nonexistent(node: ApiNod
 
 
 def test_a_relay_address_that_the_operator_has_not_allowed_is_refused(node: ApiNode) -> None:
-    for address in ("169.254.169.254", "127.0.0.1:22", "evil.example.com/@127.0.0.1"):
-        with pytest.raises(ApiRefusal, match="relay_address"):
-            node.user.post("/create-room", room_size=2, relay_address=address)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        other = f"127.0.0.1:{listener.getsockname()[1]}"
+        for address in (other, f"{other}/@127.0.0.1"):
+            with pytest.raises(ApiRefusal, match="relay_address"):
+                node.user.post("/create-room", room_size=2, relay_address=address)
+        assert not select.select([listener], [], [], 0)[0]
 
 
 def test_a_revoked_api_key_is_denied_access(node: ApiNode) -> None:
@@ -286,7 +291,7 @@ def test_signing_under_an_external_rule_needs_the_rule_servers_valid_approval(
 def test_a_rule_server_url_that_the_operator_has_not_allowed_is_refused(node: ApiNode) -> None:
     key = RuleServer("", "ES256").public_key
     for url in (
-        "http://169.254.169.254/",
+        f"http://127.0.0.2:{_RULE_PORT}/rules",
         f"http://127.0.0.1:{_RULE_PORT}/rulesX",
         f"http://127.0.0.1:{_RULE_PORT}/rules/../x",
     ):

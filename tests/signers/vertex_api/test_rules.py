@@ -320,7 +320,7 @@ def test_a_misspelt_parameter_is_refused(
     service.database.close()
 
 
-def test_a_sign_only_api_key_cannot_export_or_delete_a_share(tmp_path: Path) -> None:
+def test_a_sign_only_api_key_cannot_export_import_or_delete_a_share(tmp_path: Path) -> None:
     service = make_service(tmp_path)
     service.settings = replace(service.settings, share_backup="plaintext")
     user_id = service.users.create("eve", 0)

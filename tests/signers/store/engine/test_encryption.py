@@ -112,7 +112,7 @@ def test_a_short_password_is_refused() -> None:
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o660, 0o777])
-def test_a_key_file_that_others_can_read_is_refused(tmp_path: Path, mode: int) -> None:
+def test_a_key_or_password_file_that_others_can_read_is_refused(tmp_path: Path, mode: int) -> None:
     path = tmp_path / "key"
     encryption.make_key_file(path)
     assert has_mode(path, 0o600)
