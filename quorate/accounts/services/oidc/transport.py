@@ -2,10 +2,13 @@
 
 import os
 import ssl
+from contextlib import suppress
 from http import HTTPStatus
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
+from urllib.request import getproxies, proxy_bypass
 
 import certifi
 import httpx2
@@ -48,16 +51,15 @@ def fetch_json(
     subject = f"The identity provider's {name} at {urlsplit(url).netloc.rpartition('@')[2]}"
     headers = {"Accept": "application/json"} | ({"Authorization": authorization} if authorization else {})
     try:
-        response = httpx2.request(
-            "GET" if form is None else "POST",
-            url,
-            data=form,
-            headers=headers,
-            timeout=_TIMEOUT_S,
-            verify=_load_authorities(),
-            # Credentials go only to the URL that the discovery document names.
-            follow_redirects=form is None and not authorization,
-        )
+        with httpx2.Client(transport=_ProviderTransport(), timeout=_TIMEOUT_S) as client:
+            response = client.request(
+                "GET" if form is None else "POST",
+                url,
+                data=form,
+                headers=headers,
+                # Credentials go only to the URL that the discovery document names.
+                follow_redirects=form is None and not authorization,
+            )
     # httpx2 raises the last two for a proxy variable with an unknown scheme, or with SOCKS.
     except (httpx2.HTTPError, httpx2.InvalidURL, ValueError, ImportError) as failure:
         if "[SSL" in str(failure):
@@ -80,6 +82,34 @@ def fetch_json(
     if not isinstance(body, dict):
         raise ProviderUnavailable(f"{subject} did not return a JSON object. Tell the coordinator's operator.")
     return body
+
+
+class _ProviderTransport(httpx2.BaseTransport):
+    """A transport that chooses the proxy for each request, and so also for each redirect.
+
+    By itself, httpx2 fails on a SOCKS proxy that it would not use, and ignores `verify` for a proxy with TLS.
+    """
+
+    def handle_request(self, request: httpx2.Request) -> httpx2.Response:
+        tls = _load_authorities()
+        with httpx2.HTTPTransport(verify=tls, proxy=_find_proxy(request.url, tls)) as transport:
+            response = transport.handle_request(request)
+            response.read()
+        return response
+
+
+def _find_proxy(url: httpx2.URL, tls: ssl.SSLContext) -> httpx2.Proxy | None:
+    """Return the environment's proxy for `url`, unless NO_PROXY lists its domain, address or network."""
+    proxies = getproxies()
+    address = proxies.get(url.scheme) or proxies.get("all")
+    if not address or proxy_bypass(url.netloc.decode()):
+        return None
+    for entry in proxies.get("no", "").split(","):
+        with suppress(ValueError):
+            if ip_address(url.host) in ip_network(entry.strip(), strict=False):
+                return None
+    proxy = httpx2.URL(address if "://" in address else f"http://{address}")
+    return httpx2.Proxy(proxy, ssl_context=tls if proxy.scheme == "https" else None)
 
 
 def _load_authorities() -> ssl.SSLContext:

@@ -4,6 +4,7 @@ import ssl
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from urllib.parse import urlsplit
 
 import pytest
 import requests
@@ -191,6 +192,31 @@ def test_the_provider_is_reached_through_the_proxy_unless_no_proxy_names_it(prov
             transport.fetch_json("discovery document", url)
         monkeypatch.setenv("no_proxy", "localhost,127.0.0.0/8")
         assert transport.fetch_json("discovery document", url)["issuer"] == provider.issuer
+
+
+@pytest.mark.parametrize("host", ["localhost", "127.0.0.1"])
+def test_a_socks_proxy_for_other_hosts_does_not_stop_a_login(provider, monkeypatch, host):
+    issuer = urlsplit(provider.issuer)
+    url = f"http://{host}:{issuer.port}{issuer.path}/.well-known/openid-configuration"
+    monkeypatch.setenv("all_proxy", f"socks5://{issuer.netloc}")
+    monkeypatch.setenv("no_proxy", ".localhost, 127.0.0.0/8")
+    assert transport.fetch_json("discovery document", url)["issuer"] == provider.issuer
+
+
+def test_a_proxy_with_tls_is_verified_with_the_operators_authorities(tmp_path, monkeypatch):
+    authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(tmp_path / "ca.pem"))
+    monkeypatch.setenv("no_proxy", "other.example")
+    monkeypatch.setattr(transport, "_TIMEOUT_S", 60)
+    with HTTPServer(("127.0.0.1", 0), BaseHTTPRequestHandler) as proxy:
+        proxy.socket = context.wrap_socket(proxy.socket, server_side=True)
+        monkeypatch.setenv("http_proxy", f"https://127.0.0.1:{proxy.server_port}")
+        for trusted, cause in ((trustme.CA(), "TLS certificate"), (authority, "responded with HTTP 501")):
+            trusted.cert_pem.write_to_path(tmp_path / "ca.pem")
+            threading.Thread(target=proxy.handle_request, daemon=True).start()
+            with pytest.raises(transport.ProviderUnavailable, match=cause):
+                transport.fetch_json("key set", f"http://127.0.0.1:{proxy.server_port}")
 
 
 @pytest.mark.parametrize("variable", ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
