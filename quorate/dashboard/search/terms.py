@@ -79,11 +79,11 @@ def request_terms(request: TssRequest, transfer_texts: Iterable[str]) -> set[str
 
 
 def transfer_terms(transfer: Transfer, book: AddressBook) -> Iterator[str]:
-    """Yield the terms that tell a transfer from the others in its request. Prefetch `attempts`."""
+    """Yield the terms of one transfer, without those of the others in its request. Prefetch `attempts`."""
     yield from word_terms(f"{transfer.description} {transfer.external_id}")
     yield identifier_term(transfer.account.address)
     for attempt in transfer.attempts.all():
-        yield identifier_term(attempt.transaction_hash)
+        yield from map(identifier_term, (attempt.transaction_hash, attempt.request_id))
         for effect in attempt.transaction.effects():
             yield from effect_terms(effect, book)
 

@@ -276,6 +276,15 @@ def test_a_search_finds_only_the_matching_transfer_of_a_batch(pipeline, olga):
         assert [row.source.nonce for row in history] == nonces, text
 
 
+def test_a_search_for_the_request_id_of_a_batch_finds_all_its_transfers(pipeline, olga):
+    upload(pipeline, olga, PAYOUT, act="send")
+    vault = pipeline.coordinator.vault
+    history = page(olga, "transfers", vault.id, text=vault.tss_requests.get(type="Sign").pk).context[
+        "history"
+    ]
+    assert sorted(row.source.nonce for row in history) == [0, 1]
+
+
 def test_errors_of_a_batch_name_the_row_of_the_file(pipeline, olga):
     assert "Row 3: the amount “1,000” is ambiguous" in words(
         upload(pipeline, olga, PAYOUT.replace("1,5", "1,000")), 400
