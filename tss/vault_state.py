@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from django.db.models import Exists, F, Max, OuterRef, QuerySet, Subquery
+from django.db.models import CharField, Exists, F, Func, Max, OuterRef, QuerySet, Subquery
 from django.db.models.functions import Coalesce
 
 from foundation.db import Batched, CompiledQuery, run_batched
@@ -72,7 +72,11 @@ def select_active_freezes(vault: Any) -> "QuerySet[Freeze]":
 
 def select_governance_changes(vault: Any) -> "QuerySet[TssRequest]":
     """Select the successful requests that may have changed the vault's policy or Main group."""
-    return TssRequest.objects.filter(vault=vault, type__in=_GOVERNANCE_TYPES, state=State.SUCCEEDED)
+    # SQLite uses the partial index `decree_by_vault` only if these values are literals and not parameters.
+    *types, succeeded = (
+        Func(template=f"'{each}'", output_field=CharField()) for each in (*_GOVERNANCE_TYPES, State.SUCCEEDED)
+    )
+    return TssRequest.objects.filter(vault=vault, type__in=types, state=succeeded)
 
 
 def select_last_change(vault: Any) -> Subquery:
