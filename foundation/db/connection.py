@@ -5,9 +5,8 @@ queries. This connection therefore sends a batch of statements as one query text
 statements and deferred writes together with the next statement, and skips the pool's health check on a quiet
 socket. A statement that recurs in batches becomes a prepared statement.
 
-psycopg's pipeline mode can replace this module, at a cost in throughput that
-docs/development/database-access.md gives. The module uses psycopg's internals, so requirements/run.in pins
-psycopg's minor version.
+psycopg's pipeline mode can replace this module, but it lowers the signing throughput. The module uses
+psycopg's internals, so requirements/run.in pins psycopg's minor version.
 """
 
 import select
