@@ -1,6 +1,6 @@
 """Serializer that builds `tss.responses.TSSRequest`, for the API, webhook payloads and the dashboard."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from functools import cache
 
@@ -8,11 +8,10 @@ from django.urls import get_script_prefix, reverse
 
 from foundation.app_settings import app_settings
 from tss.models import Decision, State, TssRequest
-from tss.responses import COMPATIBLE_STATUS, SourceGroup, TSSRequest, VoteCount
+from tss.responses import COMPATIBLE_STATUS, ApprovalSummary, SourceGroup, TSSRequest, VoteCount
 from tss.vote_tally import Tally, get_holder_decisions, tally_votes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.policy.required_approvals import RequiredVote
 
 _ID_PLACEHOLDER = "ID"
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -42,18 +41,6 @@ def _path_template(prefix: str) -> str:
 
 def serialize_request(request: TssRequest) -> TSSRequest:
     """Serialize a request. Prefetch `approvals` and `voters` for a list, as `tss.selectors` does."""
-    decisions = get_holder_decisions(request)
-    approvers = sorted(node_id for node_id, decision in decisions.items() if decision == Decision.APPROVE)
-    votes = [_vote(tally.vote, tally.received) for tally in tallies_or_empty(request, decisions)]
-    return _serialize(request, approvers, votes)
-
-
-def serialize_new_request(request: TssRequest, votes: Iterable[RequiredVote]) -> TSSRequest:
-    """Serialize a request that must win these votes and has no decisions yet."""
-    return _serialize(request, [], [_vote(vote, ()) for vote in votes])
-
-
-def _serialize(request: TssRequest, approvers: list[str], votes: list[VoteCount]) -> TSSRequest:
     return {
         "tss_request_id": request.id,
         "source_key_share_holder_group": _source(request),
@@ -71,12 +58,7 @@ def _serialize(request: TssRequest, approvers: list[str], votes: list[VoteCount]
         "expires_timestamp": milliseconds(request.expires_at),
         "digest": request.digest,
         "attempt": request.attempt,
-        "approvals": {
-            "needed": request.approvals_needed,
-            "received": len(approvers),
-            "by": approvers,
-            "votes": votes,
-        },
+        "approvals": _approvals(request),
         "replaces": request.replaces_id,
         "external_id": request.external_id or None,
         "url": request_url(request),
@@ -92,13 +74,24 @@ def _source(request: TssRequest) -> SourceGroup | None:
     }
 
 
-def _vote(vote: RequiredVote, received: Sequence[str]) -> VoteCount:
+def _approvals(request: TssRequest) -> ApprovalSummary:
+    decisions = get_holder_decisions(request)
+    received = sorted(node_id for node_id, decision in decisions.items() if decision == Decision.APPROVE)
     return {
-        "side": vote.side,
-        "needed": vote.needed,
+        "needed": request.approvals_needed,
         "received": len(received),
-        "by": list(received),
-        "of": list(vote.node_ids),
+        "by": received,
+        "votes": [_vote(tally) for tally in tallies_or_empty(request, decisions)],
+    }
+
+
+def _vote(tally: Tally) -> VoteCount:
+    return {
+        "side": tally.vote.side,
+        "needed": tally.vote.needed,
+        "received": len(tally.received),
+        "by": list(tally.received),
+        "of": list(tally.vote.node_ids),
     }
 
 

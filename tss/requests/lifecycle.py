@@ -34,7 +34,6 @@ from tss import approval_cache, job_queue, signals
 from tss.errors import StaleRowError
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
 from tss.representation import compatible_status, serialize_request
-from tss.responses import TSSRequest
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
@@ -135,7 +134,7 @@ def transition(
         )
         detail = {"from": current, "reason": reason[:_MAX_REASON]}
         _add_timeline_event(request, kind="transition", actor=actor, detail=detail)
-        _emit_webhook(request, _END_EVENTS.get(to, "updated"), serialize_request(request))
+        _emit_webhook(request, _END_EVENTS.get(to, "updated"))
         if to in _END_EVENTS:
             pubsub.notify([end_wakeup_key(request.pk)])
             signals.send_on_commit_if_sign(request)
@@ -158,11 +157,11 @@ def end_wakeup_key(request_id: str) -> str:
     return f"end:{request_id}"
 
 
-def record_creation(request: TssRequest, actor: Actor, serialized: TSSRequest) -> None:
+def record_creation(request: TssRequest, actor: Actor) -> None:
     """Write the timeline, webhook and audit events of a new request, in the transaction that creates it."""
     with batched_writes():
         _add_timeline_event(request, kind="created", actor=actor, detail={})
-        _emit_webhook(request, "created", serialized)
+        _emit_webhook(request, "created")
         _record_audit_event(request, actor, "created", {"type": request.type, "digest": request.digest})
 
 
@@ -194,7 +193,7 @@ def record_event(*, request: TssRequest, kind: str, actor: Actor, detail: dict[s
     with transaction.atomic(savepoint=False), _batch_writes_for(request):
         _compare_and_swap(request)
         _add_timeline_event(request, kind=kind, actor=actor, detail=detail)
-        _emit_webhook(request, "updated", serialize_request(request))
+        _emit_webhook(request, "updated")
         _record_audit_event(request, actor, kind, {"version": request.version, **detail})
     return request
 
@@ -379,13 +378,13 @@ def _add_timeline_event(request: TssRequest, *, kind: str, actor: Actor, detail:
     )
 
 
-def _emit_webhook(request: TssRequest, action: str, serialized: TSSRequest) -> None:
+def _emit_webhook(request: TssRequest, action: str) -> None:
     # Webhook consumers written for Cobo know only its three request types.
     family = "wallets.mpc" if request.type in COMPATIBLE_TYPES else "quorate"
     outbox.emit(
         organisation_id=str(request.organisation_id),
         type=f"{family}.tss_request.{action}",
-        data={"data_type": "TSSRequest", **serialized},
+        data={"data_type": "TSSRequest", **serialize_request(request)},
         resource_version=request.version,
     )
 

@@ -30,7 +30,6 @@ from tss.models import (
     TssRequest,
     Voter,
 )
-from tss.representation import serialize_request
 from tss.requests import erase_result, expiry, governance_changes
 from tss.requests.lifecycle import batched_request_writes, record_creation, record_event, transition
 from tss.requests.preconditions import find_unsatisfiable_reason
@@ -306,7 +305,7 @@ def _get_or_create_request(actor: Actor, vault: Vault, historic: HistoricRequest
     )
     if request.type in COMPATIBLE_TYPES:
         row_counts.increment(count_scope(request.target_group_id))
-    record_creation(request, actor, serialize_request(request))
+    record_creation(request, actor)
     return request
 
 

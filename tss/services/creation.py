@@ -27,7 +27,7 @@ from tss.models import (
 )
 from tss.models.requests import SHARED_DOCUMENTS
 from tss.models.shared_texts import TextPacker
-from tss.representation import milliseconds, serialize_new_request
+from tss.representation import milliseconds
 from tss.requests.lifecycle import batched_request_writes, defer_insert, record_creation
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.selectors import count_scope
@@ -92,7 +92,7 @@ def _validate_and_create(params: RequestParams, context: CreationContext) -> Tss
         request, request_voters = _build_request(params, draft, context)
         voters = _build_voter_rows(request, params, draft, request_voters)
         try:
-            _store_request(request, voters, request_voters.votes, params.actor, context)
+            _store_request(request, voters, params.actor, context)
         except IntegrityError:
             # The unique constraints decide between concurrent callers, whichever of them checked first.
             _check_no_open_request(params, draft)
@@ -151,18 +151,13 @@ def _check_no_open_request(params: RequestParams, draft: Draft) -> None:
 
 
 def _store_request(
-    request: TssRequest,
-    voters: Sequence[Voter],
-    votes: Sequence[RequiredVote],
-    actor: Actor,
-    context: CreationContext,
+    request: TssRequest, voters: Sequence[Voter], actor: Actor, context: CreationContext
 ) -> None:
     """Store the request with its voters and events, and notify the nodes. Raises IntegrityError."""
     inserts = _build_inserts(request)
     node_ids = cache_voters(request, voters)
     cache_approvals(request, [])
     events = push_events.prepare_request_events(request, voters, context.histories, context.vault.last_change)
-    serialized = serialize_new_request(request, votes)
     with transaction.atomic(), batched_request_writes():
         for insert in inserts:
             execute_deferred(insert)
@@ -171,7 +166,7 @@ def _store_request(
         notify_nodes.wake_nodes(node_ids, events)
         for voter in voters:
             defer_insert(voter)
-        record_creation(request, actor, serialized)
+        record_creation(request, actor)
 
 
 def _build_inserts(request: TssRequest) -> tuple[RawSql, RawSql]:

@@ -7,6 +7,7 @@ import pytest
 from django.utils import timezone
 from pytest_django import Settings
 
+from foundation.events.models import OutboxEvent
 from mpc.signing import SCHEMES
 from quorate.dashboard.requests.summaries import load_documents
 from tests.chains import call_builders
@@ -21,7 +22,7 @@ from tests.tss.simulation import SimulatedCoordinator
 from tests.wire import builders as wire
 from tss.builders import node_versions
 from tss.models import Refusal
-from tss.representation import milliseconds
+from tss.representation import milliseconds, serialize_request
 from tss.services import freeze_vault
 from vaults.models import Node
 from verifier import quorate_verify
@@ -232,6 +233,17 @@ def test_no_request_is_created_whose_approvals_an_older_coordinator_would_miscou
     overwrite_policy(keyed, spending=[{"above": {"TRX": "127"}, "approvals": 3}])
     on_tron = sign_params(batch=library_batch("tron: deposit without a memo"))
     assert "upgrade finish" in request_error(keyed, **on_tron).message
+
+
+def test_the_created_event_counts_the_votes_of_the_stored_intent(keyed, during_upgrade, settings):
+    """`MIN_SOFTWARE` raises the intent's `min_software`, on which the number of approvals depends."""
+    settings.QUORATE = settings.QUORATE | {"MIN_SOFTWARE": "0.4.0"}
+    set_versions(keyed, "0.4.0", "0.4.0", "0.4.0")
+    overwrite_policy(keyed, spending=TIER)
+    on_linea = sign_params(batch=call_builders.batch_of(transaction(PAYEE, value=10**18, chain=59144)))
+    request = keyed.request(**on_linea)
+    event = OutboxEvent.objects.get(type="quorate.tss_request.created")
+    assert event.data["approvals"] == serialize_request(request)["approvals"]
 
 
 def test_user_operations_need_nodes_that_decode_them(keyed: SimulatedCoordinator) -> None:
