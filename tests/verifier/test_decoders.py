@@ -4,6 +4,7 @@ agree (R34).
 
 import base64
 import copy
+import re
 from collections.abc import Callable, Iterable, Iterator
 from random import Random
 from typing import Any
@@ -18,7 +19,9 @@ from chains.bitcoin.psbt import Psbt, PsbtMap
 from chains.bitcoin.serialization import encode_var_bytes
 from chains.decoders import rlp
 from chains.decoders.effects import DecodeError
+from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.registry import decode_effects
+from chains.decoders.solana import SolanaMessage
 from mpc.message_hash import hash_message
 from tests.chains.bitcoin.psbt_samples import BTC, LIES, ROOT, SEEDS, payment_psbt
 from tests.chains.decoders.cosmos_samples import PAYMENT, UNKNOWN_PARTS, WITH_A_NOTE
@@ -181,38 +184,57 @@ FORMS = [
     b"\x02\xf9\0" + LONG[2:],
     # A small number with a length; the list's own fits.
     bytes([rlp.encode(LEGACY)[0] + 1]) + b"\x81" + rlp.encode(LEGACY)[1:],
-    rlp.encode([b"\1" * 32, *LEGACY[1:]]),
     rlp.encode([b"\1" * 33, *LEGACY[1:]]),
     # An account with its places, but as one text instead of a list.
     b"\x02" + rlp.encode([*NUMBERS, PAYEE, b"", b"", [rlp.encode([PAYEE, []])[1:]]]),
 ]
 
 
+def is_known_call(data: bytes) -> bool:
+    """Return whether both decoders read the call data without any unknown part."""
+    said = " ".join(decode_with_both(transaction(USDC, data), *ETHEREUM))
+    return not re.search("cannot be (fully )?decoded", said)
+
+
+def is_transaction(message: bytes, form: tuple[str, str] = ETHEREUM) -> bool:
+    return decode_with_both(message, *form)[-1].startswith("Pay a fee")
+
+
 @pytest.mark.slow
-def test_r34_both_decoders_agree_on_noncanonical_transactions() -> None:
+def test_r34_both_decoders_refuse_noncanonical_transactions() -> None:
+    for message in (rlp.encode(LEGACY), LONG, rlp.encode([b"\1" * 32, *LEGACY[1:]])):
+        assert is_transaction(message), message.hex()
     for message in FORMS:
-        decode_with_both(message, *ETHEREUM)
+        assert not is_transaction(message), message.hex()
     for message in (rlp.encode(LEGACY), EVM[-1], EVM[-3]):
         for each in single_byte_mutations(message, range(16)):
-            decode_with_both(each, *ETHEREUM)
+            # A mutation can be another valid transaction, but only in its canonical encoding.
+            assert not is_transaction(each) or EvmTransaction.parse(each).encode() == each, each.hex()
     # A text that reads like a message of Solana with too many signatures.
-    decode_with_both(b"! !C" + b"a" * 32 * 67 + b"b" * 32 + b"\0", *SOLANA)
+    assert not is_transaction(b"! !C" + b"a" * 32 * 67 + b"b" * 32 + b"\0", SOLANA)
     for message in (TRANSFER, TOKENS):
         for each in single_byte_mutations(message, [*range(8), *range(len(message) - 20, len(message))]):
-            decode_with_both(each, *SOLANA)
+            assert not is_transaction(each, SOLANA) or SolanaMessage.parse(each).encode() == each, each.hex()
 
 
 @pytest.mark.slow
-def test_r34_both_decoders_agree_on_mutated_call_arguments() -> None:
-    """Each word of each call: one bit too many, another place, one more or less."""
+def test_r34_both_decoders_refuse_truncated_and_out_of_range_call_arguments() -> None:
+    assert sum(map(is_known_call, CALLS)) == 8
     for data in CALLS:
-        for at in range(4, len(data), 32):
+        is_known = is_known_call(data)
+        types = reader.FUNCTIONS.get(data[:4].hex(), "").partition("(")[2].rstrip(")").split(",")
+        for word, at in enumerate(range(4, len(data), 32)):
             for place in (at, min(at + 31, len(data) - 1)):
                 changed = data[:place] + bytes([data[place] ^ 1]) + data[place + 1 :]
-                decode_with_both(transaction(USDC, changed), *ETHEREUM)
-            decode_with_both(transaction(USDC, data[:at]), *ETHEREUM)
+                stays_known = is_known_call(changed)
+                if is_known and place == at and word < len(types):
+                    # The first byte of an address, a flag or an offset must be zero.
+                    assert stays_known == (types[word] == "uint256"), changed.hex()
+            assert not is_known_call(data[:at]), data[:at].hex()
         for end in (b"\0", bytes(32)):
-            decode_with_both(transaction(USDC, data + end), *ETHEREUM)
+            said = decode_with_both(transaction(USDC, data + end), *ETHEREUM)
+            assert not is_known or f"Include the call data suffix {end.hex()}." in said, said
+        assert not is_known_call(data + bytes(257))
 
 
 def test_both_decoders_agree_on_the_ethers_transaction_vectors() -> None:

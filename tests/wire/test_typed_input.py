@@ -17,7 +17,7 @@ from wire.typed_input import (
     parse_payment_link,
     parse_symbol,
 )
-from wire.user_input import UserInputError
+from wire.user_input import UserInputError, password_forms
 
 TESTNET = "tb1qw508d6qejxtdg4y5r3zarvary0c5xw7kxpjzsx"
 LEGACY = "1BgGZ9tcN4rm9KBzDn7KprQz87SZ26SAMH"
@@ -210,3 +210,8 @@ def test_text_beside_a_solana_address_does_not_become_part_of_it():
             parse_address(text, "Solana")
     for text in (f"{SOLANA[:20]}\n{SOLANA[20:]}", f"solana: {SOLANA}"):
         assert parse_address(text, "Solana") == SOLANA
+
+
+def test_the_damaged_forms_of_a_password_are_tried_only_for_password_files() -> None:
+    assert password_forms("Gru\u0308n") == ("Gr\u00fcn", "Gru\u0308n")
+    assert "Gr\ufffdn" in password_forms("Gru\u0308n", of_files=True)

@@ -15,13 +15,15 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from chains.addresses import TESTNET, bitcoin_script_address
-from chains.bitcoin.psbt import Psbt
+from chains.bitcoin import psbt_finalizer
+from chains.bitcoin.psbt import WITNESS_UTXO, Psbt
 from chains.bitcoin.psbt_input import parse_psbt_input
 from chains.bitcoin.psbt_updater import ADDRESS_SEARCH_LIMIT, add_key_paths, first_scheme
 from chains.bitcoin.replace_by_fee import NotReplaceableError, build_replacement
 from chains.bitcoin.script import p2tr, tap_tweak
+from chains.bitcoin.serialization import encode_var_bytes
 from chains.bitcoin.sighash import Sighashes
-from chains.bitcoin.spend import BitcoinSpend
+from chains.bitcoin.spend import BitcoinSpend, list_outputs
 from chains.bitcoin.transaction import BitcoinTransaction, TxInput, TxOutput
 from chains.decoders.effects import NETWORK, DecodeError, UnknownEffect
 from chains.schemes import BIP340, ECDSA
@@ -567,3 +569,40 @@ def test_an_oversized_or_noncanonical_length_prefix_is_refused(size: bytes) -> N
     for each in (bare, bare + bytes(100), b"psbt\xff\x01\x00" + size):
         with pytest.raises(DecodeError):
             (Psbt if each.startswith(b"psbt") else BitcoinTransaction).parse(each)
+
+
+def test_a_field_with_bytes_after_its_value_is_refused() -> None:
+    psbt = payment_psbt("p2tr")
+    key, value = encode_var_bytes(WITNESS_UTXO), psbt.inputs[0].witness_utxo.serialize()
+    padded = psbt.serialize().replace(key + encode_var_bytes(value), key + encode_var_bytes(value + b"\0"))
+    with pytest.raises(DecodeError, match="has trailing bytes"):
+        Psbt.parse(padded)
+
+
+def test_a_signature_is_never_added_to_a_foreign_input() -> None:
+    unsigned = Psbt.parse(payment_psbt().serialize())
+    signed, transaction = psbt_finalizer.finalize_psbt(unsigned, [None], {0: SIGNATURE.signature})
+    assert (signed.inputs, transaction) == (unsigned.inputs, None)
+
+
+def test_a_reader_without_keys_is_told_that_the_fee_is_unknown_if_an_input_has_no_amount() -> None:
+    psbt = payment_psbt()
+    psbt.inputs[0].witness_utxo = psbt.inputs[0].non_witness_utxo = None
+    paid, _, fee = list_outputs(psbt.serialize())
+    assert describe_effect(paid, EMPTY_ADDRESS_BOOK) == PAID
+    assert fee.why.startswith("the fee is unknown, because input 0 of the PSBT lacks")
+
+
+def test_a_reader_without_keys_refuses_outputs_that_exceed_the_inputs_by_one_satoshi() -> None:
+    psbt = payment_psbt()
+    psbt.outputs[0].value += 5000
+    assert list_outputs(psbt.serialize())[-1].amount == 0
+    psbt.outputs[0].value += 1
+    with pytest.raises(DecodeError, match="pays more than its inputs contain"):
+        list_outputs(psbt.serialize())
+
+
+def test_a_psbt_without_previous_transactions_is_already_minimal() -> None:
+    psbt = payment_psbt("p2tr")
+    psbt.inputs[0].non_witness_utxo = None
+    assert Psbt.parse(parse_psbt_input(psbt.serialize(), MAX_MESSAGE_BYTES)) == Psbt.parse(psbt.serialize())

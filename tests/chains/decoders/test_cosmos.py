@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from chains.decoders.cosmos import CosmosTransaction
 from chains.decoders.effects import DecodeError, PaymentEffect
-from chains.decoders.protobuf import encode_bytes_field
+from chains.decoders.protobuf import encode_bytes_field, parse_message
 from chains.decoders.registry import decode_effects
 from chains.decoders.signed_output import build_signed_output
 from mpc.signing import Signature
@@ -23,6 +23,7 @@ from tests.chains.decoders.cosmos_samples import (
     document,
 )
 from tests.chains.decoders.sentences import effect_sentences
+from tests.chains.misdecoded_transactions import amino
 from wire.codec.fields import WireError
 from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.summaries.effects import describe_effect
@@ -96,3 +97,22 @@ def test_a_mutated_transaction_never_crashes_the_decoder(data: st.DataObject) ->
     assert cosmos_sentences(
         PAYMENT[:at] + data.draw(st.binary(max_size=4)) + PAYMENT[at + data.draw(st.integers(0, 4)) :]
     )
+
+
+def test_a_signer_with_an_unknown_field_has_no_nonce() -> None:
+    def sequence(field: bytes) -> int | None:
+        return CosmosTransaction.parse(PAYMENT.replace(b"\x08\1\x18\0", b"\x08\1" + field)).sequence
+
+    assert (sequence(b"\x18\5"), sequence(b"\x20\5")) == (5, None)
+
+
+@pytest.mark.parametrize("amount", [[], {"amount": "1", "denom": "uatom"}, 1])
+def test_a_payment_without_a_list_of_coins_is_an_unknown_message(amount) -> None:
+    sent = {"amount": amount, "from_address": PAYER, "to_address": PAYEE}
+    first, *_ = cosmos_sentences(amino(msgs=[{"type": "cosmos-sdk/MsgSend", "value": sent}]))
+    assert "cannot be fully decoded: a message of type cosmos-sdk/MsgSend" in first
+
+
+def test_a_protobuf_number_is_not_read_beyond_ten_bytes() -> None:
+    with pytest.raises(DecodeError, match=r"number is too large$"):
+        parse_message(b"\x08" + b"\x80" * 10 + b"\1", {1: int})

@@ -8,8 +8,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from chains.decoders import rlp, solidity_abi
+from chains.decoders.abi_types import AbiFunction
 from chains.decoders.effects import DecodeError, TextEffect, UnknownEffect
 from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.evm_lookalikes import GuessedTransaction, guess_transaction
 from chains.decoders.registry import decode_effects
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
@@ -403,3 +405,79 @@ def test_deeply_nested_rlp_and_huge_integers_are_not_decoded() -> None:
     # A number of 90,000 bytes would be no number that Python prints.
     huge = rlp.encode([b"\1" * 90_000, *[b"\1"] * 4, PAYEE, b"\1", b"", []])
     assert isinstance(decode_effects("ecdsa", "keccak256", b"\x02" + huge)[0], UnknownEffect)
+
+
+def test_the_keyword_tuple_is_not_part_of_the_canonical_signature() -> None:
+    assert str(AbiFunction.parse("f(tuple(address to,uint value)[] calls)")) == "f((address,uint256)[])"
+
+
+@pytest.mark.parametrize(
+    ("signature", "reason"),
+    [
+        pytest.param("f()".ljust(8193), "longer than 8192 characters", id="too long"),
+        *((each, "must be a name, followed by parameters") for each in ("", "f", "(bool)", "1f()")),
+        ("f() returns (bool)", "continues after its parameters"),
+        ("f()[]", "continues after its parameters"),
+    ],
+)
+def test_a_malformed_function_signature_is_refused_with_the_reason(signature, reason) -> None:
+    with pytest.raises(DecodeError, match=reason):
+        AbiFunction.parse(signature)
+
+
+@pytest.mark.parametrize(
+    ("parameter", "reason"),
+    [
+        ({"type": "bool", "name": "a,address b"}, "an invalid name"),
+        ({"type": "bool", "name": 1}, "an invalid name"),
+        ({"type": "bool,address"}, "without a valid type"),
+        ("bool", "without a valid type"),
+        ({"type": "tuple"}, "an invalid list of parameters"),
+    ],
+)
+def test_a_malformed_parameter_in_a_json_abi_is_refused_with_the_reason(parameter, reason) -> None:
+    with pytest.raises(DecodeError, match=reason):
+        AbiFunction.from_json({"name": "f", "inputs": [parameter]})
+
+
+def decode_argument(kind: str, *words: int) -> Any:
+    data = b"".join(word.to_bytes(32, signed=word < 0) for word in words)
+    return solidity_abi.decode_parameters(AbiFunction.parse(f"f({kind} x)").parameters, data)[0]["x"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "valid", "value", "invalid"),
+    [("int8", 127, 127, 128), ("int8", -128, -128, -129), ("bytes1", 1 << 248, b"\1", 1 << 247)],
+)
+def test_an_argument_just_outside_its_type_is_refused(kind, valid, value, invalid) -> None:
+    assert decode_argument(kind, valid) == value
+    with pytest.raises(DecodeError, match=f"not a valid {kind}"):
+        decode_argument(kind, invalid)
+
+
+def test_a_string_argument_that_is_not_utf8_keeps_its_bytes() -> None:
+    assert decode_argument("string", 32, 1, 0xFF << 248) == b"\xff"
+
+
+@pytest.mark.parametrize(
+    ("rest", "chain_id"),
+    [
+        ([], None),
+        ([[]], None),
+        ([b"\x89", b"", b""], 137),
+        ([b"\x1b", b"r", b"s"], None),
+        ([b"\x26", b"r", b"s"], 1),
+    ],
+)
+def test_the_chain_of_a_guessed_legacy_transaction_follows_eip_155(rest, chain_id) -> None:
+    message = rlp.encode([b"\1", b"\2", b"\3", PAYEE, b"\5", b"data", *rest])
+    assert guess_transaction(message) == GuessedTransaction(chain_id, PAYEE, 5, b"data", 6)
+
+
+@pytest.mark.parametrize(
+    "rest",
+    [[PAYEE, b""], [PAYEE, [], b""], [PAYEE, b"\1" * 33, b""], [PAYEE[1:], b"", b""]],
+    ids=["no data", "a list as value", "a long value", "a short address"],
+)
+def test_no_transaction_is_guessed_from_fields_that_do_not_fit(rest) -> None:
+    assert guess_transaction(rlp.encode([b"\1", b"\2", b"\3", *rest])) is None

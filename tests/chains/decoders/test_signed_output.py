@@ -1,5 +1,9 @@
 """Tests of signed transactions and encoded signatures, against those of other implementations."""
 
+import pytest
+
+from chains.decoders import rlp
+from chains.decoders.effects import DecodeError
 from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.signed_output import build_signed_output
 from mpc.signing import Signature
@@ -54,3 +58,16 @@ def test_a_solana_transaction_is_output_only_if_the_vault_is_its_only_signer() -
     assert build_signed_output("ed25519", "none", LASTING, ours) == {}
     # Version 1 has the signatures behind it.
     assert build_signed_output("ed25519", "none", NEWEST, ours) == {"transaction": NEWEST.hex() + "aa" * 64}
+
+
+@pytest.mark.parametrize("item", [b"text", [b"r", b"s"]])
+def test_rlp_without_room_for_a_signature_is_not_a_signed_transaction(item) -> None:
+    with pytest.raises(DecodeError, match="not an Ethereum transaction"):
+        EvmTransaction.parse_signed(rlp.encode(item))
+
+
+@pytest.mark.parametrize("v", [0, 26, 29, 34])
+def test_a_legacy_signature_with_a_v_that_eip_155_does_not_define_is_refused(v) -> None:
+    *fields, _, r, s = rlp.decode(bytes.fromhex(SIGNED_TRANSACTION))
+    with pytest.raises(DecodeError, match="has an invalid signature"):
+        EvmTransaction.parse_signed(rlp.encode([*fields, rlp.encode_integer(v), r, s]))

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from chains.decoders.effects import DecodeError, TextEffect
 from chains.decoders.registry import decode_effects
 from chains.decoders.solana import SolanaMessage
-from chains.solana_token_account import derive_token_account
+from chains.solana_token_account import derive_token_account, find_unstated_mint
 from mpc.base58 import b58decode, b58encode
 from tests.chains.decoders.sentences import effect_sentences
 from tests.chains.decoders.solana_samples import (
@@ -169,3 +169,7 @@ def test_a_mutated_message_is_decoded_or_refused_without_a_crash(message: bytes,
         return
     assert parsed.encode() == changed
     assert [describe_effect(each, EMPTY_ADDRESS_BOOK) for each in parsed.effects()]
+
+
+def test_a_stated_mint_is_never_resolved_to_a_listed_mint() -> None:
+    assert find_unstated_mint(TWO, [FOUR, TWO]) == ""

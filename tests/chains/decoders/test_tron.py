@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chains.addresses import tron_address
-from chains.decoders.effects import ContractCallEffect, DecodeError, as_of_version
+from chains.decoders.effects import ContractCallEffect, DecodeError, DetailEffect, as_of_version
 from chains.decoders.registry import decode_effects
 from chains.decoders.signed_output import build_signed_output
 from chains.decoders.tron import TronTransaction
@@ -154,3 +154,14 @@ def test_a_mutated_transaction_never_crashes_the_decoder(message: bytes, data: s
     at = data.draw(st.integers(0, len(message)))
     changed = message[:at] + data.draw(st.binary(max_size=4)) + message[at + data.draw(st.integers(0, 4)) :]
     assert tron_sentences(changed)
+
+
+def test_a_call_data_suffix_is_shown_unchanged() -> None:
+    data = abi_call("transfer(address,uint256)", ACCOUNT, 5) + b"\xbf" * 20
+    paid, suffix, _ = decoded_by_node_and_verifier(data)
+    assert (paid.amount, suffix) == (5, DetailEffect("call data suffix", "bf" * 20))
+
+
+def test_an_erc_4626_deposit_stays_undecoded_on_tron() -> None:
+    deposit, _ = decoded_by_node_and_verifier(abi_call("deposit(uint256,address)", 5, ACCOUNT))
+    assert isinstance(deposit, ContractCallEffect)

@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chains.decoders.effects import DecodeError
-from chains.erc7730.descriptor import MAX_BYTES, Descriptor, parse_document
+from chains.erc7730.descriptor import MAX_BYTES, Descriptor, parse_document, resolve_files
 from chains.erc7730.rendering import MAX_CALL_DEPTH
-from tests.chains.erc7730.builders import ALICE, BOB, USDC, call_data, describe, document, pairs, render
+from tests.chains.erc7730.builders import ALICE, BOB, USDC, call_data, describe, document, load, pairs, render
 
 
 @pytest.mark.parametrize("place", [{"chain_id": 10}, {"chain_id": None}, {"to": BOB}])
@@ -275,3 +275,52 @@ def test_a_long_intent_is_read_only_as_far_as_it_is_shown():
     # The last value would be refused if it were read.
     described = render("f()", [], intent={f"step {at}": "go" for at in range(100)} | {"last": None})
     assert (described.problem, described.intent[:22]) == ("", "step 0: go, step 1: go")
+
+
+@pytest.mark.parametrize(
+    ("entry", "reason"),
+    [
+        ({"fields": ["x"]}, "'fields' in the descriptor must be a list of objects"),
+        ({"label": "X"}, "has neither a path nor a value"),
+        ({"path": "x", "$ref": "$.metadata.owner"}, "is not the definition of a field"),
+        ({"path": "x", "format": "unit", "params": {"decimals": -1}}, "the decimals of a unit must be 0 to"),
+        (
+            {"path": "x", "format": "unit", "params": {"decimals": 1000}},
+            "the decimals of a unit must be 0 to",
+        ),
+        (
+            {"path": "x", "format": "enum", "params": {"$ref": "$.metadata.owner"}},
+            "does not refer to an object",
+        ),
+        (
+            {"path": "x", "format": "unit", "params": {"base": {"map": "$.metadata.units", "keyPath": "x"}}},
+            "has no entry for the value of 'x'",
+        ),
+        (
+            {"iteration": "bundled", "fields": [{"path": "list.[]"}, {"path": "list.[1:]"}]},
+            "differ in length",
+        ),
+        *(
+            ({"path": path}, f"the path '{path}' does not exist")
+            for path in ("list.[2]", "list.[-3]", "x.[32]", "x.[-33]")
+        ),
+    ],
+)
+def test_an_invalid_field_replaces_all_fields_by_the_reason_and_keeps_the_arguments(entry, reason):
+    metadata = {"units": {"values": {"4": "s"}}}
+    described = render("f(uint256 x,uint8[2] list)", [{"path": "x"}, entry], 5, 6, 7, metadata=metadata)
+    assert reason in described.problem
+    assert (described.fields, [each.value for each in described.arguments]) == ((), ["5", "6", "7"])
+
+
+def test_files_of_the_same_name_in_different_folders_are_refused():
+    text = json.dumps(document("f()", []))
+    with pytest.raises(DecodeError, match=r"two files have the name 'common\.json'"):
+        resolve_files({"a/common.json": text, "b/common.json": text})
+
+
+def test_an_abi_with_colliding_selectors_is_refused():
+    # Both functions have the selector 0x42966c68.
+    functions = ("burn", "uint256"), ("collate_propagate_storage", "bytes16")
+    with pytest.raises(DecodeError, match="the ABI has two functions with the same selector"):
+        load([{"type": "function", "name": name, "inputs": [{"type": type}]} for name, type in functions])

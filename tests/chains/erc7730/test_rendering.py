@@ -259,3 +259,32 @@ def test_a_message_is_described_only_in_the_context_of_its_descriptor():
     for change in ({"name": "acme"}, {"chainId": 10}, {"verifyingContract": BOB}):
         assert describe_order(context, **change) is None
     assert describe_order({"domainSeparator": f"0x{'00' * 32}"}) is None
+
+
+def test_a_malformed_domain_separator_is_reported_and_the_message_keeps_its_values():
+    described = describe_order({"domainSeparator": 1})
+    assert "'domainSeparator' in the descriptor must be" in described.problem
+    assert (described.fields, pairs(described.arguments)) == ((), [("price", str(10**18))])
+
+
+def test_a_parameter_that_names_a_whole_array_is_matched_element_by_element():
+    described = render(ARRAYS[0], [AMOUNTS | {"params": {"tokenPath": "tokens"}}], *ARRAYS[1])
+    assert [each.value for each in described.fields] == ["1 USDC", f"5 base units of token {BOB}"]
+
+
+def test_an_index_into_bytes_selects_one_byte():
+    described = render("f(bytes2 x)", [{"path": f"x.[{at}]"} for at in (0, 1, -2)], b"\x12\x34")
+    assert [each.value for each in described.fields] == ["0x12", "0x34", "0x12"]
+
+
+def test_an_encrypted_value_is_not_formatted_as_an_amount():
+    field = {"path": "x", "label": "X", "format": "amount", "encryption": {"scheme": "fhevm"}}
+    assert pairs(render("f(uint256 x)", [field], 5).fields) == [("X", "encrypted (5)")]
+
+
+def test_a_nested_call_can_take_its_selector_from_another_argument():
+    run, params = "run(bytes4 selector,bytes data)", {"calleePath": "@.to", "selectorPath": "selector"}
+    value = document(run, [{"path": "data", "format": "calldata", "params": params}])
+    value["display"]["formats"]["pay(address to)"] = {"intent": "Pay", "fields": []}
+    (field,) = describe(value, call_data(run, call_data("pay(address)"), 64, 32, BOB)).fields
+    assert (field.call.intent, pairs(field.call.arguments)) == ("Pay", [("to", BOB)])

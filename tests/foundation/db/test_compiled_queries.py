@@ -77,7 +77,7 @@ def test_a_batch_of_queries_takes_one_round_trip(db: None) -> None:
 
 def test_a_query_that_transforms_a_parameter_cannot_be_compiled(db: None) -> None:
     if connection.vendor != "postgresql":
-        return
+        pytest.skip("queries are compiled only on Postgres")
     related = CompiledQuery(lambda requests: Voter.objects.filter(request__in=requests))
     with pytest.raises(TypeError, match="transforms or drops a parameter"):
         related(requests=["1"])

@@ -15,13 +15,14 @@ from standardwebhooks import Webhook, WebhookVerificationError
 
 from config.middleware.response_signing import public_key
 from foundation.audit.sequencer import current_rows
+from foundation.db import batched_writes
 from foundation.events.models import Attempt, Delivery, OutboxEvent, WebhookEndpoint
 from foundation.runtime import task_queue
 from quorate.webhooks import delivery_worker, retries, services, signing, tasks
 from tests.quorate.webhooks.conftest import add_endpoint, deliver, delivery_states, emit
 from tests.quorate.webhooks.receiver import ReceivedWebhook, Receiver, ReceiverReply
 from tests.vaults.client import double_sha256
-from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant
+from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant, make_tenant
 
 pytestmark = pytest.mark.embedded
 
@@ -376,3 +377,18 @@ def test_a_resend_is_refused_if_it_has_too_many_events(tenant, endpoint, monkeyp
     assert tenant.client.post(path, body).json == {"resent": 2}
     emit(tenant, 2)
     assert tenant.client.post(path, body).error == (400, 2006, "since")
+
+
+def test_an_event_goes_only_to_the_endpoints_of_its_organisation(
+    tenant: Tenant, endpoint: WebhookEndpoint, receiver: Receiver
+) -> None:
+    other = make_tenant("globex")
+    other_endpoint = add_endpoint(other, receiver.url)
+    alone = emit(tenant)
+    with transaction.atomic(), batched_writes():
+        theirs, ours = emit(other), emit(tenant)
+    assert list(Delivery.objects.order_by("event_id").values_list("event_id", "endpoint_id")) == [
+        (alone.pk, endpoint.pk),
+        (theirs.pk, other_endpoint.pk),
+        (ours.pk, endpoint.pk),
+    ]

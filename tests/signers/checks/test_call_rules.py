@@ -616,3 +616,34 @@ def test_r35_a_file_with_a_swap_rule_and_a_login_rule_works_as_documented():
         find_rule(swap(STRANGER))
     with pytest.raises(RefusalError, match=r"a login to app\.example\.com"):
         find_rule(login())
+
+
+def test_a_user_operation_shows_its_factory_or_its_delegate():
+    created = user_operation(factory=STRANGER, factoryData="0x1234")
+    delegated = user_operation(
+        None, ENTRY_POINT_08, sender=OWN, factory="0x7702", eip7702Auth={"address": STRANGER}
+    )
+    assert describe(created)[0] == f"Include the account factory {STRANGER}."
+    assert describe(delegated)[0] == f"Include the EIP-7702 delegate {STRANGER}."
+
+
+def execute_in_mode(mode, execution):
+    return encode("execute(bytes32,bytes)", bytes([mode]), execution)
+
+
+ONE_EXECUTION = PAYEE + (1).to_bytes(32)
+LISTED_EXECUTIONS = encode("f((address,uint256,bytes)[])", [(PAYEE, 1, b"")])[4:]
+
+
+@pytest.mark.parametrize(
+    ("valid", "invalid"),
+    [
+        (execute(PAYEE, 1) + bytes(256), execute(PAYEE, 1) + bytes(257)),
+        (execute_in_mode(0, ONE_EXECUTION), execute_in_mode(0, ONE_EXECUTION[:-1])),
+        (execute_in_mode(1, LISTED_EXECUTIONS), execute_in_mode(1, LISTED_EXECUTIONS + b"\0")),
+    ],
+    ids=["long suffix", "short execution", "long batch"],
+)
+def test_r34_an_account_call_whose_length_is_wrong_by_one_byte_counts_as_a_takeover(valid, invalid):
+    assert describe(user_operation(valid))[0].startswith("Pay 0.000000000000000001 ETH to payroll")
+    assert f"may take over account {ACCOUNT}" in describe(user_operation(invalid))[0]

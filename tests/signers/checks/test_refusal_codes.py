@@ -465,3 +465,8 @@ def test_the_demo_rule_does_not_override_any_check(world: World, make_world: Any
     request = world.request(manifest=replace(world.manifest(), holders=(world.card("a"), stranger)))
     assert reported_refusal(world, request) == "unpinned_node"
     assert not request.decisions
+
+
+def test_an_unpinned_holder_does_not_hide_the_swapped_keys_of_a_later_holder(world: World) -> None:
+    holders = [{"card": {"node_id": each, "signing_key": "00"}} for each in ("unknown", world.node_id("b"))]
+    assert tampered_text(world, world.request(), "manifest", lambda _: {"holders": holders}) == "pin_mismatch"

@@ -3,11 +3,13 @@
 import re
 import tomllib
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
 from signers.checks import local_policy
 from signers.checks.local_policy import parse_policy
+from signers.checks.requesters import check_signed_request
 from signers.errors import NodeError
 from signers.workflow import request_status
 from tests.chains.evm_builders import ETH, transaction_with_fee, usdc_transfer
@@ -247,3 +249,12 @@ def test_the_policy_command_warns_of_missing_safeguards(vault):
     store.database.execute("DELETE FROM cards")
     store.database.execute("UPDATE pins SET kind = 'service' WHERE node_id = ?", (vault.node_id("b"),))
     assert "may have only service signers in common" in shown(AUTO)
+
+
+def test_an_invalid_signed_request_is_stored_again_only_if_its_problem_changes(vault):
+    expired, store = client_signed_request(vault, FIRST, age=DAY), vault.store("a")
+    with patch.object(store.signed_requests, "add", wraps=store.signed_requests.add) as add:
+        for text, writes in ((expired.signed_request, 1), (expired.signed_request, 1), ("{}", 2)):
+            check_signed_request(store, expired.intent, text, "")
+            assert add.call_count == writes
+            assert "is not valid for this intent" in store.signed_requests.get(expired.digest).problem

@@ -10,6 +10,7 @@ import pytest
 
 from signers import __version__
 from signers.checks.local_policy import LocalPolicy, parse_policy
+from signers.checks.type_rules import check_type_rules
 from signers.errors import RefusalError
 from signers.store.tables.shares import FINAL, Quarantine, ShareRecord
 from tests.refusals import refusal_code
@@ -23,6 +24,7 @@ from tests.signers.vault_history import (
     Proposal,
     VaultHistory,
 )
+from tests.wire import builders
 from wire.intents.intent import REQUEST_TYPES, NodeReplacement, RetiredSets
 from wire.policy.vault_policy import CREATORS
 
@@ -545,3 +547,16 @@ def test_r26_a_keygen_for_a_vault_that_has_a_key_is_refused(vault: VaultHistory)
     other = other.but(target=replace(fresh, manifest_hash=manifest.hash()))
     assert proposal_refusal(vault, "a", other) == "vault_has_key"
     assert other.intent.vault_id == VAULT
+
+
+@pytest.mark.parametrize(
+    ("kind", "reason"),
+    [("Refresh", "must start from"), ("Reshare", "must start from"), ("Recovery", "does not name")],
+)
+def test_the_type_rules_alone_refuse_a_target_without_its_current_share_set(kind: str, reason: str) -> None:
+    """A node that knows the group's share set refuses earlier, so the rules are called directly."""
+    target, _ = builders.rosters(kind)
+    intent = builders.intent(kind, target=builders.reference(target))
+    with pytest.raises(RefusalError, match=reason) as caught:
+        check_type_rules(intent, intent.source, None, builders.anchor(), target)
+    assert caught.value.code == "wrong_target_set"

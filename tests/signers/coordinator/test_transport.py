@@ -4,6 +4,7 @@ import json
 import socket
 import threading
 import time
+from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler
 from typing import Any
 
@@ -322,3 +323,22 @@ def test_retry_pauses_start_small_grow_and_are_bounded() -> None:
     assert len({round(pause, 3) for pause in pauses[-10:]}) > 1, "no jitter"
     back_off.succeeded()
     assert back_off.next_pause() < 0.1
+
+
+@pytest.mark.parametrize(
+    ("name", "not_after", "reason"),
+    [
+        ("other.example", None, "IP address mismatch"),
+        ("127.0.0.1", datetime(2020, 1, 1, tzinfo=UTC), "certificate has expired"),
+    ],
+)
+def test_a_trusted_cas_certificate_is_refused_for_another_host_or_after_its_expiry(
+    identity, tmp_path, monkeypatch, name, not_after, reason
+) -> None:
+    authority = trustme.CA()
+    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+    with server(reply(EMPTY), authority.issue_cert(name, not_after=not_after)) as (url, seen):
+        with pytest.raises(TransportError, match=f"certificate verify failed: {reason}"):
+            HttpTransport(url, identity.node_id, identity.sign).sync({}, 0)
+        assert seen == []

@@ -3,19 +3,22 @@ id (R20, R21).
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import permutations
 
 import pytest
 
 from mpc.session import SessionContext
-from tests.wire.builders import intent, node_ids, rosters
+from tests.wire.builders import BATCH, intent, main_group, manifest, node_ids, reference, rosters
 from wire.ceremonies.ceremony_context import (
     IMPORT_PROTOCOL,
     KEYGEN_PROTOCOL,
     RESHARE_PROTOCOL,
     allowed_protocols,
     choose_dealers,
+    early_signer_sets,
     session_context,
+    signing_context,
 )
 from wire.codec.fields import WireError
 from wire.intents.intent import SHARING_TYPES
@@ -108,3 +111,23 @@ def test_the_importer_alone_deals_and_is_a_holder() -> None:
     stranger = intent("Import", importer=Importer(*node_ids("mallory")))
     with pytest.raises(WireError, match=r"import\.node_id"):
         session_context(stranger, target, None, 1)
+
+
+@pytest.mark.parametrize("type", ["KeyGen", "Refresh", "Export", "Erase"])
+def test_only_a_sign_request_sends_its_first_round_early(type: str) -> None:
+    assert early_signer_sets(intent(type)) == ()
+
+
+@pytest.mark.parametrize(("items", "threshold", "sets"), [(4, 3, 4), (5, 3, 0), (4, 4, 0)])
+def test_the_first_round_is_sent_early_for_at_most_four_items_and_three_signers(
+    items, threshold, sets
+) -> None:
+    group, batch = manifest(*"abcde", threshold=threshold), replace(BATCH, items=BATCH.items[:1] * items)
+    asked = intent("Sign", source=reference(group), eligible=group.node_ids, sign=batch)
+    assert len(early_signer_sets(asked)) == sets
+
+
+@pytest.mark.parametrize(("type", "field"), [("KeyGen", "source"), ("Refresh", "sign")])
+def test_a_request_that_signs_nothing_has_no_signing_context(type: str, field: str) -> None:
+    with pytest.raises(WireError, match=rf"intent\.{field}: is missing"):
+        signing_context(intent(type), main_group(), 1, MAIN[:2])

@@ -188,3 +188,8 @@ def test_r8_the_fast_canonical_parser_agrees_with_the_reference_on_hostile_json(
             parse_canonical(data)
     else:
         assert repr(parse_canonical(data)) == repr(expected)
+
+
+def test_a_sequence_that_is_no_json_array_has_no_canonical_form() -> None:
+    with pytest.raises(CanonicalError, match="has no canonical form"):
+        canonical_bytes({"a": range(2)})

@@ -6,6 +6,8 @@ from dataclasses import replace
 import pytest
 
 from mpc.message_hash import hash_message
+from mpc.signing import Signature
+from tests.chains.call_builders import ACCOUNT, STRANGER, batch_of, user_operation
 from tests.chains.decoders.solana_samples import TRANSFER
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.evm_builders import SIGNED_TRANSACTION, usdc_transfer
@@ -16,6 +18,7 @@ from wire.intents.intent import Intent
 from wire.intents.payloads import complete_new_batch
 from wire.intents.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, SignPayload
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
+from wire.signing.batch_input import resolve_batch
 from wire.summaries.effects import describe_effect
 
 ROOT = EXPECTED[0].extended()
@@ -136,3 +139,62 @@ def test_an_invalid_payload_is_refused_with_the_name_of_the_field(
     with pytest.raises(WireError) as refused:
         batch(*payloads, hash=hash)
     assert str(refused.value).startswith(field)
+
+
+def test_payloads_under_a_root_key_that_is_not_on_the_curve_are_refused() -> None:
+    expected = replace(EXPECTED[0], root_key=b"\2" + b"\xff" * 32), EXPECTED[1]
+    with pytest.raises(WireError) as refused:
+        Intent.parse(intent("Sign", sign=batch(PERMIT), expected=expected).encode())
+    assert refused.value.field == "intent.sign.payloads"
+
+
+def test_a_scheme_for_whose_curve_the_vault_has_no_key_is_refused() -> None:
+    with pytest.raises(WireError, match=r"sign\.scheme: the vault has no secp256k1 key"):
+        resolve_batch(batch(PAYMENT), EXPECTED[1:])
+
+
+@pytest.mark.parametrize("content", [permit(), user_operation()], ids=["typed data", "user operation"])
+@pytest.mark.parametrize(("recovery_id", "v"), [(0, "1b"), (1, "1c")])
+def test_the_output_for_a_signed_document_is_r_s_and_v(content, recovery_id, v) -> None:
+    (payload,) = make_sign_intent(batch_of(content)).decoded_payloads
+    signature = bytes(range(64))
+    assert payload.signed([Signature(signature, b"", recovery_id)]) == {"signature": signature.hex() + v}
+
+
+def test_the_text_of_a_user_operation_has_every_field_as_erc_4337_packs_it() -> None:
+    operation = user_operation(b"\xab", factory=STRANGER, factoryData="0x1234")
+    (payload,) = make_sign_intent(batch_of(operation)).decoded_payloads
+    assert payload.text.splitlines() == [
+        "User operation (ERC-4337 v0.7):",
+        "  chainId: 1",
+        f"  entryPoint: {operation['entryPoint']}",
+        f"  sender: {ACCOUNT}",
+        "  nonce: 7",
+        f"  initCode: {STRANGER.lower()}1234",
+        "  callData: 0xab",
+        f"  accountGasLimits: 0x{250_000:032x}{100_000:032x}",
+        "  preVerificationGas: 50000",
+        f"  gasFees: 0x{10**9:032x}{10**10:032x}",
+        "  paymasterAndData: 0x",
+    ]
+
+
+@pytest.mark.parametrize("data", ["0x123", "1234", "0x12  34", 18])
+def test_a_user_operation_whose_bytes_are_not_plain_hex_is_refused(data) -> None:
+    with pytest.raises(WireError, match="callData must be bytes in hex"):
+        batch_of(user_operation(callData=data))
+
+
+@pytest.mark.parametrize(
+    ("name", "empty"),
+    [
+        ("factoryData", "0x"),
+        ("paymasterData", "0x"),
+        ("paymasterVerificationGasLimit", "0x0"),
+        ("paymasterPostOpGasLimit", 0),
+    ],
+)
+def test_a_field_of_an_absent_factory_or_paymaster_is_accepted_only_if_it_is_empty(name, empty) -> None:
+    assert batch_of(user_operation(**{name: empty})).items == batch_of(user_operation()).items
+    with pytest.raises(WireError, match=f"'{name}', which would not be signed"):
+        batch_of(user_operation(**{name: "0x01"}))

@@ -22,8 +22,16 @@ from tests.chains.evm_builders import (
     transaction,
     usdc_transfer,
 )
+from tests.wire.contract_builders import SWAP, book_with
 from wire.codec.fields import WireError
-from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient, NamedToken
+from wire.policy.address_book import (
+    EMPTY_ADDRESS_BOOK,
+    AddressBook,
+    AttachedAddressBook,
+    NamedRecipient,
+    NamedToken,
+    list_descriptor_hashes,
+)
 from wire.policy.spending import total_spent
 from wire.summaries.effects import summarize_effects
 
@@ -176,3 +184,28 @@ def test_totals_are_exact_across_chains_and_undefined_with_an_unknown_effect() -
     ):
         assert total_spent([PaymentEffect(here, 1, "a"), unknown], book) is None
     assert not EMPTY_ADDRESS_BOOK
+
+
+@pytest.mark.parametrize("contract", ["ua", "u atom"])
+def test_a_cosmos_token_must_be_named_by_its_denomination(contract: str) -> None:
+    with pytest.raises(WireError, match="contract: must be the coin's denomination"):
+        NamedToken.from_json(USDC_ENTRY | {"chain": "cosmoshub-4 (Cosmos)", "contract": contract})
+
+
+def test_an_address_book_that_older_nodes_can_read_does_not_become_an_attachment() -> None:
+    assert BOOK.with_descriptors(()) is BOOK
+
+
+def test_an_attached_address_book_can_be_hashed_and_printed_without_its_attachment() -> None:
+    books = [AttachedAddressBook(each) for each in (BOOK.hash, BOOK.hash, bytes(32))]
+    assert len(set(books)) == 2
+    assert BOOK.hash.hex() in repr(books[0])
+
+
+def test_an_invalid_address_book_names_no_descriptors() -> None:
+    book = book_with(SWAP).load()
+    text = book.encode().decode()
+    assert list_descriptor_hashes(text) == (book.contracts[0].descriptor,)
+    assert (
+        list_descriptor_hashes(text[:-1]) == list_descriptor_hashes(text.replace("chain 1", "chain 01")) == ()
+    )

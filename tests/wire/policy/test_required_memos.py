@@ -57,3 +57,9 @@ def test_the_verifier_accepts_an_address_book_with_memos_in_a_receipt():
     book = book_of(DEPOSIT, IBC)
     document = {"attachments": [book.encode().decode()]}
     assert quorate_verify.load_address_book(document, book.hash.hex(), "book") == book.to_json()
+
+
+@pytest.mark.parametrize("memo", [" 1001", "1001 ", "10\u316401"], ids=ascii)
+def test_a_memo_with_characters_that_nobody_sees_is_refused(memo):
+    with pytest.raises(WireError, match="memo: must be visible text on one line"):
+        book_of(PLAIN | {"memo": memo})

@@ -4,6 +4,8 @@ from base64 import b64encode
 from dataclasses import replace
 
 import pytest
+from coincurve.utils import GROUP_ORDER_INT
+from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature, encode_dss_signature
 
 from chains.decoders.ethereum import EvmTransaction
 from tests.chains.evm_builders import PAYEE, transaction
@@ -14,6 +16,7 @@ from tests.wire.signing.request_samples import BATCH, CLIENT, CREATED, INTENT, N
 from wire.codec.fields import WireError
 from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import IntentRequester
+from wire.signing.api_signature import is_signed_by
 from wire.signing.batch_input import parse_batch_input, resolve_batch
 from wire.signing.fee_bump import build_replacement_batch
 from wire.signing.signed_request import MAX_CREATION_DELAY_MS, verify
@@ -164,3 +167,18 @@ def test_a_bitcoin_payments_hash_covers_inputs_and_payments_but_not_the_fee():
 def test_a_higher_threshold_is_advised_if_quorums_may_overlap_only_in_service_signers(group, advised):
     warning = overlap_warning(*group)
     assert f"A threshold of {advised} " in warning if advised else not warning
+
+
+def test_a_secp256k1_signature_has_only_one_valid_encoding():
+    client = ApiClient(2, "secp256k1")
+    key, call = bytes.fromhex(client.key), client.call(PATH, {}, NOW)
+    assert is_signed_by(key, call.signature, call.message)
+    r, s = decode_dss_signature(call.signature)
+    for other in (
+        b"",
+        call.signature.ljust(73, b"\0"),
+        b"\x30\x81" + call.signature[1:],
+        encode_dss_signature(r, GROUP_ORDER_INT - s),
+        encode_dss_signature(r + GROUP_ORDER_INT, s),
+    ):
+        assert not is_signed_by(key, other, call.message), other.hex()

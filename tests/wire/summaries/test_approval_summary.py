@@ -12,7 +12,8 @@ from chains.lost_payments import pays_own_contract, pays_zero_address
 from chains.solana_token_account import TOKEN_ACCOUNT_LABEL, derive_token_account
 from mpc.base58 import b58decode, b58encode
 from mpc.bech32 import bech32
-from tests.chains import psbt_builders
+from tests.chains import call_builders, psbt_builders
+from tests.chains.call_builders import batch_of, login
 from tests.chains.decoders import cosmos_samples, solana_samples, tron_samples
 from tests.chains.eip712_builders import OWNER_TEXT, permit, safe_transaction
 from tests.chains.evm_builders import (
@@ -45,6 +46,8 @@ from wire.intents.intent import REQUEST_TYPES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.approval_summary import summarize_for_approval
 from wire.summaries.intent_summary import summarize_intent
+from wire.summaries.policy_changes import policy_changes
+from wire.summaries.sign_facts import sign_sections
 from wire.summaries.titles import intent_title
 from wire.summaries.warnings import request_warnings
 
@@ -284,3 +287,77 @@ def test_a_safe_that_receives_its_own_deposit_is_called_the_same_account():
     deposit = abi_call("deposit(uint256,address)", 5, int(OWNER_TEXT, 16))
     summary = summarize(typed_batch(safe_transaction(STRANGER, deposit)))
     assert ("Receiver", "The same account", OWNER_TEXT) in rows(summary)
+
+
+def test_an_operation_names_its_listed_contract_and_needs_no_descriptor():
+    found = rows(summarize(evm_batch(call_builders.WRAP), call_builders.BOOK))
+    assert ("Contract", "WETH", call_builders.WETH) in found
+    assert ("Description",) not in found
+
+
+def test_removing_or_swapping_a_safe_owner_shows_exactly_what_changes():
+    def changes(signature, last):
+        # The first argument only locates the owner in the Safe's linked list.
+        call = abi_call(signature, 1, int(PAYEE_TEXT, 16), last)
+        found = rows(summarize(typed_batch(safe_transaction(OWNER_TEXT, call))))
+        return [row for row in found if row[0].startswith(("New", "Removed"))]
+
+    removed = ("Removed owner", "payroll", PAYEE_TEXT)
+    assert changes("removeOwner(address,address,uint256)", 2) == [removed, ("New threshold", "2")]
+    assert changes("swapOwner(address,address,address)", int(STRANGER, 16)) == [
+        ("New owner", STRANGER, UNKNOWN),
+        removed,
+    ]
+
+
+SIGN_IN = ("Action", "Sign in to app.example.com")
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ({}, [SIGN_IN]),
+        (
+            {"uri": "https://other.example"},
+            [(*SIGN_IN, "The message also names another site, or delegates rights")],
+        ),
+        ({"account": STRANGER}, [SIGN_IN, ("Sign in as", STRANGER, "Not the address of the signing key")]),
+    ],
+)
+def test_a_login_names_its_site_and_warns_of_another_site_or_account(change, expected):
+    text = login(**change)
+    assert rows(summarize(batch_of(text)))[: len(expected) + 1] == [*expected, ("Text", text)]
+
+
+def test_a_transaction_that_pays_nobody_says_so_in_its_title():
+    transfer = SolanaMessage.parse(solana_samples.TRANSFER)
+    accounts = (*transfer.accounts[:2], b58decode("MemoSq4gqABAXKb96qnH8TysNcWxMyWCqXgDLGmfcHr"))
+    memo = replace(transfer.instructions[0], accounts=b"", data=b"Hello")
+    for instructions, title in (((), "pays only a fee"), ((memo,), "has only a memo")):
+        message = replace(transfer, accounts=accounts, instructions=instructions).encode()
+        assert (
+            summarize(single_item_batch(message, "ed25519", "none")).title
+            == f"Sign a transaction that {title}"
+        )
+
+
+def test_a_cosmos_transaction_without_a_known_address_prefix_shows_the_signing_key():
+    message = cosmos_samples.PAYMENT.replace(b"MsgSend", b"MsgBurn")
+    found = rows(summarize(single_item_batch(message, hash="sha256")))
+    assert ("Signing key", "This vault, m/0/1", KEY.hex()) in found
+
+
+def test_a_request_that_signs_nothing_has_no_payload_sections():
+    assert sign_sections(intent("Refresh"), BOOK, REQUESTER) == ()
+
+
+@pytest.mark.parametrize("operators", [1, 2])
+def test_a_group_that_one_operator_controls_has_a_warning(operators):
+    warnings = request_warnings(documents_of("KeyGen", operators_needed=operators))
+    assert ("After this request, ONE node operator could use the key alone." in warnings) == (operators == 1)
+
+
+def test_a_changed_policy_field_that_is_no_number_raises_an_alarm():
+    moved = policy(book=BOOK, vault_id="another")
+    (row,) = policy_changes(replace(documents_of("PolicyChange"), new_policy=moved))
+    assert (row.after, row.alarm) == ("another", True)

@@ -6,8 +6,10 @@ from dataclasses import replace
 import pytest
 
 from chains.decoders import rlp
+from chains.decoders.eip712 import TypedData
 from chains.erc7730 import budget
-from tests.chains.eip712_builders import OWNER_TEXT, permit, safe_transaction, typed_document
+from chains.erc7730.outline import FormatOutline
+from tests.chains.eip712_builders import OWNER_TEXT, encode_document, permit, safe_transaction, typed_document
 from tests.chains.erc7730.builders import CONTRACT, call_data, document
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, USDC_TEXT, abi_call, transaction, usdc_transfer
 from tests.chains.safe_builders import MULTI_SEND, TO, multi_send_entry, safe_exec_call
@@ -335,3 +337,66 @@ def test_unknown_typed_data_names_its_type_contract_and_network():
     action, *others = rows(summarize(typed_batch(message)))
     assert action[1] == f"Typed data (Order) for {USDC_TEXT} on Ethereum"
     assert ("Network", "Ethereum") in others
+
+
+def test_bytes_that_resemble_a_plain_payment_name_no_contract_or_function():
+    message = b"\x7b" + transaction(PAYEE, value=10**18)[1:]
+    assert rows(summarize(evm_batch(message)))[2:4] == [("Sent to", PAYEE_TEXT), ("Value", "1 ETH")]
+
+
+def test_a_descriptor_of_calls_does_not_describe_a_typed_message():
+    value = bound_to(document(TypedData.parse(encode_document(permit())).type, []), USDC_TEXT)
+    assert descriptions(summarize(typed_batch(permit()), book_with(value, address=USDC_TEXT))) == []
+
+
+def test_a_missing_descriptor_is_reported_for_a_typed_message():
+    book = book_with(GIFT, address=USDC_TEXT).load().with_descriptors(())
+    (description,) = descriptions(summarize(typed_batch(permit()), book))
+    assert (description.intent, description.problem) == ("", "the stored descriptor is missing or damaged")
+
+
+def test_a_nested_call_of_an_unlisted_contract_is_shown_as_bytes():
+    field = {"path": "data", "label": "Then", "format": "calldata", "params": {"callee": THIEF}}
+    generic, inner = (
+        document("run(bytes data)", [field]) | {"context": {"contract": {}}},
+        abi_call("run(bytes)", b""),
+    )
+    assert cells(describe(call(abi_call("run(bytes)", inner)), generic).fields) == [
+        ("Then", f"0x{inner.hex()}")
+    ]
+
+
+def test_an_operation_of_a_safe_is_described_with_the_safe_as_its_sender():
+    fields = [{"path": "@.from", "label": "From"}, {"path": "@.value", "label": "Wrap", "format": "amount"}]
+    batch = typed_batch(safe_transaction(CONTRACT, abi_call("deposit()"), value=10**18))
+    (description,) = descriptions(summarize(batch, book_with(document("deposit()", fields))))
+    assert cells(description.fields) == [("From", OWNER_TEXT, UNKNOWN), ("Wrap", "1 ETH")]
+
+
+def test_a_preview_lists_the_functions_of_a_plain_abi():
+    abi = {"context": {"contract": {"abi": [{"type": "function", "name": "claim"}]}}}
+    assert list(outline_descriptors(ContractDescriptors.from_documents([abi]))) == [FormatOutline("claim()")]
+
+
+@pytest.mark.parametrize("visible", ["never", {"mustMatch": [0]}])
+def test_the_preview_of_a_typed_message_lists_an_invisible_member_as_not_shown(visible):
+    fields = [{"path": "maker", "label": "Seller"}, {"path": "fee", "label": "Fee", "visible": visible}]
+    value = document("Order(address maker,Fee fee)Fee(uint256 rate)", fields) | {"context": {"eip712": {}}}
+    assert list(preview_lines(outline_descriptors(ContractDescriptors.from_documents([value])))) == [
+        "Order message: Act",
+        "  Seller: maker",
+        "  Not shown: fee",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("change", "problem"),
+    [
+        ({"note": float("inf")}, "a number that is not valid JSON"),
+        ({"includes": "a.json"}, "includes another file"),
+    ],
+)
+def test_an_invalid_document_is_refused_under_the_callers_field_name(change, problem):
+    with pytest.raises(WireError, match=problem) as caught:
+        ContractDescriptors.from_documents([SWAP | change], "contracts[3].descriptor")
+    assert caught.value.field == "contracts[3].descriptor"

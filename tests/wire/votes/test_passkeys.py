@@ -12,12 +12,13 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature, encode_dss_signature
 
 from tests.quorate.accounts.authenticator import PRESENT, VERIFIED, Authenticator
-from tests.wire.builders import NOW, approval, card, main_group
+from tests.wire.builders import NOW, VAULT, approval, card, main_group, signer
 from tests.wire.passkey_builders import ALICE, DIGEST, INTENT, authenticator, check, vote, with_passkeys
 from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
 from wire.holders.passkey_credential import ALGORITHMS, EDDSA, RS256, PasskeyCredential
+from wire.votes.freeze import SignedFreeze
 from wire.votes.passkey_approval import PasskeyApproval, is_passkey_approval
 from wire.votes.vote_checks import complete_voters, holder_cards
 from wire.votes.webauthn_assertion import PasskeyError
@@ -244,3 +245,36 @@ def test_r7_a_vote_needs_every_signature_of_its_card() -> None:
         assert complete_voters(cards, set(), {ALICE}) == set()
         assert complete_voters(cards, {ALICE}, {ALICE}) == {ALICE}
     assert complete_voters({ALICE: card("alice")}, {ALICE, card("dave").node_id}, set()) == {ALICE}
+
+
+def test_r7_a_card_that_lists_one_credential_id_twice_is_refused() -> None:
+    first = authenticator().credential()
+    second = replace(authenticator("bob").credential(), id=first.id)
+    with pytest.raises(WireError, match="credentials: must not list the same credential twice"):
+        HolderCard.from_json(with_passkeys("alice", first, second).to_json())
+
+
+def passkey_freeze(device: Authenticator | None = None, **changes: Any) -> SignedFreeze:
+    freeze = SignedFreeze(VAULT, with_passkeys("alice", authenticator().credential()), NOW, "lost laptop")
+    return replace(freeze, passkey=vote(device, digest=freeze.digest(), **changes))
+
+
+@pytest.mark.parametrize("change", [{"vault_id": "another"}, {"time": NOW + 1}, {"reason": ""}], ids=str)
+def test_a_passkey_freeze_is_valid_only_for_its_vault_time_and_reason(change: dict[str, Any]) -> None:
+    freeze = SignedFreeze.from_json(passkey_freeze().to_json())
+    freeze.verify()
+    with pytest.raises(WireError, match=r"freeze\.passkey: .* is for a different digest"):
+        replace(freeze, **change).verify()
+
+
+def test_a_passkey_freeze_needs_an_approval_by_the_holders_passkey_and_no_other_signature() -> None:
+    forger = Authenticator("ES256", id=authenticator().id, seed=sha256(b"forger").digest())
+    for freeze, reason in (
+        (passkey_freeze(decision="reject"), "must have the decision approve"),
+        (passkey_freeze().signed_by(signer("alice")), "cannot be combined with a node signature"),
+        (passkey_freeze(authenticator("bob")), "is not on the card"),
+        (passkey_freeze(node_id=card("bob").node_id), "is not a holder"),
+        (passkey_freeze(forger), "signature"),
+    ):
+        with pytest.raises(WireError, match=rf"freeze\.passkey: .*{reason}"):
+            freeze.verify()

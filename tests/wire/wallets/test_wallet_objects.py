@@ -2,7 +2,7 @@
 refused.
 """
 
-from base64 import urlsafe_b64encode
+from base64 import b64encode, urlsafe_b64encode
 from typing import Any
 
 import jwt
@@ -11,8 +11,10 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from tests.refusals import refusal_code
+from wire.ceremonies.envelope import MAX_ENVELOPE
 from wire.codec.canonical_json import CanonicalError, canonical_bytes, parse_json
 from wire.codec.fields import WireError
+from wire.wallets.room import RoomResponse, parse_party_id, party_id
 from wire.wallets.user_token import MAX_TOKEN, Issuer, TokenError, claimed_environment, verify
 from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
 
@@ -157,3 +159,36 @@ def test_R32_an_invalid_wallet_order_is_refused(changes: dict[str, Any]) -> None
     value = parse_json(ORDER.encode()) | changes
     with pytest.raises((WireError, ValueError)):
         WalletOrder.parse(canonical_bytes(value))
+
+
+def test_a_party_id_must_be_base58_of_exactly_two_keys() -> None:
+    keys = b"s" * 32, b"e" * 32
+    text = party_id(*keys)
+    assert parse_party_id(text) == keys
+    for other in ("", text[:-2], f"1{text}", f"0{text[1:]}", text * 2):
+        with pytest.raises(WireError, match="is not a valid party id"):
+            parse_party_id(other)
+
+
+ROOM = {"size": 2, "parties": ["a", "b"], "envelopes": []}
+
+
+@pytest.mark.parametrize(
+    ("change", "reason"),
+    [
+        ({"parties": ["b", "a"]}, "parties: must be sorted"),
+        ({"size": 1}, "more entries than the room's size"),
+        ({"envelopes": [1]}, "envelopes: must be Base64 strings"),
+        *(({"envelopes": [each]}, "envelopes: are not valid Base64") for each in ("YQ", "Y Q==", "\u00e4")),
+    ],
+)
+def test_a_malformed_response_of_a_relay_is_refused_with_the_reason(change, reason) -> None:
+    with pytest.raises(WireError, match=reason):
+        RoomResponse.from_json(ROOM | change)
+
+
+def test_a_room_carries_the_largest_envelope_and_refuses_longer_text_before_decoding_it() -> None:
+    largest = b64encode(bytes(MAX_ENVELOPE)).decode()
+    assert len(RoomResponse.from_json(ROOM | {"envelopes": [largest]}).envelopes[0]) == MAX_ENVELOPE
+    with pytest.raises(WireError, match=f"at most {MAX_ENVELOPE} bytes each"):
+        RoomResponse.from_json(ROOM | {"envelopes": [largest + "!" * 8]})
