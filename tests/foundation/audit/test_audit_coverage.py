@@ -92,8 +92,12 @@ class ServiceRecorder:
 
 
 def test_every_service_is_listed_as_either_audited_or_not_audited() -> None:
-    exported = (getattr(module, name) for module in (services, requests) for name in module.__all__)
-    # An alias has the `__name__` of the function that it stands for.
+    exported = (
+        each
+        for module in (services, requests)
+        for name, each in vars(module).items()
+        if name in module.__all__
+    )
     known = {each.__name__ for each in exported if not inspect.isclass(each)}
     known |= {
         name
