@@ -47,6 +47,7 @@ def run_in_checkout(folder, files, command, *arguments):
     )
 
 
+@pytest.mark.many
 @pytest.mark.parametrize("name", FOLDERS)
 @pytest.mark.parametrize("with_file", [False, True])
 def test_a_file_argument_replaces_the_folder(tmp_path, name, with_file):

@@ -252,6 +252,7 @@ def test_every_page_returns_the_expected_status_for_each_role(
     assert wrong == {}
 
 
+@pytest.mark.story
 def test_every_admin_table_returns_the_expected_status_for_each_role(
     tenant: Tenant, browsers: dict[str, Client], rf: RequestFactory
 ) -> None:

@@ -42,6 +42,7 @@ def test_variables_override_the_env_option_which_overrides_quorate_env_file(tmp_
     assert run(QUORATE, "manage", "--env", named, *SHOW, **known, SECRET_KEY="typed" * 10) == "typed\n"
 
 
+@pytest.mark.many
 @pytest.mark.slow
 @pytest.mark.parametrize("process", ["web", "worker", "beat", "manage", "relay", "service-signer"])
 def test_an_invalid_settings_file_gives_a_one_line_error_in_every_process(tmp_path, process):

@@ -62,7 +62,7 @@ def server(
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.configure_cert(context)
         listener.socket = context.wrap_socket(listener.socket, server_side=True)
-    thread = threading.Thread(target=listener.serve_forever, daemon=True)
+    thread = threading.Thread(target=listener.serve_forever, args=[0.01], daemon=True)
     thread.start()
     try:
         name = f"[{host}]" if ":" in host else host

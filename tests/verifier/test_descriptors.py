@@ -69,6 +69,7 @@ def test_an_abi_names_the_members_of_structs_and_text_stays_on_one_line():
     ]
 
 
+@pytest.mark.many
 @pytest.mark.parametrize(
     ("document", "data"),
     [

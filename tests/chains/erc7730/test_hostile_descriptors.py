@@ -218,6 +218,7 @@ def test_no_display_format_crashes_or_loses_an_argument(fields, intent):
 LONG = "z" * 40_000
 
 
+@pytest.mark.many
 @pytest.mark.parametrize(
     "entry",
     [

@@ -57,6 +57,7 @@ def test_the_production_settings_pass_the_deployment_check():
     assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.many
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "program",

@@ -37,6 +37,7 @@ def test_ack_and_reject_work_while_connected_and_do_not_raise_after_a_disconnect
         getattr(second, answer)()
 
 
+@pytest.mark.story
 def test_a_busy_worker_takes_tasks_again_when_redis_is_back(tmp_path):
     with provide_redis() as server:
         environment = {

@@ -110,6 +110,7 @@ def test_setup_refuses_a_role_or_database_name_that_already_exists(setup):
     assert "already has a database named postgres" in setup(**{"database-name": "postgres"})
 
 
+@pytest.mark.story
 def test_a_port_that_is_already_in_use_is_reported(setup):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]

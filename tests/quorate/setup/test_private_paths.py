@@ -25,7 +25,7 @@ class _AlwaysOk(BaseHTTPRequestHandler):
 def web_port():
     """The port of a mock web process that serves every path."""
     with ThreadingHTTPServer(("127.0.0.1", 0), _AlwaysOk) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         yield server.server_port
         server.shutdown()
 

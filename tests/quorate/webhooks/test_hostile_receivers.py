@@ -75,6 +75,7 @@ def _endless(connection: socket.socket) -> None:
         connection.sendall(b"1000\r\n" + b"x" * 4096 + b"\r\n")
 
 
+@pytest.mark.many
 @pytest.mark.parametrize("kind", ["silence", "header", "headers", "body", "endless", "length", "garbage"])
 def test_a_slow_oversized_or_invalid_response_fails_within_the_deadline(kind: str) -> None:
     """Dribbled headers and bodies, silence, a body without end: the whole exchange has one deadline."""

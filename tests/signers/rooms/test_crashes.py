@@ -79,6 +79,7 @@ def test_r25_a_crash_before_prepared_discards_the_refresh_and_the_old_shares_sti
     assert_still_signs(group, keys, relay)
 
 
+@pytest.mark.story
 def test_r25_a_refresh_completes_on_restart_after_a_crash_before_activated(
     tmp_path: Path, relay: HttpRelay
 ) -> None:
@@ -101,6 +102,7 @@ def test_r25_a_refresh_completes_on_restart_after_a_crash_before_activated(
     assert_still_signs(group, successor_keys(group, keys), relay)
 
 
+@pytest.mark.story
 def test_a_holder_that_crashes_after_activated_finishes_the_refresh_on_restart(
     tmp_path: Path, relay: HttpRelay
 ) -> None:
@@ -116,6 +118,7 @@ def test_a_holder_that_crashes_after_activated_finishes_the_refresh_on_restart(
     assert_still_signs(group, successor_keys(group, keys), relay)
 
 
+@pytest.mark.story
 def test_r25_a_later_abort_for_another_session_does_not_stop_a_holder_from_finishing(
     tmp_path: Path, relay: HttpRelay
 ) -> None:
@@ -134,6 +137,7 @@ def test_r25_a_later_abort_for_another_session_does_not_stop_a_holder_from_finis
     assert key_states(group, new) == {"ready"}
 
 
+@pytest.mark.story
 def test_a_waiting_holder_finishes_by_adopting_another_holders_certificate(
     tmp_path: Path, relay: HttpRelay
 ) -> None:
@@ -148,6 +152,7 @@ def test_a_waiting_holder_finishes_by_adopting_another_holders_certificate(
     assert_still_signs(group, successor_keys(group, keys), relay)
 
 
+@pytest.mark.story
 def test_r25_a_device_whose_room_has_expired_finishes_by_adopting_the_certificate(
     tmp_path: Path, relay: HttpRelay
 ) -> None:
@@ -192,6 +197,7 @@ class KilledAt(LyingRelay):
         super().__init__(honest, take=take)
 
 
+@pytest.mark.story
 def test_r24_a_killed_refresh_does_not_block_the_next_refresh(tmp_path: Path, relay: HttpRelay) -> None:
     """Its room may never be visited again: the others have given up."""
     group = holders(tmp_path, 2)

@@ -50,6 +50,7 @@ def attacked_key_gen(
     return keys, error_codes(results)
 
 
+@pytest.mark.story
 @pytest.mark.parametrize("round", [0, 1, 2])
 def test_dropped_messages_stop_a_ceremony(tmp_path: Path, relay: HttpRelay, round: int) -> None:
     group = holders(tmp_path, 3)
@@ -177,6 +178,7 @@ def test_two_views_of_a_corrupt_party_end_the_ceremony(tmp_path: Path, relay: Ht
     assert key_states(group, keys) == {"new"}
 
 
+@pytest.mark.story
 def test_a_keygen_fails_if_the_relay_misreports_the_room_size_and_parties(
     tmp_path: Path, relay: HttpRelay
 ) -> None:

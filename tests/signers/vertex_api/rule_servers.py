@@ -62,7 +62,7 @@ def rule_server(port: int, algorithm: str = "ES256") -> Iterator[RuleServer]:
             """Suppress the access log."""
 
     http = ThreadingHTTPServer(("127.0.0.1", port), Handler)
-    Thread(target=http.serve_forever, daemon=True).start()
+    Thread(target=http.serve_forever, args=[0.01], daemon=True).start()
     try:
         yield server
     finally:

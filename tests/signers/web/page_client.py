@@ -29,7 +29,7 @@ class Browser:
         self.origin = self.server.origins[0]
         self.cookie = self.prefix = ""
         self._pool = ThreadPoolExecutor(1)
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+        threading.Thread(target=self.server.serve_forever, args=[0.01], daemon=True).start()
 
     def close(self) -> None:
         self.server.shutdown()

@@ -101,7 +101,7 @@ def test_a_browser_sends_nothing_to_another_port_and_follows_links_to_the_page(w
         chromium() as browser,
         confirm_page(command_of(world.state("a"))) as (address, code),
     ):
-        threading.Thread(target=other.serve_forever, daemon=True).start()
+        threading.Thread(target=other.serve_forever, args=[0.01], daemon=True).start()
         page = browser.new_context().new_page()
         page.goto(address)
         page.get_by_label("Code").fill(code)

@@ -105,6 +105,7 @@ def test_a_node_fetches_the_address_book_once_and_a_receipt_includes_it(coordina
         assert "not in `attachments`" in str(verify(json.dumps(receipt | {"attachments": forged}), anchor)[1])
 
 
+@pytest.mark.many
 @pytest.mark.parametrize(
     "content",
     [None, OTHER.encode(), LARGE.encode()[:-9], LARGE.encode() + b" " * MAX_ATTACHMENT_BYTES, b"{}"],

@@ -33,6 +33,7 @@ def items(alice, bob, carol):
     return {"Alice": ["items"] * alice, "Bob": ["items"] * bob, "Carol": ["items"] * carol}
 
 
+@pytest.mark.many
 @pytest.mark.parametrize(("scheme", "count"), [("ed25519", 2), ("bip340", 2), ("ecdsa", 4)])
 def test_a_signer_makes_one_request_for_each_round_trip_and_no_sync(nodes, scheme, count):
     assert nodes.finish(ask_signature(nodes, scheme)) == count

@@ -138,6 +138,7 @@ def advance_node_clocks(monkeypatch: pytest.MonkeyPatch, milliseconds: int) -> N
     monkeypatch.setattr(node_store, "clock", lambda: now_ms() + milliseconds)
 
 
+@pytest.mark.story
 def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_grace_period(
     coordinator, monkeypatch
 ):

@@ -139,6 +139,7 @@ ENDS_OF_AN_INVITATION = {
 }
 
 
+@pytest.mark.many
 @pytest.mark.parametrize("end", ENDS_OF_AN_INVITATION)
 def test_an_invitation_that_ends_during_the_login_links_nothing(provider, coordinator, end):
     member, _ = invite(coordinator, "ben")

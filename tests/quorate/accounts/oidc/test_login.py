@@ -18,6 +18,7 @@ from tests.quorate.accounts.oidc.model_provider import CLIENT_ID, CLIENT_SECRET,
 from tests.quorate.accounts.oidc.steps import Visitor, configure, create_user, pass_minutes, send_logout
 
 
+@pytest.mark.many
 @pytest.mark.parametrize("provider", PROFILES, indirect=True)
 def test_a_user_logs_in_stays_logged_in_and_is_logged_out_when_disabled(provider, visitor):
     for _ in range(2):  # The second check needs the rotated refresh token.
@@ -96,6 +97,7 @@ def test_a_login_trusts_only_the_keys_that_are_published_now(provider, visitor):
     assert "not signed with a key that the identity provider publishes" in Visitor().log_in(provider, "alice")
 
 
+@pytest.mark.story
 def test_a_wrong_id_token_is_refused_with_its_cause(provider):
     create_user("alice")
     now = int(time.time())

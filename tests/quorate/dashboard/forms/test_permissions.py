@@ -2,6 +2,7 @@
 
 from html import unescape
 
+import pytest
 from django.contrib.auth.models import User
 from django.test import Client as Browser
 from django.utils.html import strip_tags
@@ -22,6 +23,7 @@ READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_
 READERS |= {"book_descriptor"}
 
 
+@pytest.mark.story
 def test_each_form_opens_only_for_the_roles_that_may_use_it(
     keyed: SimulatedCoordinator, ada: Browser, ann: Browser
 ) -> None:

@@ -5,6 +5,7 @@ from html import unescape
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import pytest
 from django.contrib.staticfiles.finders import get_finders
 from django.urls import reverse
 
@@ -26,6 +27,7 @@ def assert_offers_no_program(text, where):
         assert urlsplit(url).hostname in ("testserver", "localhost", "127.0.0.1", "a.example"), (where, url)
 
 
+@pytest.mark.story
 def test_no_page_or_email_offers_a_software_download(keyed, ada, ann, smtp, sweep, settings):
     settings.QUORATE = settings.QUORATE | {"SITE_URL": "http://testserver"}
     request = keyed.request(type="Refresh")

@@ -98,6 +98,7 @@ def test_one_form_leads_to_the_group_and_then_to_the_request(coordinator, ada, s
     assert request.id in text_of(ada, "setup")
 
 
+@pytest.mark.many
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
