@@ -200,8 +200,9 @@ class PendingPayment(PendingResult):
 
     def _reload(self, transfer: Transfer) -> tuple[Transfer, Attempt]:
         """Return the current transfer, and the attempt whose hash the client should get."""
-        fresh = Transfer.objects.select_related("account").get(pk=transfer.pk)
-        first, *later = fresh.attempts.filter(cancels=False).select_related("request")
+        # One query reads both. With two, a broadcast attempt could meet a transfer that lacks its hash.
+        attempts = Attempt.objects.filter(transfer=transfer, cancels=False)
+        first, *later = attempts.select_related("request", "transfer__account")
         # A speed-up that is not broadcast yet counts only for the client that named its fees.
         wanted = (
             each
@@ -209,7 +210,7 @@ class PendingPayment(PendingResult):
             if each.broadcast_at
             or (each.is_live and each.transaction.gas_price == self._order.fees.max_fee_per_gas)
         )
-        return fresh, next(wanted, first)
+        return first.transfer, next(wanted, first)
 
     def _return_hash(self, transfer: Transfer) -> str:
         Asked.objects.filter(transfer=transfer).update(

@@ -2,11 +2,13 @@
 
 from dataclasses import replace
 from datetime import timedelta
+from itertools import count
 
 import httpx2
 import pytest
 from django.conf import settings
 from django.db import OperationalError
+from django.db.backends.utils import CursorWrapper
 from django.utils import timezone
 
 from chains.decoders import rlp
@@ -285,6 +287,50 @@ def test_a_payment_behind_an_unapproved_one_gets_its_hash_before_broadcast(pipel
     pipeline.sign()
     pipeline.track()
     assert (send(OTHER), pipeline.chain.mempool) == (Transfer.objects.get(nonce=1).transaction_hash, {})
+
+
+def interrupt_query(patch, position, action):
+    """Run `action` after the query of transfers or attempts with this position, in whichever thread."""
+    positions, execute = count(), CursorWrapper.execute
+
+    def interrupted(cursor, sql, params=None):
+        result = execute(cursor, sql, params)
+        if (
+            any(f'FROM "{each._meta.db_table}"' in sql for each in (Transfer, Attempt))
+            and next(positions) == position
+        ):
+            action()
+        return result
+
+    patch.setattr(CursorWrapper, "execute", interrupted)
+
+
+@pytest.mark.parametrize("situation", ["new", "queued", "sped up"])
+def test_a_client_gets_no_empty_or_old_hash_when_the_worker_runs_during_its_request(
+    pipeline, send, situation
+):
+    if situation == "queued":
+        send(OTHER)
+    for position in count():
+        payment = PAYMENT | {"value": hex(100 + position)}
+        if situation == "sped up":
+            send(payment)
+            pipeline.sign()
+            pipeline.track()
+            payment |= {"nonce": hex(position)} | HIGH_FEES
+        send(payment)
+        pipeline.track()
+        pipeline.sign()
+
+        with pytest.MonkeyPatch.context() as patch:
+            interrupt_query(patch, position, pipeline.track)
+            result = send(payment)
+
+        attempt = Attempt.objects.latest("id")
+        if not attempt.signed:
+            break  # The request has fewer queries than that, so the worker did not run.
+        assert result == attempt.transaction_hash or result[:1] == (PENDING,)
+    assert position > 1
 
 
 def test_a_call_to_a_contract_whose_deployment_was_rejected_is_held_back(pipeline, send):
