@@ -8,7 +8,7 @@ import pytest
 from client import evm_address
 from tests.client.vectors import VECTORS
 from tests.live.chains.external_clients import docs_code_blocks, run
-from tests.live.clients.exchange import PAYEE
+from tests.live.clients.exchange import HOLDERS, PAYEE
 
 pytestmark = [pytest.mark.story, pytest.mark.slow]
 
@@ -40,6 +40,12 @@ def test_the_manuals_examples_sign_and_pay(project, exchange):
 def test_r35_nodes_verify_requests_and_replacements_from_the_typescript_client(project, exchange):
     exchange.require_requester()
     run_script(project, "replacements.ts", **exchange.environment)
+
+
+def test_the_typescript_client_cancels_a_request_that_awaits_approval(project, exchange):
+    for name in HOLDERS:
+        exchange.stack.nodes[name].write_policy("ask")
+    run_script(project, "cancel.ts", **exchange.environment)
 
 
 def test_the_typescript_client_reaches_every_endpoint(project, exchange):
