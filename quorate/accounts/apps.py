@@ -6,3 +6,10 @@ from django.apps import AppConfig
 class AccountsConfig(AppConfig):
     name = "quorate.accounts"
     default_auto_field = "django.db.models.BigAutoField"
+
+    def ready(self) -> None:
+        from quorate.accounts.services.recovery import invalidate_codes
+        from vaults.signals import superuser_granted
+
+        # The administrator who has such a link has no rights in other organisations.
+        superuser_granted.connect(invalidate_codes)

@@ -14,6 +14,7 @@ from django.utils import timezone
 from vaults.actors import Actor
 from vaults.errors import duplicate, invalid, wrong_state
 from vaults.models import EnrolmentCode, Member, Organisation, Role
+from vaults.signals import superuser_granted
 from vaults.text_validation import validate_name
 
 
@@ -148,7 +149,9 @@ def set_enabled(*, actor: Actor, user: User, enabled: bool) -> User:
 def set_site_administrator(*, actor: Actor, user: User, enabled: bool) -> User:
     """Grant or revoke superuser access to all organisations' tables. Member roles are not affected."""
     with transaction.atomic():
-        User.objects.filter(pk=user.pk).update(is_superuser=enabled)
+        changed = User.objects.filter(pk=user.pk, is_superuser=not enabled).update(is_superuser=enabled)
+        if changed and enabled:
+            superuser_granted.send(User, user=user)
         actor.record_audit_event("user.site_administrator_set", f"user:{user.pk}", {"enabled": enabled})
     user.is_superuser = enabled
     return user

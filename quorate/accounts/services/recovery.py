@@ -36,8 +36,13 @@ def create_recovery_code(*, actor: Actor, user: User) -> str:
 def issue_code(user: User, lifetime: timedelta) -> tuple[RecoveryCode, str]:
     """Replace the user's unused codes in the caller's transaction, and return the new row and code."""
     code, now = secrets.token_urlsafe(24), timezone.now()
-    RecoveryCode.objects.filter(user=user, used_at=None).update(used_at=now)
+    invalidate_codes(user)
     return RecoveryCode.objects.create(user=user, code_hash=_hash(code), expires_at=now + lifetime), code
+
+
+def invalidate_codes(user: User, **_: object) -> None:
+    """Invalidate the user's unused recovery and invitation links."""
+    RecoveryCode.objects.filter(user=user, used_at=None).update(used_at=timezone.now())
 
 
 def recovery_link(base_url: str, code: str) -> str:

@@ -247,6 +247,21 @@ def test_the_members_page_makes_the_same_queries_for_more_members(coordinator, a
 
 
 @pytest.mark.parametrize("kind", ["invitation", "recovery"])
+def test_only_links_from_before_an_account_became_a_superuser_end(coordinator, ada, kind):
+    code, user = shown_code(invite(ada, coordinator, email="")), User.objects.get(username="ben")
+    if kind == "recovery":
+        code = create_recovery_code(actor=SYSTEM, user=user)
+    vaults.set_site_administrator(actor=SYSTEM, user=user, enabled=True)
+
+    assert "invalid, already used or expired" in accept(code).content.decode()
+    assert "Invitation revoked" in members_page(ada, coordinator)
+
+    later = create_recovery_code(actor=SYSTEM, user=user)
+    vaults.set_site_administrator(actor=SYSTEM, user=user, enabled=True)
+    assert accept(later).status_code == 302
+
+
+@pytest.mark.parametrize("kind", ["invitation", "recovery"])
 def test_an_unused_link_ends_when_the_account_gains_a_role_in_another_organisation(coordinator, ada, kind):
     code, user = shown_code(invite(ada, coordinator, email="")), User.objects.get(username="ben")
     if kind == "recovery":
