@@ -30,8 +30,10 @@ class VertexPolicyStore(Table):
 
     def enforce(self, user_id: str, use: KeyUse) -> None:
         """Raise VertexError policy_validation_failed if a rule denies the use or its server is down."""
-        policy_id, _ = self.effective_policy(user_id, use.party_id)
-        rules = self.policy_rules(policy_id) if policy_id else {}
+        # Otherwise a policy that is replaced and deleted between the queries would seem to have no rules.
+        with self._database.read_snapshot():
+            policy_id, _ = self.effective_policy(user_id, use.party_id)
+            rules = self.policy_rules(policy_id) if policy_id else {}
         applicable = {rule_id: rule for rule_id, rule in rules.items() if use.action in rule["actions"]}
         # Built-in rules come first, so that no rule server is asked about a use that is forbidden anyway.
         for rule_id, rule in applicable.items():

@@ -1,7 +1,7 @@
 """Tests of the node API's settings, built-in rules and API keys, without a server."""
 
 from collections.abc import Iterator
-from contextlib import nullcontext, suppress
+from contextlib import closing, nullcontext, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -35,12 +35,16 @@ HOUR_MS = 3_600_000
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
-def database(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[NodeDatabase]:
+def database_url(request: pytest.FixtureRequest) -> Iterator[str]:
     with temporary_database() if request.param == "postgres" else nullcontext("") as url:
-        found = open_database(tmp_path / "state", url)
+        yield url
+
+
+@pytest.fixture
+def database(database_url: str, tmp_path: Path) -> Iterator[NodeDatabase]:
+    with closing(open_database(tmp_path / "state", database_url)) as found:
         migrate(found)
         yield found
-        found.close()
 
 
 def make_batch(*path: int, scheme: str = "ecdsa", hash: str = "sha256", tweaked: bool = False) -> SignBatch:
@@ -216,6 +220,27 @@ def test_rotating_the_admin_key_invalidates_the_previous_one(database: NodeDatab
     admin = users.authenticate(second, 0)
     assert admin is not None
     assert admin.is_admin
+
+
+def test_a_policy_that_is_replaced_and_deleted_during_a_request_still_applies(
+    database, database_url, tmp_path, monkeypatch
+):
+    policies = VertexPolicyStore(database, None)
+    rule = {**normalize_rule({"type": "Path", "paths": ["m/1"]}), "actions": ["sign"]}
+    rule_ids = (policies.add_rule("paths", rule),)
+    policies.attach_to_key("party", policies.create_policy("old", rule_ids))
+    read_rules = policies.policy_rules
+
+    def replace_and_read_rules(policy_id):
+        with closing(open_database(tmp_path / "state", database_url)) as other:
+            administrator = VertexPolicyStore(other, None)
+            administrator.attach_to_key("party", administrator.create_policy("new", rule_ids))
+            administrator.delete_policy(policy_id)
+        return read_rules(policy_id)
+
+    monkeypatch.setattr(policies, "policy_rules", replace_and_read_rules)
+    with pytest.raises(VertexError, match="paths forbids"):
+        policies.enforce("nobody", KeyUse("sign", "ecdsa", "party", 0, make_batch(2)))
 
 
 def test_stored_policies_are_enforced_and_cannot_be_deleted_while_in_use(
