@@ -19,6 +19,7 @@ from quorate.relay import services as relay
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet, WalletUser
+from quorate.waas.selectors import get_active_share_set
 from quorate.waas.services.outcomes import RUNNING_STATES, expire, parse_order
 from quorate.waas.share_layouts import ShareLayout, layout_of, validate_layout
 from vaults.errors import RateLimitError
@@ -176,9 +177,12 @@ def _start_share_change(
         return pending
     try:
         with transaction.atomic():
-            return _create_ceremony(
+            ceremony = _create_ceremony(
                 caller, wallet, operation, layout, client_ids=client_ids, share_set=source
             )
+            # Until the new set became the only pending one, another set could supersede the source.
+            get_active_share_set(wallet, str(source.pk))
+            return ceremony
     except IntegrityError:
         # A concurrent request created the pending set first, which the unique constraint detected.
         pending = _find_pending_change(wallet, operation, source, layout, client_ids)

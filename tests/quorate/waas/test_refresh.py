@@ -5,6 +5,7 @@ import re
 import pytest
 
 from quorate.waas.models import ShareSet
+from quorate.waas.services import backups, start_ceremony
 from tests.quorate.waas.wallet_environment import WalletTestEnvironment, active_share_set, share_set_states
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
@@ -41,3 +42,18 @@ def test_reporting_backup_locations_activates_a_share_set_only_after_its_ceremon
     assert (done.status, done.json["walletActive"]) == (200, True)
     assert share_set_states(wallet_id) == ["superseded", "active"]
     assert active_share_set(wallet_id) == answer["shareSetId"]
+
+
+def test_a_refresh_is_refused_if_its_share_set_is_superseded_during_the_request(wallet_env, monkeypatch):
+    wallet_id, refresh = wallet_env.wallet(), start_ceremony.refresh
+    wallet_env.opened(f"{wallet_id}/refresh")
+    wallet_env.finish()
+
+    def activate_and_refresh(caller, wallet, share_set):
+        backups.register_backups(caller=caller, wallet=wallet, share_set_id=None, locations=[])
+        return refresh(caller=caller, wallet=wallet, share_set=share_set)
+
+    monkeypatch.setattr(start_ceremony, "refresh", activate_and_refresh)
+    reply = wallet_env.call(f"{wallet_id}/refresh")
+    assert (reply.status, reply.json.get("code")) == (422, "wallet_not_active")
+    assert share_set_states(wallet_id) == ["superseded", "active"]
