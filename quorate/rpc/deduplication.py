@@ -49,6 +49,8 @@ def find_joinable(context: RpcContext, sender: Sender, order: TransferOrder) -> 
         return transfer
     # A script that stopped at a later payment is being run again, and must not repeat this one.
     later = _open_records(context).filter(transfer__account=transfer.account_id, pk__gt=record.pk)
+    # An equal request may have replaced the record just now. Its payment is not a later one of the script.
+    later = later.exclude(call_hash=record.call_hash)
     return transfer if later.filter(receipt_read_at=None).exists() else None
 
 

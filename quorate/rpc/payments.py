@@ -67,7 +67,8 @@ class PendingPayment(PendingResult):
             raise self._deferred
         transfer, attempt = self._reload(self._transfer)
         # Like a provider's queue, the coordinator accepts a transaction that only waits for an earlier nonce.
-        if attempt.signed and not attempt.withheld and find_delay(transfer):
+        has_hash = attempt.signed and attempt.transaction_hash == transfer.transaction_hash
+        if has_hash and not attempt.withheld and find_delay(transfer):
             return self._return_hash(transfer)
         Asked.objects.filter(transfer=transfer).update(waiting_until=None)
         if attempt.state == AttemptState.LOST or (attempt.signed and attempt.withheld):

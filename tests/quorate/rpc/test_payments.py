@@ -15,8 +15,11 @@ from chains.decoders import rlp
 from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
 from quorate.payments import accounts
-from quorate.payments.models import Attempt, Transfer
+from quorate.payments.models import Account, Attempt, Transfer
+from quorate.payments.tracking.signing import follow_requests
+from quorate.rpc import deduplication
 from quorate.rpc.models import Asked
+from quorate.rpc.payments import PendingPayment
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI, REVERTING, SentTransaction
 from tests.quorate.rpc.sample_payments import HIGH_FEES, OTHER, PAYMENT, PENDING, send
@@ -289,16 +292,13 @@ def test_a_payment_behind_an_unapproved_one_gets_its_hash_before_broadcast(pipel
     assert (send(OTHER), pipeline.chain.mempool) == (Transfer.objects.get(nonce=1).transaction_hash, {})
 
 
-def interrupt_query(patch, position, action):
-    """Run `action` after the query of transfers or attempts with this position, in whichever thread."""
+def interrupt_query(patch, models, position, action):
+    """Run `action` after the query of `models` with this position, in whichever thread."""
     positions, execute = count(), CursorWrapper.execute
 
     def interrupted(cursor, sql, params=None):
         result = execute(cursor, sql, params)
-        if (
-            any(f'FROM "{each._meta.db_table}"' in sql for each in (Transfer, Attempt))
-            and next(positions) == position
-        ):
+        if any(f'FROM "{each._meta.db_table}"' in sql for each in models) and next(positions) == position:
             action()
         return result
 
@@ -323,7 +323,7 @@ def test_a_client_gets_no_empty_or_old_hash_when_the_worker_runs_during_its_requ
         pipeline.sign()
 
         with pytest.MonkeyPatch.context() as patch:
-            interrupt_query(patch, position, pipeline.track)
+            interrupt_query(patch, (Transfer, Attempt), position, pipeline.track)
             result = send(payment)
 
         attempt = Attempt.objects.latest("id")
@@ -331,6 +331,34 @@ def test_a_client_gets_no_empty_or_old_hash_when_the_worker_runs_during_its_requ
             break  # The request has fewer queries than that, so the worker did not run.
         assert result == attempt.transaction_hash or result[:1] == (PENDING,)
     assert position > 1
+
+
+def test_a_speed_up_behind_a_blocked_nonce_does_not_get_the_old_hash(pipeline, send):
+    for payment in (OTHER, PAYMENT):
+        send(payment)
+        pipeline.sign()
+        pipeline.track()
+    faster = PAYMENT | {"nonce": "0x1"} | HIGH_FEES
+    send(faster)
+    pipeline.sign()
+    Account.objects.update(blocked_nonce=0)
+    follow_requests(Account.objects.get())
+    assert send(faster)[0] == PENDING
+
+
+def test_two_simultaneous_repeats_of_a_finished_payment_share_one_new_transfer(
+    pipeline, send, pay, monkeypatch
+):
+    pay(PAYMENT)
+    find_joinable = deduplication.find_joinable
+
+    def find_during_equal_request(context, *arguments):
+        monkeypatch.setattr(deduplication, "find_joinable", find_joinable)
+        interrupt_query(monkeypatch, (Asked,), 0, lambda: PendingPayment(context, PAYMENT))
+        return find_joinable(context, *arguments)
+
+    monkeypatch.setattr(deduplication, "find_joinable", find_during_equal_request)
+    assert (send(PAYMENT)[0], Transfer.objects.count()) == (PENDING, 2)
 
 
 def test_a_call_to_a_contract_whose_deployment_was_rejected_is_held_back(pipeline, send):
