@@ -2,5 +2,5 @@
 
 from django.dispatch import Signal
 
-# This is sent with the argument `user` in the transaction in which the user becomes a superuser.
+# This is sent with the arguments `actor` and `user` in the transaction that makes the user a superuser.
 superuser_granted = Signal()

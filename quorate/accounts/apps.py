@@ -8,8 +8,8 @@ class AccountsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        from quorate.accounts.services.recovery import invalidate_codes
+        from quorate.accounts.services.invitations import revoke_all_links
         from vaults.signals import superuser_granted
 
         # The administrator who has such a link has no rights in other organisations.
-        superuser_granted.connect(invalidate_codes)
+        superuser_granted.connect(revoke_all_links)

@@ -151,7 +151,7 @@ def set_site_administrator(*, actor: Actor, user: User, enabled: bool) -> User:
     with transaction.atomic():
         changed = User.objects.filter(pk=user.pk, is_superuser=not enabled).update(is_superuser=enabled)
         if changed and enabled:
-            superuser_granted.send(User, user=user)
+            superuser_granted.send(User, actor=actor, user=user)
         actor.record_audit_event("user.site_administrator_set", f"user:{user.pk}", {"enabled": enabled})
     user.is_superuser = enabled
     return user

@@ -8,6 +8,7 @@ which the node reads from the same link. Each code works once, in either order.
 import secrets
 from datetime import timedelta
 
+from django.contrib.auth.models import User
 from django.db import transaction
 from django.utils import timezone
 from nacl.secret import SecretBox
@@ -83,6 +84,13 @@ def revoke(*, actor: Actor, member: Member) -> None:
             actor.record_audit_event(
                 "member.invitation_revoked", f"member:{member.pk}", {}, member.organisation_id
             )
+
+
+def revoke_all_links(*, actor: Actor, user: User, **_: object) -> None:
+    """Revoke the user's unused invitations and recovery links, in the caller's transaction."""
+    for member in user.memberships.all():
+        revoke(actor=actor, member=member)
+    recovery.invalidate_codes(user)
 
 
 def unseal_code(invitation: Invitation) -> str:

@@ -40,9 +40,14 @@ def issue_code(user: User, lifetime: timedelta) -> tuple[RecoveryCode, str]:
     return RecoveryCode.objects.create(user=user, code_hash=_hash(code), expires_at=now + lifetime), code
 
 
-def invalidate_codes(user: User, **_: object) -> None:
+def invalidate_codes(user: User) -> None:
     """Invalidate the user's unused recovery and invitation links."""
     RecoveryCode.objects.filter(user=user, used_at=None).update(used_at=timezone.now())
+
+
+def lock_user(user_id: int) -> User:
+    """Lock and reload a user. To avoid deadlocks, do this before locking the user's members or codes."""
+    return User.objects.select_for_update(no_key=True).get(pk=user_id)
 
 
 def recovery_link(base_url: str, code: str) -> str:
@@ -83,8 +88,11 @@ def redeem_code(code_id: int, *, password_hash: str | None, address: str) -> Use
     links are deleted because they may be compromised. Raises AccountError 403 if the code is unusable now.
     """
     with transaction.atomic():
-        # This locks the user too, so that neither can change between the check and the redemption.
-        row = RecoveryCode.objects.select_for_update().select_related("user").filter(pk=code_id).first()
+        # Neither the user nor the code may change between the check and the redemption.
+        codes = RecoveryCode.objects.filter(pk=code_id)
+        if unlocked := codes.first():
+            lock_user(unlocked.user_id)
+        row = codes.select_for_update().first()
         if row is None or not _is_usable(row):
             raise _unusable_code_error()
         row.used_at = timezone.now()

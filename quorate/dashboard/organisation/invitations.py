@@ -98,7 +98,7 @@ def manage_invitation(request: HttpRequest, member_id: str) -> HttpResponse:
         if act == "email" and not has_smtp:
             form.add_error(None, "This coordinator has no mail server (SMTP). Create a link instead.")
         elif check_recent_login(request, form):
-            with as_form_errors(form):
+            with as_form_errors(form), transaction.atomic():
                 require_exclusive_user(ctx, member.user)
                 may_add_node = invitation is not None and invitation.may_add_node
                 return _issue_invitation(ctx, member, by_email=act == "email", may_add_node=may_add_node)

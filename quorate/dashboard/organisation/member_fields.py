@@ -4,6 +4,7 @@ from django import forms
 from django.contrib.auth.models import User
 from django.http import HttpRequest
 
+from quorate.accounts.services.recovery import lock_user
 from quorate.dashboard.forms.base import MemberContext, get_or_404, require_member
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Member, Role
@@ -23,9 +24,11 @@ def require_exclusive_user(ctx: MemberContext, user: User) -> User:
     """Return the user if the account has no rights outside this organisation. Raises ServiceError 2025.
 
     Whoever can change an account's e-mail address or create its recovery code can take over the account.
+    Call this in the transaction that makes the change, because it locks the user.
     """
+    is_superuser = lock_user(user.pk).is_superuser
     elsewhere = user.memberships.exclude(organisation=ctx.organisation).exists()
-    if elsewhere or (user.is_superuser and not ctx.viewer.is_superuser):
+    if elsewhere or (is_superuser and not ctx.viewer.is_superuser):
         raise ServiceError(
             ErrorCode.FORBIDDEN,
             "this account also has permissions outside this organisation, so only the coordinator's "

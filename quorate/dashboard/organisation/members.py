@@ -63,11 +63,10 @@ def edit_member(request: HttpRequest, member_id: str) -> HttpResponse:
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form):
             if request.POST.get("act") == "code":
-                return _render_recovery_link(
-                    ctx,
-                    member,
-                    recovery.create_recovery_code(actor=ctx.actor, user=require_exclusive_user(ctx, user)),
-                )
+                with transaction.atomic():
+                    require_exclusive_user(ctx, user)
+                    code = recovery.create_recovery_code(actor=ctx.actor, user=user)
+                return _render_recovery_link(ctx, member, code)
             _apply_member_changes(ctx, member, form.cleaned_data)
             return HttpResponseRedirect(reverse("desk:people", args=[member.organisation_id]))
     return ctx.render_form(
@@ -85,6 +84,7 @@ def _apply_member_changes(ctx: MemberContext, member: Member, values: dict[str, 
     """Save the member's changed role, e-mail address and login permission. Raises ServiceError."""
     user = member.user
     with transaction.atomic():
+        recovery.lock_user(user.pk)
         if values["role"] != member.role:
             _check_not_last_administrator(member)
             services.change_role(actor=ctx.actor, member=member, role=values["role"])

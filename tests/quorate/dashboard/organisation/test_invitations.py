@@ -13,8 +13,10 @@ from django.urls import reverse
 from django.utils import timezone
 
 from quorate.accounts.models import Invitation, RecoveryCode
+from quorate.accounts.services import invitations
 from quorate.accounts.services.recovery import create_recovery_code
 from quorate.dashboard.emails import invitation_emails
+from quorate.dashboard.organisation import member_fields
 from tests.quorate.dashboard.browsing import database_snapshot
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.services.smtp import find_link, provide_smtp
@@ -22,7 +24,7 @@ from tests.tss.request_helpers import assign_nodes
 from tests.tss.simulation import SYSTEM, SimulatedSigner
 from vaults import services as vaults
 from vaults.errors import ServiceError
-from vaults.models import Member
+from vaults.models import EnrolmentCode, Member
 
 BEN = "ben@example.com"
 
@@ -273,3 +275,38 @@ def test_an_unused_link_ends_when_the_account_gains_a_role_in_another_organisati
     assert not User.objects.get(username="ben").has_usable_password()
     assert "Invitation revoked" in members_page(ada, coordinator)
     assert accept(create_recovery_code(actor=SYSTEM, user=user)).status_code == 302
+
+
+def test_the_enrolment_code_of_an_invitation_ends_when_its_account_becomes_a_superuser(coordinator, ada):
+    invite(ada, coordinator, email="")
+    member = Member.objects.get(name="Ben")
+    invitations.invite(actor=SYSTEM, member=member, by_email=False, may_add_node=True)
+    code = EnrolmentCode.objects.get(owner=member, expires_at__gt=timezone.now())
+    vaults.set_site_administrator(actor=SYSTEM, user=member.user, enabled=True)
+    code.refresh_from_db()
+    assert code.expires_at <= timezone.now()
+
+
+def test_no_link_is_issued_for_an_account_that_becomes_a_superuser_during_the_request(
+    coordinator, ada, monkeypatch
+):
+    invite(ada, coordinator, email="")
+    require_member = member_fields.require_member
+
+    def grant_and_continue(*arguments):
+        vaults.set_site_administrator(actor=SYSTEM, user=User.objects.get(username="ben"), enabled=True)
+        return require_member(*arguments)
+
+    monkeypatch.setattr(member_fields, "require_member", grant_and_continue)
+    assert "permissions outside this organisation" in manage(ada, "link").content.decode()
+    assert not RecoveryCode.objects.filter(used_at=None).exists()
+
+
+def test_accepting_an_invitation_locks_the_user_before_the_code(coordinator, ada):
+    """Granting superuser rights locks them in this order, so the other order could deadlock."""
+    code = shown_code(invite(ada, coordinator, email=""))
+    with CaptureQueriesContext(connection) as queries:
+        accept(code)
+    locks = [re.search(r'FROM "(\w+)".* FOR (NO KEY )?UPDATE', each["sql"]) for each in queries]
+    tables = [User._meta.db_table, RecoveryCode._meta.db_table]
+    assert [each[1] for each in locks if each and each[1] in tables] == tables
