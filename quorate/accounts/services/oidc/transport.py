@@ -3,6 +3,7 @@
 import os
 import ssl
 from contextlib import suppress
+from functools import cache
 from http import HTTPStatus
 from ipaddress import ip_address, ip_network
 from pathlib import Path
@@ -114,7 +115,9 @@ def _find_proxy(url: httpx2.URL, tls: ssl.SSLContext) -> httpx2.Proxy | None:
 
 def _load_authorities() -> ssl.SSLContext:
     """Return a context that trusts the operator's file or folder of CAs, or else Mozilla's list."""
-    path = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE") or certifi.where()
+    path = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE")
+    if not path:
+        return _load_mozilla_authorities()
     try:
         if Path(path).is_dir():
             return ssl.create_default_context(capath=path)
@@ -145,3 +148,9 @@ def quoted(value: object) -> str:
     """Return a value from outside in quotation marks, shortened and on one line, for a message or a log."""
     text = "".join(each if each.isprintable() else " " for each in str(value)[:_MAX_QUOTED_CHARACTERS])
     return f"“{text}”"
+
+
+@cache
+def _load_mozilla_authorities() -> ssl.SSLContext:
+    """Parse the long list only once. An operator's file is read each time, because it can change."""
+    return ssl.create_default_context(cafile=certifi.where())

@@ -7,6 +7,13 @@ from tests.quorate.accounts.oidc.model_provider import serve_model_provider
 from tests.quorate.accounts.oidc.steps import Visitor, configure, create_user
 
 
+@pytest.fixture(autouse=True)
+def _default_authorities(monkeypatch):
+    """Ignore the CA bundle that the developer's environment may name."""
+    for variable in ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):
+        monkeypatch.delenv(variable, raising=False)
+
+
 @pytest.fixture(scope="package")
 def _model_provider():
     with serve_model_provider() as provider:

@@ -223,7 +223,6 @@ def test_a_proxy_with_tls_is_verified_with_the_operators_authorities(tmp_path, m
 
 @pytest.mark.parametrize("variable", ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
 def test_an_unknown_certificate_authority_and_a_closed_port_are_told_apart(tmp_path, monkeypatch, variable):
-    monkeypatch.delenv("REQUESTS_CA_BUNDLE", raising=False)
     authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert("127.0.0.1").configure_cert(context)
     authority.cert_pem.write_to_path(tmp_path / "ca.pem")
