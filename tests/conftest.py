@@ -1,13 +1,15 @@
 """Project-wide pytest hooks and fixtures: markers for slow tests, test order, and fast database cleanup."""
 
 import gc
+import os
 import secrets
-from collections.abc import Collection, Generator
+from collections.abc import Collection, Generator, Iterator
 from contextlib import suppress
 from contextvars import copy_context
 from importlib import import_module
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 from django.apps import apps
@@ -27,6 +29,8 @@ from signers.backups import file_format
 from signers.store.engine import encryption
 from tests import fixture_cache
 from tests.scheduling import Scheduling, sort_key
+from tests.services import migrated_database
+from tests.services.databases import temporary_database
 from wire.ceremonies import ceremony_context
 
 # pytest shows the values in a failed assert only for test files, unless a helper's package is listed here.
@@ -139,6 +143,18 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: sort_key(item.nodeid))
+
+
+@pytest.fixture(scope="session")
+def django_db_modify_db_settings(django_db_modify_db_settings: None) -> Iterator[None]:
+    """Let Django create the test database from a migrated template, if the run shares a dump."""
+    if migrated_database.DUMP_VARIABLE not in os.environ:
+        yield
+        return
+    with temporary_database() as url:
+        migrated_database.restore(url)
+        connection.settings_dict["TEST"]["TEMPLATE"] = urlsplit(url).path.lstrip("/")
+        yield
 
 
 @pytest.fixture(scope="session")

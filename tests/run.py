@@ -25,9 +25,10 @@ from bin._bootstrap import ROOT
 from tests import shared_files
 from tests.lanes import Lane, Stage, StageResult, run
 from tests.services import ServiceError, provide_postgres, provide_redis
+from tests.services.migrated_database import DUMP_VARIABLE
 
 TEST_SETTINGS, EMBEDDED_SETTINGS = "config.settings.test", "config.settings.embedded"
-# More workers than processors would not pay off, because each collects all tests and migrates a database.
+# More workers than processors would not pay off, because each collects all tests and builds its fixtures.
 _AT_ONCE = os.cpu_count() or 1
 PYTEST = ["-m", "pytest", f"--numprocesses={_AT_ONCE}", "--no-loadscope-reorder"]
 LIVE = "tests/live"
@@ -56,11 +57,13 @@ def main(arguments: list[str]) -> int:
                 Path(folder).chmod(0o711)
                 os.environ["TMPDIR"] = tempfile.tempdir = folder
             env = os.environ | {"DJANGO_SETTINGS_MODULE": TEST_SETTINGS}
+            env["QUORATE_STATE"] = services.enter_context(tempfile.TemporaryDirectory(prefix="quorate-"))
             if not env.get("DATABASE_URL"):
                 env["DATABASE_URL"] = services.enter_context(provide_postgres()).url
+                # Another server may be newer than this machine's pg_dump.
+                env[DUMP_VARIABLE] = f"{env['QUORATE_STATE']}/migrated.dump"
             if not env.get("REDIS_URL"):
                 env["REDIS_URL"] = services.enter_context(provide_redis()).url
-            env["QUORATE_STATE"] = services.enter_context(tempfile.TemporaryDirectory(prefix="quorate-"))
             skips = Path(env["QUORATE_STATE"]) / "missing-files.jsonl"
             env[shared_files.LOG_VARIABLE] = str(skips)
             lanes = _stories(env, chosen) if options.stories else _lanes(env, options.quick, chosen)
@@ -129,6 +132,7 @@ def _embedded(env: dict[str, str]) -> Stage:
         "QUORATE_STATE": f"{env['QUORATE_STATE']}/embedded",
     }
     del own["DATABASE_URL"], own["REDIS_URL"]
+    own.pop(DUMP_VARIABLE, None)
     marked = "embedded and not campaign and not story"
     return Stage(
         "pytest, embedded settings", ["-m", "pytest", "-m", marked, *_files_with_marker("embedded")], own

@@ -24,7 +24,7 @@ from quickstart.nodes import DemoNode, in_parallel
 from quickstart.processes import ROOT, ProcessSupervisor, python_command
 from quickstart.site_setup import NODES
 from tests.live.recording_proxy import RecordingProxy
-from tests.services import PgBouncer, provide_postgres, provide_redis
+from tests.services import PgBouncer, migrated_database, provide_postgres, provide_redis
 from tests.services.clocks import Clock
 from tests.waiting import wait_for
 
@@ -106,6 +106,7 @@ class Stack:
             for node in self.nodes.values():
                 if node.database and node.name != "service":
                     connection.execute(f'CREATE DATABASE "{self.database_name}_{node.name}"')
+        migrated_database.restore(self.database_url)
         setup = subprocess.run(
             python_command("-m", "quickstart.site_setup"),
             cwd=ROOT,
