@@ -47,6 +47,10 @@ class Scheduling(LoadScopeScheduling):
         return work_unit_of(nodeid)
 
     def _assign_work_unit(self, node: WorkerController) -> None:
+        # After each test, the base class counts the pending tests in all of the worker's units.
+        assigned = self.assigned_work[node]
+        for finished in [scope for scope, tests in assigned.items() if all(tests.values())]:
+            del assigned[finished]
         live = self.nodes.index(node) == 0
         if (scope := _first(self.workqueue, live)) is not None:
             self.workqueue.move_to_end(scope, last=False)

@@ -67,6 +67,8 @@ def _keyed_world_template(
     def make(paired: bool) -> World:
         made = _world_template.copied(tmp_path_factory.mktemp("standing") / "keyed")
         made.keygen()
+        for node in made.nodes.values():
+            node.signing.pairwise_setup.finish_one()
         made.close()
         return made
 

@@ -9,6 +9,7 @@ import secrets
 import shutil
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +29,7 @@ from signers.store.tables.pins import Pin
 from signers.store.tables.requests import ASK, OPERATOR, RequestRecord
 from signers.workflow.node import SignerNode
 from tests.signers.builders import now_ms
+from tests.signers.empty_store import create_empty_store
 from wire.ceremonies.ceremony_context import allowed_protocols, session_context
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
@@ -79,13 +81,20 @@ POLICY = VaultPolicy(
 
 @dataclass
 class Member:
-    """A node with its unlocked store and its checks."""
+    """A node with its unlocked store and its checks. The store opens at its first use."""
 
-    store: NodeStore
+    folder: Path
     data_key: DataKey
     identity: NodeIdentity
     card: HolderCard
-    checks: RequestChecks
+
+    @cached_property
+    def store(self) -> NodeStore:
+        return NodeStore(open_database(self.folder))
+
+    @cached_property
+    def checks(self) -> RequestChecks:
+        return RequestChecks(self.store, self.data_key)
 
     @property
     def node_id(self) -> str:
@@ -93,8 +102,11 @@ class Member:
 
     def copied(self, folder: Path) -> "Member":
         """Return the same node with the copy of its store that is in `folder`."""
-        store = NodeStore(open_database(folder))
-        return replace(self, store=store, checks=RequestChecks(store, self.data_key))
+        return replace(self, folder=folder)
+
+    def close(self) -> None:
+        if "store" in vars(self):
+            self.store.close()
 
 
 @dataclass(frozen=True)
@@ -166,7 +178,7 @@ class VaultHistory:
 
     def close(self) -> None:
         for member in self.members.values():
-            member.store.close()
+            member.close()
 
     def copied(self, folder: Path) -> "VaultHistory":
         """Return a copy of this history in another folder. The original must be closed."""
@@ -448,9 +460,11 @@ def build_three_group_vault(folder: Path) -> VaultHistory:
 
 
 def _member(folder: Path, kind: str) -> Member:
-    store, identity = NodeStore(open_database(folder)), NodeIdentity.generate()
+    store, identity = create_empty_store(folder), NodeIdentity.generate()
     keyring = Keyring.create(SECRET, cost=KdfCost(operations=1, memory=8192))
     data_key = keyring.unlock(SECRET)
     card = identity.card(kind)
     store.create_identity(card, identity.sealed(data_key), keyring)
-    return Member(store, data_key, identity, card, RequestChecks(store, data_key))
+    RequestChecks(store, data_key)  # A node's first checks initialise its store.
+    store.close()
+    return Member(folder, data_key, identity, card)

@@ -16,7 +16,7 @@ from signers.store.engine.opening import open_database
 from signers.store.store import NodeStore
 from signers.store.tables.pins import Pin
 from signers.store.tables.requests import REFUSED
-from signers.workflow.node import SignerNode, create_node, open_store
+from signers.workflow.node import SignerNode, create_node
 from tests.signers.builders import (
     DAY,
     GROUP,
@@ -27,6 +27,7 @@ from tests.signers.builders import (
     now_ms,
     vault_policy,
 )
+from tests.signers.empty_store import create_empty_store
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Mailbox, MailboxTransport, Request
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
@@ -59,7 +60,7 @@ class World:
         self.names = list(names)
         self.nodes: dict[str, SignerNode] = {}
         for name in names:
-            store = open_store(self.state(name))
+            store = create_empty_store(self.state(name))
             create_node(store, SECRET, (kinds or {}).get(name, "api"), CHEAP)
             store.set_setting("coordinator", "http://127.0.0.1:1")
             store.set_setting("organisation_id", ORGANISATION)

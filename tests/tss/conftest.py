@@ -40,7 +40,7 @@ def coordinator_for(request: pytest.FixtureRequest) -> SimulatedCoordinator:
 
 
 def _with_groups(*names: str) -> SimulatedCoordinator:
-    coordinator = SimulatedCoordinator.with_key()
+    coordinator = cached_setup(SimulatedCoordinator.with_key)
     for name in names:
         type, joining, holder = _SHARED[name]
         group = coordinator.new_group(
@@ -75,13 +75,18 @@ def signing_group(keyed: SimulatedCoordinator) -> Group:
     return Group.objects.get(type="SigningGroup")
 
 
+def _sign_once(coordinator: CoordinatorWithRealNodes) -> None:
+    coordinator.succeed("Sign", batch=text_batch("first"))
+
+
 @pytest.fixture
 def push_network(
     db: None, template: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[PushNetwork]:
     """The pushed events of a coordinator whose real nodes are up to date and no longer poll."""
-    coordinator = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
-    coordinator.succeed("Sign", batch=text_batch("first"))
+    coordinator = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", _sign_once)
+    for node in coordinator.nodes.values():
+        node.sync_once(0)
     post = PushNetwork(coordinator)
     monkeypatch.setattr(pubsub, "publish", post.take)
     yield post

@@ -3,8 +3,9 @@
 import json
 import shutil
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
+from secrets import token_hex
 from typing import Any
 
 from product import VERSION
@@ -38,6 +39,7 @@ from signers.store.identity import NodeIdentity
 from signers.store.tables.pins import Pin
 from signers.workflow.node import SignerNode, create_node, open_store
 from tests import fixture_cache
+from tests.signers.empty_store import create_empty_store
 from tests.signers.world import CHEAP, DEMO_POLICY, SECRET, now_ms
 from tests.tss.simulation import SYSTEM
 from tss import job_queue
@@ -59,6 +61,7 @@ from wire.node_api.setup_report import SetupReport
 from wire.policy.policy_statement import SignedPolicyStatement
 
 NAMES = ("Alice", "Bob", "Carol")
+SetupStep = Callable[["CoordinatorWithRealNodes"], None]
 
 
 class InProcessTransport:
@@ -152,21 +155,20 @@ class CoordinatorWithRealNodes:
         self.nodes: dict[str, SignerNode] = {}
 
     @classmethod
-    def keyed(cls, template: Path, folder: Path) -> "CoordinatorWithRealNodes":
-        """Return a copy in which Alice, Bob and Carol hold a 2-of-3 key, built once per process in
-        `template`.
+    def keyed(cls, template: Path, folder: Path, *steps: SetupStep) -> "CoordinatorWithRealNodes":
+        """Return a copy in which Alice, Bob and Carol hold a 2-of-3 key, and on which `steps` have run.
+
+        The original is built once per process, in `template`.
         """
-        template = template.with_suffix(".paired" if fixture_cache.PAIRED else "")
-        coordinator = fixture_cache.cached_setup(_make_keyed, template)
-        shutil.copytree(template, folder)
-        coordinator.folder = folder
-        for name in NAMES:
+        coordinator, names = fixture_cache.cached_setup(_make_keyed, template, *steps)
+        coordinator.folder = shutil.copytree(coordinator.folder, folder)
+        for name in names:
             coordinator.open(name)
         return coordinator
 
     def join(self, name: str, *, pinned: bool = True) -> None:
         """Create and enrol a node. With `pinned`, it and all other nodes pin each other."""
-        store = open_store(self.folder / name)
+        store = create_empty_store(self.folder / name)
         create_node(store, SECRET, "api", CHEAP)
         (self.folder / name / "policy.toml").write_text(DEMO_POLICY)
         store.set_setting("coordinator", "http://127.0.0.1:1")
@@ -251,11 +253,18 @@ class CoordinatorWithRealNodes:
             node.store.close()
 
 
-def _make_keyed(template: Path) -> CoordinatorWithRealNodes:
-    coordinator = CoordinatorWithRealNodes(template)
-    for name in NAMES:
-        coordinator.join(name)
-    coordinator.succeed("KeyGen", coordinator.group(*NAMES))
+def _make_keyed(template: Path, *steps: SetupStep) -> tuple[CoordinatorWithRealNodes, list[str]]:
+    """Return a coordinator whose nodes are closed, and their names."""
+    folder = template / token_hex(4)
+    if steps:
+        coordinator = CoordinatorWithRealNodes.keyed(template, folder, *steps[:-1])
+        steps[-1](coordinator)
+    else:
+        coordinator = CoordinatorWithRealNodes(folder)
+        for name in NAMES:
+            coordinator.join(name)
+        coordinator.succeed("KeyGen", coordinator.group(*NAMES))
+    names = list(coordinator.nodes)
     coordinator.close()
     coordinator.nodes = {}
-    return coordinator
+    return coordinator, names

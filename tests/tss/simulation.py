@@ -32,7 +32,7 @@ from vaults.services import HolderChoice
 from wire.ceremonies.abort import Abort
 from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
 from wire.ceremonies.share_set_statement import SignedSetStatement
-from wire.holders.holder_card import HolderCard
+from wire.holders.holder_card import HolderCard, node_id
 from wire.votes.approval import NodeApproval
 from wire.votes.passkey_approval import PasskeyApproval
 
@@ -94,7 +94,7 @@ class SimulatedSigner:
 
     @property
     def node_id(self) -> str:
-        return self.card.node_id
+        return node_id(bytes(self.signing.verify_key), bytes(self.encryption.public_key))
 
     @property
     def row(self) -> Node:

@@ -73,6 +73,7 @@ EXPECTED = (
 )
 
 
+@cache
 def signing_key(name: str) -> SigningKey:
     return SigningKey(sha256(f"signing {name}".encode()).digest())
 
@@ -105,6 +106,7 @@ def node_ids(*names: str) -> tuple[str, ...]:
     return tuple(card(name).node_id for name in names)
 
 
+@cache
 def manifest(*names: str, threshold: int = 2, role: str = "main", epoch: int = 1) -> Manifest:
     return Manifest(
         organisation_id=ORGANISATION,

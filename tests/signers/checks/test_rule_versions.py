@@ -72,9 +72,13 @@ def match(batch, file, book=BOOK):
 
 
 def decide(batch, file, book=BOOK):
+    return apply_rules(parse_policy(file, URL), RuleInput(intent("Sign", sign=batch), book))
+
+
+def apply_rules(policy, request):
     """Return the action and the delay, or None for a refusal."""
     try:
-        rule = match(batch, file, book)
+        rule = policy.rule_for(request)
     except RefusalError:
         return None
     return rule.action, rule.delay
@@ -291,10 +295,12 @@ def test_r35_no_rules_file_approves_more_than_it_did_in_an_earlier_release(relea
     random = Random(1)
     cases = [(name, each) for name, batch in REQUESTS.items() for each in list_variants(batch, random)]
     released = released_actions(release, tmp_path, files, book, [batch for _, batch in cases])
+    policies = [parse_policy(file, URL) for file in files]
     wider, automatic = [], 0
     for (name, batch), actions in zip(cases, released, strict=True):
-        for position, (file, before) in enumerate(zip(files, actions, strict=True)):
-            now = decide(batch, file, book)
+        request = RuleInput(intent("Sign", sign=batch), book)
+        for position, (policy, before) in enumerate(zip(policies, actions, strict=True)):
+            now = apply_rules(policy, request)
             if now is None or now[0] in ("ask", "node"):
                 continue
             automatic += 1

@@ -1,6 +1,5 @@
 """Erase with real nodes and the real coordinator: it takes Main's approvals and proof (R16)."""
 
-import shutil
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -18,7 +17,6 @@ from signers.errors import RefusalError
 from signers.store import store as node_store
 from signers.store.tables.shares import ERASED, FINAL
 from signers.workflow import request_status as node_standing
-from tests import fixture_cache
 from tests.quorate.dashboard.conftest import browser_of
 from tests.refusals import refusal_code
 from tests.signers.world import DEMO_POLICY, now_ms
@@ -54,13 +52,10 @@ OUTSIDE = ("Dora", "Erin")
 ANY_SIGNATURE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\nbare_digests = true\naction = "auto"\n'
 
 
-def _with_groups(folder: Path) -> CoordinatorWithRealNodes:
+def _add_groups(coordinator: CoordinatorWithRealNodes) -> None:
     """Dora and Erin, who are not in Main, hold a Signing and a Recovery group. The policy allows Erase."""
-    coordinator = CoordinatorWithRealNodes(folder)
-    for name in (*NAMES, *OUTSIDE):
-        coordinator.join(name)
-    coordinator.succeed("KeyGen", coordinator.group(*NAMES))
     for name in OUTSIDE:
+        coordinator.join(name)
         anchor = coordinator.nodes["Alice"].anchor(str(coordinator.vault.id))
         coordinator.nodes[name].pin_anchor(anchor, checked_how="test", pinned_by="tester")
     for type in ("SigningGroup", "RecoveryGroup"):
@@ -68,18 +63,11 @@ def _with_groups(folder: Path) -> CoordinatorWithRealNodes:
     coordinator.succeed(
         "PolicyChange", policy={"creators": creators(coordinator) | {"Erase": ["admin", "robot"]}}
     )
-    coordinator.close()
-    coordinator.nodes = {}
-    return coordinator
 
 
 @pytest.fixture
 def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
-    folder = template.with_suffix(".erase")
-    made = fixture_cache.cached_setup(_with_groups, folder)
-    made.folder = shutil.copytree(folder, tmp_path / "nodes")
-    for name in (*NAMES, *OUTSIDE):
-        made.open(name)
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", _add_groups)
     yield made
     made.close()
 
