@@ -8,15 +8,17 @@ from xdist.workermanage import WorkerController
 LIVE = "tests/live/"
 # In bin/campaign races each of these tests takes minutes, so they are spread over the workers one by one.
 _RACES = "tests/tss/test_races.py"
-# The tests that take minutes, longest first, so that only short tests are left at the end.
+# The tests that take minutes come first, so that only short tests are left at the end.
 _LONG = (
     "tests/live/quickstart",
+    "tests/live/chaos",
+    "tests/live/wallets",
+    "tests/live/differential",
+    # The shared stack starts here. It keeps polling until the last live test ends.
     "tests/live/auto_approval",
     "tests/live/manual_approval",
     "tests/live/test_key_lifecycle.py",
     "tests/live/crashes",
-    "tests/live/chaos",
-    "tests/live/wallets",
     LIVE,
     "tests/signers/workflow/test_crash_recovery.py",
     "tests/tss/test_query_cost.py",
