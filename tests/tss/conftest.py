@@ -75,18 +75,14 @@ def signing_group(keyed: SimulatedCoordinator) -> Group:
     return Group.objects.get(type="SigningGroup")
 
 
-def _sign_once(coordinator: CoordinatorWithRealNodes) -> None:
-    coordinator.succeed("Sign", batch=text_batch("first"))
-
-
 @pytest.fixture
 def push_network(
     db: None, template: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[PushNetwork]:
     """The pushed events of a coordinator whose real nodes are up to date and no longer poll."""
-    coordinator = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", _sign_once)
-    for node in coordinator.nodes.values():
-        node.sync_once(0)
+    coordinator = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
+    # This signature cannot be a cached step, because the tests need nodes that have their share in memory.
+    coordinator.succeed("Sign", batch=text_batch("first"))
     post = PushNetwork(coordinator)
     monkeypatch.setattr(pubsub, "publish", post.take)
     yield post

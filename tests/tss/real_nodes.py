@@ -158,7 +158,8 @@ class CoordinatorWithRealNodes:
     def keyed(cls, template: Path, folder: Path, *steps: SetupStep) -> "CoordinatorWithRealNodes":
         """Return a copy in which Alice, Bob and Carol hold a 2-of-3 key, and on which `steps` have run.
 
-        The original is built once per process, in `template`.
+        The original is built once per process, in `template`, so each step must be a module-level function.
+        The nodes restart after each step, and keep only what they have stored.
         """
         coordinator, names = fixture_cache.cached_setup(_make_keyed, template, *steps)
         coordinator.folder = shutil.copytree(coordinator.folder, folder)

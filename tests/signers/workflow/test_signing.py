@@ -59,6 +59,15 @@ def test_two_of_three_sign_what_they_approved(keyed: World, batch: SignBatch) ->
         assert root.child_key(item.path, batch.derivation_rule).hex().endswith(made["public_key"])
 
 
+def test_a_running_node_in_two_groups_signs_for_each_with_that_groups_share(keyed: World) -> None:
+    before = keyed.ask.sign(TEXT)
+    sign(keyed, before, "a", "b")
+    keyed.run(keyed.ask.share_to("signing", "ab", role="signing"))
+    after = keyed.ask.sign(TEXT, "signing")
+    sign(keyed, after, "a", "b")
+    assert (before.state, after.state) == (SUCCEEDED, SUCCEEDED)
+
+
 def test_r24_a_node_signs_in_several_sessions_at_once(keyed: World) -> None:
     requests = [keyed.ask.sign(TEXT) for _ in range(3)]
     for request in requests:
