@@ -15,4 +15,5 @@ def test_no_modules_of_the_packages_import_each_other_in_a_cycle():
     imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     # A CycleError names the modules of the cycle.
     order = list(TopologicalSorter(imports).static_order())
+    # One known import shows that the graph is not empty.
     assert order.index("signers.store.engine.database") < order.index("signers.store.engine.postgres")
