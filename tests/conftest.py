@@ -148,7 +148,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 @pytest.fixture(scope="session")
 def django_db_modify_db_settings(django_db_modify_db_settings: None) -> Iterator[None]:
     """Let Django create the test database from a migrated template, if the run shares a dump."""
-    if migrated_database.DUMP_VARIABLE not in os.environ:
+    if migrated_database.DUMP_VARIABLE not in os.environ or connection.vendor != "postgresql":
         yield
         return
     with temporary_database() as url:

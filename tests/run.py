@@ -60,7 +60,7 @@ def main(arguments: list[str]) -> int:
             env["QUORATE_STATE"] = services.enter_context(tempfile.TemporaryDirectory(prefix="quorate-"))
             if not env.get("DATABASE_URL"):
                 env["DATABASE_URL"] = services.enter_context(provide_postgres()).url
-                # Another server may be newer than this machine's pg_dump.
+                # A server from DATABASE_URL gets no dump, because it may be newer than the local pg_dump.
                 env[DUMP_VARIABLE] = f"{env['QUORATE_STATE']}/migrated.dump"
             if not env.get("REDIS_URL"):
                 env["REDIS_URL"] = services.enter_context(provide_redis()).url

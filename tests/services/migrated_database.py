@@ -19,7 +19,8 @@ DUMP_VARIABLE = "QUORATE_TEST_DUMP"
 
 def restore(url: str) -> None:
     """Fill the empty database at `url` with the result of all migrations, if the run shares a dump."""
-    if DUMP_VARIABLE in os.environ:
+    # A server that was unpacked without root may lack the client programs.
+    if DUMP_VARIABLE in os.environ and (programs.postgres().folder / "pg_dump").exists():
         _run("pg_restore", "--single-transaction", "--dbname", url, str(_provide_dump()))
 
 

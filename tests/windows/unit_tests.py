@@ -36,7 +36,7 @@ def import_linux_helpers():
     sys.modules.update(placeholders)
     with patch("ctypes.CDLL"), patch("signal.SIGKILL", 9, create=True):
         processes = import_module("quickstart.processes")
-    import_module("tests.services")
+    import_module("tests.services.migrated_database")
     processes.interpreter = sys.executable
     for name in placeholders:
         del sys.modules[name]
