@@ -31,6 +31,8 @@ JAVASCRIPT = {
     "differential": ROOT / "tests" / "live" / "differential",
 }
 OLDEST, NEWEST = (3, 11), (3, 14)
+# In an activated environment, `sys.executable` is a link that is deleted when that environment is rebuilt.
+_PYTHON = str(Path(sys.executable).resolve())
 
 # The environment folder of each lock. .venv has only what users get, and the tests start the product from it.
 ENVIRONMENTS = {
@@ -162,7 +164,7 @@ def _make_venv(venv: Path) -> None:
     """Create a virtual environment with the locked pip, even if this Python lacks ensurepip."""
     if importlib.util.find_spec("venv") is None:
         raise BootstrapError(f"{sys.executable} has no venv module. Install Python's full standard library.")
-    command = [sys.executable, "-m", "venv", "--clear", "--without-pip", str(venv)]
+    command = [_PYTHON, "-m", "venv", "--clear", "--without-pip", str(venv)]
     result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         raise BootstrapError(f"{' '.join(command)}: {result.stdout}{result.stderr}")

@@ -9,6 +9,7 @@ import sys
 import pytest
 
 from bin import _bootstrap
+from product import ROOT
 
 pytestmark = pytest.mark.slow
 
@@ -51,6 +52,17 @@ def test_an_environment_whose_python_is_missing_is_not_ready(venv):
 def test_an_environment_with_an_incomplete_stamp_file_is_not_ready(venv, stamp):
     (venv / "quorate.json").write_text(stamp)
     assert not _bootstrap._is_ready("run")
+
+
+def test_an_activated_environment_can_rebuild_itself(venv):
+    rebuild = """
+import pathlib, shutil, sys
+from bin import _bootstrap
+shutil.rmtree(sys.argv[1])
+_bootstrap._make_venv(pathlib.Path(sys.argv[1]))
+"""
+    subprocess.run([venv / "bin" / "python", "-c", rebuild, venv], cwd=ROOT, check=True)
+    assert (venv / "bin" / "python").exists()
 
 
 def test_every_environment_is_in_exactly_one_install_group():
