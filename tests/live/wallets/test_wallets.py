@@ -15,7 +15,7 @@ from signers.errors import NodeError
 from signers.wallets.device import DeviceParams
 from tests.live.wallets.wallet_stack import Phone, WalletStack, assert_signs
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.timeout(600)]
 
 
 def test_a_personal_message_signature_recovers_to_the_address_of_the_wallet(coordinator: WalletStack) -> None:
@@ -34,7 +34,6 @@ def test_a_personal_message_signature_recovers_to_the_address_of_the_wallet(coor
         phone.refresh(wallet_id)
 
 
-@pytest.mark.story
 def test_a_backup_restores_a_wallet_on_a_new_device_from_the_command_line(coordinator: WalletStack) -> None:
     """The user's own backup, kept as ciphertext by the service, brings the wallet to a new device."""
     user = coordinator.user("lost")
@@ -82,7 +81,6 @@ def test_a_wallet_signs_before_and_after_its_refreshed_shares_are_activated(coor
     assert count_share_sets(phone, wallet_id) == 1
 
 
-@pytest.mark.story
 def test_a_taproot_signature_verifies_against_the_address_of_the_wallet(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     outcome = phone.sign(phone.create("BTC"), "ab" * 32, isFormatted=True)
@@ -92,7 +90,6 @@ def test_a_taproot_signature_verifies_against_the_address_of_the_wallet(coordina
     assert PublicKeyXOnly(bytes(program)).verify(outcome.signature.signature, b"\xab" * 32)
 
 
-@pytest.mark.story
 @pytest.mark.parametrize(
     ("shares", "options"),
     [
@@ -111,7 +108,6 @@ def test_a_wallet_with_several_shares_per_party_signs_before_and_after_a_refresh
     assert_signs(phone, wallet_id)
 
 
-@pytest.mark.story
 def test_resharing_to_larger_and_smaller_schemes_keeps_the_wallet_address(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     wallet_id = phone.create("SVM")
@@ -129,7 +125,6 @@ def test_resharing_to_larger_and_smaller_schemes_keeps_the_wallet_address(coordi
     assert phone.sign(wallet_id).address == before
 
 
-@pytest.mark.story
 def test_an_imported_key_signs_and_is_exported_unchanged(coordinator: WalletStack) -> None:
     phone = Phone(coordinator)
     secret = SigningKey.generate()

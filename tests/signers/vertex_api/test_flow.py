@@ -20,9 +20,9 @@ from tests.signers.vertex_api.nodes import (
 )
 from wire.codec.signed_record import verify_signature
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.story]
 PATH = [44, 60, 7]
-SCHEMES = ["ecdsa", *(pytest.param(name, marks=pytest.mark.story) for name in ("ed25519", "bip340"))]
+SCHEMES = ["ecdsa", "ed25519", "bip340"]
 
 
 @pytest.fixture(scope="module")
@@ -125,7 +125,6 @@ def test_a_batch_returns_a_signature_or_an_error_for_each_request(nodes: list[Ap
     assert answers[0][4] == {"Error": {"err_msg": "msg: is missing", "err_type": "bad_request_params"}}
 
 
-@pytest.mark.story
 def test_a_reshare_to_three_of_five_keeps_the_key_and_needs_three_signers(nodes: list[ApiNode]) -> None:
     """Two nodes have two users each, so five parties are on three nodes."""
     parties, keccak256 = key_gen([node.user for node in nodes], "ecdsa"), {"hash_algo": "keccak256"}
@@ -148,7 +147,6 @@ def test_a_reshare_to_three_of_five_keeps_the_key_and_needs_three_signers(nodes:
 
 
 @pytest.mark.parametrize("scheme", ["ecdsa", "bip340"])
-@pytest.mark.story
 def test_an_imported_key_is_exported_only_to_the_named_recipient(nodes: list[ApiNode], scheme: str) -> None:
     """Entry with one importer and two recipients; exit to one addressee, and nothing to the other."""
     secret = PrivateKey()
@@ -210,7 +208,6 @@ def test_an_exported_key_share_can_be_restored_and_signs_again(nodes: list[ApiNo
     assert verifies(parties[1], bytes(32), sign([parties[0].with_key(restored), parties[1]], bytes(32)))
 
 
-@pytest.mark.story
 def test_an_asynchronous_request_returns_an_operation_that_its_caller_can_poll(nodes: list[ApiNode]) -> None:
     parties = key_gen([node.user for node in nodes[:2]], "ed25519")
     place = room(parties[0], 2)
@@ -224,7 +221,6 @@ def test_an_asynchronous_request_returns_an_operation_that_its_caller_can_poll(n
         parties[1].client.get(path)
 
 
-@pytest.mark.story
 def test_a_kill_during_a_refresh_keeps_the_old_key_and_gives_all_or_none_the_new_key(
     nodes: list[ApiNode],
 ) -> None:
