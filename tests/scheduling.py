@@ -24,6 +24,18 @@ _LONG = (
     "tests/tss/test_query_cost.py",
     "tests/quorate/dashboard/test_query_cost.py",
 )
+# These tests mostly wait. They come next, while the live tests and mypy can still use the idle processor.
+_WAITING = (
+    "tests/foundation/",
+    "tests/signers/rooms/",
+    "tests/signers/vertex_api/",
+    "tests/signers/desktop/",
+    "tests/signers/test_service_signer.py",
+    "tests/tss/nodes/test_node_api.py",
+    "tests/tss/requests/test_dropped_connections.py",
+    "tests/quorate/webhooks/test_hostile_receivers.py",
+)
+_FIRST = (*_LONG, *_WAITING)
 
 
 def work_unit_of(test: str) -> str:
@@ -36,8 +48,8 @@ def work_unit_of(test: str) -> str:
 
 
 def sort_key(test: str) -> int:
-    """Return the test's position in the run order. Long tests come first."""
-    return next((number for number, path in enumerate(_LONG) if test.startswith(path)), len(_LONG))
+    """Return the test's position in the run order. Long tests come first, and then those that wait."""
+    return next((number for number, path in enumerate(_FIRST) if test.startswith(path)), len(_FIRST))
 
 
 class Scheduling(LoadScopeScheduling):
