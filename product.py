@@ -9,7 +9,7 @@ import sys
 import sysconfig
 from pathlib import Path
 
-VERSION = "0.4.0"
+VERSION = "0.5.0"
 
 ROOT = Path(__file__).resolve().parent
 # The name of the installed package: "quorate" or "quorate_signer". It is "" in a checkout.

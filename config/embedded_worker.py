@@ -11,8 +11,8 @@ from celery.beat import EmbeddedService
 from celery.worker import WorkController
 from celery.worker import state as worker_state
 
+from config.beat_scheduler import UpgradeAwareScheduler
 from config.celery import app
-from foundation.runtime.celery_heartbeats import HeartbeatScheduler
 
 _STOP_TIMEOUT_S = 10.0
 
@@ -32,7 +32,7 @@ class EmbeddedWorker:
             without_gossip=True,
         )
         self._thread = threading.Thread(target=self._worker.start, name="embedded-worker", daemon=True)
-        self._beat: Any = EmbeddedService(app, thread=True, scheduler_cls=HeartbeatScheduler)
+        self._beat: Any = EmbeddedService(app, thread=True, scheduler_cls=UpgradeAwareScheduler)
 
     def start(self) -> None:
         """Release stale leases, start both threads and enqueue the first sweep."""

@@ -200,4 +200,10 @@ def template(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def during_upgrade(db: None) -> None:
     """Leave the database as `migrate` does while processes of the previous release may still run."""
-    apps.get_model("vaults", "Upgrade").objects.create(version=VERSION)
+    apps.get_model("vaults", "ReleaseUpgrade").objects.create(version=VERSION)
+
+
+@pytest.fixture
+def beside_0_3_0(during_upgrade: None) -> None:
+    """Leave the database as `migrate` does while processes of 0.3.0 may still run."""
+    apps.get_model("vaults", "Upgrade").objects.create(version="0.4.0")

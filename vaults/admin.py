@@ -27,6 +27,7 @@ from vaults.models import (
     Organisation,
     PolicyAttachment,
     Project,
+    ReleaseUpgrade,
     RootKey,
     RowCount,
     SignedRequest,
@@ -180,6 +181,6 @@ class RowCountAdmin(ReadOnlyAdmin):
     list_display = ("scope", "count")
 
 
-@admin.register(Upgrade)
+@admin.register(Upgrade, ReleaseUpgrade)
 class UpgradeAdmin(ReadOnlyAdmin):
     list_display = ("version", "finished_at")

@@ -8,6 +8,7 @@ from django.utils import timezone
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from foundation.app_settings import app_settings
+from product import VERSION
 from vaults import upgrades
 from vaults.models import Node
 
@@ -30,5 +31,5 @@ def collect() -> Iterator[Metric]:
     yield GaugeMetricFamily(
         "quorate_upgrade_unfinished",
         "1 from the migration until `quorate manage upgrade finish`, otherwise 0.",
-        not upgrades.is_finished(),
+        not upgrades.is_finished(VERSION),
     )

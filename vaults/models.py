@@ -388,7 +388,20 @@ class RowCount(models.Model):
 
 
 class Upgrade(models.Model):
-    """The coordinator's upgrade to a release. Only migrations and `vaults.upgrades` change these rows."""
+    """The coordinator's upgrade to 0.4.0. Only migrations and `vaults.upgrades` change this row.
+
+    Processes of 0.4.0 take any unfinished row for their own, so later releases use `ReleaseUpgrade`.
+    """
+
+    version = models.CharField(primary_key=True, max_length=32)
+    finished_at = models.DateTimeField(null=True, blank=True)
+
+    def __str__(self) -> str:
+        return self.version
+
+
+class ReleaseUpgrade(models.Model):
+    """An upgrade to 0.5.0 or later. Only migrations and `vaults.upgrades` change these rows."""
 
     version = models.CharField(primary_key=True, max_length=32)
     finished_at = models.DateTimeField(null=True, blank=True)

@@ -2,6 +2,8 @@
 
 A migration begins the upgrade, and the operator finishes it. In between, the coordinator writes nothing that
 the previous release would misread, so that release can keep running, or can be started again.
+
+Each gate names the release that introduced its feature, so a later upgrade does not turn that feature off.
 """
 
 from collections import Counter
@@ -12,7 +14,8 @@ from django.utils import timezone
 from product import VERSION
 from vaults.actors import Actor
 from vaults.errors import wrong_state
-from vaults.models import Upgrade
+from vaults.models import ReleaseUpgrade, Upgrade
+from wire.software_version import parse_version
 
 # This is the oldest release that runs on the current schema, and its newest migration in each app. All later
 # migrations only add.
@@ -29,6 +32,13 @@ _ITS_MIGRATIONS = {
     "waas": 4,
     "webhooks": 3,
 }
+# These are the releases after `ROLLING_SINCE`, and the tables in which their migrations begin the upgrade.
+_TABLES: dict[str, type[Upgrade | ReleaseUpgrade]] = {"0.4.0": Upgrade, "0.5.0": ReleaseUpgrade}
+# A rollback to one of these releases reverses no migration. The last one is the previous release.
+ROLLBACK_TARGETS = (ROLLING_SINCE, *_TABLES)[:-1]
+# This is the release that introduced each periodic task, if that is newer than `ROLLING_SINCE`. Older workers
+# log an error for an unknown task, so beat sends it only after that upgrade (`config.beat_scheduler`).
+TASK_VERSIONS: dict[str, str] = {}
 REMINDER = (
     f"The upgrade to {VERSION} is not finished, so some features and security fixes are off. When all"
     " processes run the new version, run `quorate manage upgrade finish`."
@@ -43,14 +53,23 @@ _OTHER_SESSIONS = """
 """
 
 
-def is_finished() -> bool:
-    """Return whether this release's new formats may be written. The answer must not be cached."""
-    return not Upgrade.objects.filter(finished_at=None).exists()
+def is_finished(version: str) -> bool:
+    """Return whether the formats that release `version` introduced may be written.
+
+    This is so when the upgrades to that release and to all earlier releases are finished. The answer must not
+    be cached.
+    """
+    unfinished = [
+        table.objects.filter(version=each, finished_at=None).values("version")
+        for each, table in _TABLES.items()
+        if parse_version(each) <= parse_version(version)
+    ]
+    return not (unfinished and unfinished[0].union(*unfinished[1:]).exists())
 
 
-def require_finished(feature: str) -> None:
-    """Raise ServiceError 2029 during an upgrade. `feature` is the subject of the message."""
-    if not is_finished():
+def require_finished(version: str, feature: str) -> None:
+    """Raise ServiceError 2029 unless `is_finished(version)`. `feature` is the subject of the message."""
+    if not is_finished(version):
         raise wrong_state(
             f"{feature} is not possible until the coordinator's upgrade to {VERSION} is finished. Ask the"
             " operator to run `quorate manage upgrade finish`."
@@ -58,18 +77,21 @@ def require_finished(feature: str) -> None:
 
 
 def finish(actor: Actor) -> None:
-    """Allow the new formats. The caller has checked that no older process runs."""
+    """Allow all formats up to this release. The caller has checked that no older process runs."""
     with transaction.atomic():
-        if Upgrade.objects.filter(finished_at=None).update(finished_at=timezone.now()):
-            actor.record_audit_event("upgrade.finished", f"upgrade:{VERSION}", {"version": VERSION})
+        for version, table in _TABLES.items():
+            if table.objects.filter(version=version, finished_at=None).update(finished_at=timezone.now()):
+                actor.record_audit_event("upgrade.finished", f"upgrade:{version}", {"version": version})
 
 
-def reopen(actor: Actor) -> None:
-    """Stop writing the new formats, before a rollback. What has been written stays as it is."""
+def reopen(actor: Actor, target: str) -> None:
+    """Stop writing what release `target` would misread, before a rollback. What has been written stays."""
     with transaction.atomic():
-        if is_finished():
-            Upgrade.objects.update_or_create(version=VERSION, defaults={"finished_at": None})
-            actor.record_audit_event("upgrade.reopened", f"upgrade:{VERSION}", {"version": VERSION})
+        for version, table in _TABLES.items():
+            is_open = table.objects.filter(version=version, finished_at=None).exists()
+            if parse_version(version) > parse_version(target) and not is_open:
+                table.objects.update_or_create(version=version, defaults={"finished_at": None})
+                actor.record_audit_event("upgrade.reopened", f"upgrade:{version}", {"version": version})
 
 
 def needs_downtime(app: str, migration: str) -> bool:

@@ -138,7 +138,7 @@ CELERY_TASK_DEFAULT_QUEUE = "coordinator"
 # These modules write the workers' heartbeats and keep a worker alive when it loses the broker.
 CELERY_IMPORTS = ("foundation.runtime.celery_heartbeats", "foundation.runtime.celery_broker_loss")
 # This scheduler writes beat's heartbeat. It needs no state file, because the schedule is defined below.
-CELERY_BEAT_SCHEDULER = "foundation.runtime.celery_heartbeats:HeartbeatScheduler"
+CELERY_BEAT_SCHEDULER = "config.beat_scheduler:UpgradeAwareScheduler"
 # Tasks are short and mostly wait for the database. Threads share one connection pool, whereas each forked
 # child would open its own connections.
 CELERY_WORKER_POOL = "threads"

@@ -8,6 +8,7 @@ from celery import shared_task
 from foundation.app_settings import app_settings
 from foundation.runtime import task_queue
 from foundation.runtime.keyed_pool import KeyedPool
+from product import VERSION
 from quorate.dashboard import retention
 from quorate.dashboard.emails import approver_emails, invitation_emails
 from quorate.dashboard.onboarding import key_plans
@@ -69,6 +70,6 @@ def sweep() -> None:
 def prune() -> None:
     """Delete expired login sessions and the records of old e-mails, and warn of an unfinished upgrade."""
     # An upgrade script for an older release lacks the last step, and its alert rules do not notice that.
-    if not upgrades.is_finished():
+    if not upgrades.is_finished(VERSION):
         logger.warning(upgrades.REMINDER)
     retention.prune()

@@ -15,7 +15,7 @@ def sweep(**_: Any) -> None:
     """Follow every chain that is due, on that chain's own thread."""
     if followed_chains():
         worker.create_cursors()
-        # The previous release's event stream would skip these events. The scan catches up afterwards.
-        if upgrades.is_finished():
+        # The event stream of 0.3.0 would skip these events. The scan catches up afterwards.
+        if upgrades.is_finished("0.4.0"):
             for chain_id in worker.due_cursors().values_list("chain_id", flat=True):
                 worker.pool.dispatch(chain_id)

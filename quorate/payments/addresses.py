@@ -74,7 +74,7 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
     counter = _lock_counter(vault)
     address = select_allocated(vault).filter(external_id=external_id).first()
     if address is None:
-        upgrades.require_finished("Allocating an address")
+        upgrades.require_finished("0.4.0", "Allocating an address")
         if problem := read_state(vault).problem:
             raise wrong_state(
                 f"{problem} An administrator must state the first free index on the vault's Receive tab."

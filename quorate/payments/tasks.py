@@ -7,8 +7,8 @@ from quorate.payments import balance_cache
 from quorate.payments.tracking import worker
 from quorate.payments.wakeups import TRACK
 
-# Higher apps follow their chains on this signal. A task of their own would be unknown to the workers of the
-# previous release during a rolling upgrade.
+# The deposit scan runs on this signal, because a beat of 0.4.0 sends no other task for it during a rolling
+# upgrade. New periodic work gets its own task (`TASK_VERSIONS` in `vaults.upgrades`).
 chains_swept = Signal()
 
 

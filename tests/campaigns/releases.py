@@ -31,6 +31,7 @@ RELEASES = {
     "0.1.0": "550e1f50cdf70cc328e62b196d4637c722492107",
     "0.2.0": "87d306ed09f83557e9ba0822d6230bc412af4368",
     "0.3.0": "c792520817268c21a31318631e3596869389ed81",
+    "0.4.0": "bcf08418d1fe721d0359e31d255cfa20d1a7f3d1",
 }
 SCHEMES = ("ecdsa", "bip340", "ed25519")
 ENDED = ("Succeeded", "Failed", "Rejected", "Expired", "Cancelled", "Unsatisfiable")
@@ -206,15 +207,19 @@ class Installation:
         for name in ("site", "worker", "beat"):
             self._end(name)
         self.run_on_coordinator(program, "manage.py", "migrate", "--no-input")
-        environment = self.environment | settings
-        web = ("uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(self.port))
-        self.processes.start("site", program.argv("-m", *web, "--no-access-log"), environment)
-        if not self._embedded:
-            celery = ("-m", "celery", "-A", "config")
-            queue = ("--concurrency", "2", "--queues", "coordinator")
-            self.processes.start("worker", program.argv(*celery, "worker", *queue), environment)
-            self.processes.start("beat", program.argv(*celery, "beat"), environment)
+        for name in ("site",) if self._embedded else ("site", "worker", "beat"):
+            self.restart(name, program, **settings)
         self.api = self.client(client or program)
+
+    def restart(self, name: str, program: Program, **settings: str) -> None:
+        """Restart one of the coordinator's processes as `program`."""
+        self._end(name)
+        command = {
+            "site": f"uvicorn config.asgi:application --host 127.0.0.1 --port {self.port} --no-access-log",
+            "worker": "celery -A config worker --concurrency 2 --queues coordinator",
+            "beat": "celery -A config beat",
+        }[name]
+        self.processes.start(name, program.argv("-m", *command.split()), self.environment | settings)
 
     def client(self, program: Program) -> Any:
         """Return the API client of `program`, as soon as the coordinator responds."""

@@ -218,7 +218,8 @@ class Upgrade:
     def roll_back_the_coordinator(self) -> None:
         """all nodes released again, the database rolled back: every request is shown, all of it works"""
         at = self._at
-        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen")
+        target = max(self._before.version, "0.3.0", key=parse_version)
+        at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen", "--back-to", target)
         at.start_nodes(self._before, "bob", "carol")
         at.take_migrations_back(self._before, TODAY)
         at.start_coordinator(self._before)

@@ -67,7 +67,7 @@ def test_an_empty_policy_change_names_and_lifts_the_known_freezes(
     assert intent(coordinator.ask("Refresh", Group.objects.get())).min_software == "0.4.0"
 
 
-def test_during_an_upgrade_a_policy_change_lifts_freezes_without_listing_them(coordinator, during_upgrade):
+def test_during_an_upgrade_a_policy_change_lifts_freezes_without_listing_them(coordinator, beside_0_3_0):
     freeze(coordinator, "Alice")
     request = coordinator.ask("PolicyChange", policy={})
     assert (intent(request).names_freezes, intent(request).lifts) == (False, ())

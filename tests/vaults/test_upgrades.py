@@ -16,10 +16,11 @@ from product import VERSION
 from quorate.accounts.services import recovery
 from quorate.dashboard import tasks
 from quorate.setup.initial_accounts import invite_holders
-from tests.campaigns.releases import TODAY
+from tests.campaigns.releases import RELEASES, TODAY
 from tests.vaults.additive_migrations import find_breaking
 from vaults import metrics, services, upgrades
 from vaults.actors import Actor
+from vaults.models import ReleaseUpgrade, Upgrade
 
 
 def manage(*arguments):
@@ -63,6 +64,37 @@ def test_upgrade_finish_and_reopen_are_idempotent(during_upgrade):
     assert sorted(acts) == ["upgrade.finished", "upgrade.reopened"]
 
 
+def open_gates():
+    return [version for version in ("0.3.0", "0.4.0", "0.5.0") if upgrades.is_finished(version)]
+
+
+def test_each_gate_waits_for_its_own_upgrade_and_for_earlier_ones(beside_0_3_0):
+    assert open_gates() == ["0.3.0"]
+    manage("upgrade", "finish", "--ignore-sessions")
+    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0"]
+    manage("upgrade", "reopen")
+    assert open_gates() == ["0.3.0", "0.4.0"]
+    # This is the query of release 0.4.0.
+    assert not Upgrade.objects.filter(finished_at=None).exists()
+    manage("upgrade", "reopen", "--back-to", "0.3.0")
+    assert open_gates() == ["0.3.0"]
+    ReleaseUpgrade.objects.all().delete()
+    assert open_gates() == ["0.3.0"]
+
+
+@pytest.mark.parametrize("table", [Upgrade, ReleaseUpgrade])
+def test_the_upgrade_to_a_later_release_is_neither_read_nor_finished(during_upgrade, table):
+    table.objects.create(version="0.10.0")
+    assert f"{VERSION} is finished" in manage("upgrade", "finish", "--ignore-sessions")
+    assert table.objects.get(version="0.10.0").finished_at is None
+
+
+def test_every_release_since_rolling_upgrades_began_has_a_gate():
+    assert ("0.1.0", "0.2.0", *upgrades.ROLLBACK_TARGETS) == tuple(
+        each for each in RELEASES if each != VERSION
+    )
+
+
 def test_a_quiet_migration_and_the_workers_name_the_missing_last_step(during_upgrade, caplog, monkeypatch):
     # Django's own command would lock the settings of the database role, which parallel tests share.
     monkeypatch.setattr("django.core.management.commands.migrate.Command.handle", lambda *_, **__: None)
@@ -74,7 +106,7 @@ def test_a_quiet_migration_and_the_workers_name_the_missing_last_step(during_upg
     assert manage("migrate", "--verbosity", "0") == ""
 
 
-def test_the_setup_prints_a_holders_invitation_during_an_upgrade(during_upgrade):
+def test_the_setup_prints_a_holders_invitation_during_an_upgrade(beside_0_3_0):
     organisation, lines = services.create_organisation(actor=Actor.system("test"), name="Example"), []
     invite_holders(organisation, ["ben"], "https://example.com", lines.append)
     (code,) = re.findall(r"/account/recover#([\w-]+)$", "\n".join(lines), re.MULTILINE)

@@ -143,7 +143,7 @@ def find_decoding_feature(
     for feature, newer, older in ((_NEWEST_DECODING, current, previous), (_DECODING, previous, legacy)):
         upgraded = all(version >= parse_version(FEATURE_VERSIONS[feature]) for version in versions)
         # A coordinator of 0.3.0 counts like the nodes of 0.3.0.
-        if newer > older or (newer < older and upgraded and (feature == _DECODING or upgrades.is_finished())):
+        if newer > older or (newer < older and upgraded and upgrades.is_finished(FEATURE_VERSIONS[feature])):
             return feature
     return ""
 
@@ -175,7 +175,7 @@ def supports_erase(node: Node) -> bool:
 def all_can_read_named_freezes(vault: Vault) -> bool:
     """Return whether all coordinators and the nodes of all groups in use can read named freezes."""
     versions = _select_holders_in_use(vault).values_list("node__software", flat=True)
-    return upgrades.is_finished() and all(
+    return upgrades.is_finished(NAMED_FREEZES_SINCE) and all(
         parse_version(version) >= parse_version(NAMED_FREEZES_SINCE) for version in versions
     )
 

@@ -240,8 +240,7 @@ def _build_request(
     ):
         feature = max(feature, NAMED_FREEZES, key=lambda each: parse_version(FEATURE_VERSIONS[each]))
     protocol, min_software = request_voters.choose_protocol(protocols, feature)
-    if parse_version(FEATURE_VERSIONS[feature]) > parse_version(upgrades.ROLLING_SINCE):
-        upgrades.require_finished("This request")
+    upgrades.require_finished(FEATURE_VERSIONS[feature], "This request")
     # A holder's clock may be ahead, and no request can name a freeze before its time.
     lifts = tuple(freeze for freeze in draft.lifts or () if freeze.time <= intent.not_before)
     intent = replace(intent, protocol=protocol, min_software=min_software, lifts=lifts)

@@ -57,7 +57,7 @@ def invite(*, actor: Actor, member: Member, by_email: bool, may_add_node: bool) 
         Invitation.objects.filter(member=member).delete()
         row, code = recovery.issue_code(user, LIFETIME)
         # A web process of 0.3.0 refuses a link with two codes.
-        if may_add_node and lacks_first_node(member) and upgrades.is_finished():
+        if may_add_node and lacks_first_node(member) and upgrades.is_finished("0.4.0"):
             code += f"&{_NODE_FIELD}{replace_enrolment_code(actor, member)}"
         invitation = Invitation.objects.create(
             member=member,

@@ -36,7 +36,7 @@ def list_due() -> set[tuple[str, UUID]]:
     """
     concerned = set(_list_concerned())
     # A worker of 0.3.0 would take this kind of e-mail for a call to vote.
-    if not concerned or not upgrades.is_finished():
+    if not concerned or not upgrades.is_finished("0.4.0"):
         return set()
     emails = Letter.objects.filter(kind=LetterKind.OFFLINE)
     told = emails.filter(request__in={request for request, _ in concerned}).values_list("request", "member")

@@ -33,7 +33,7 @@ def plan_key(
     *, requester: Member, vault: Vault, holders: Sequence[Member], threshold: int, network: str | None
 ) -> KeyPlan:
     """Create or replace the vault's plan. The `network` None keeps the earlier one. Raises ServiceError."""
-    upgrades.require_finished("Setting up a vault with this form")
+    upgrades.require_finished("0.4.0", "Setting up a vault with this form")
     check_threshold(len(holders), threshold)
     with transaction.atomic():
         vaults.lock_vault(vault)

@@ -65,7 +65,8 @@ def amount_before_finality(verdict: Verdict) -> int | None:
 
     A worker of 0.3.0 does not clear it after a reorg, so it would count as evidence about another block.
     """
-    return verdict.amount_received if verdict.amount_received is None or upgrades.is_finished() else None
+    amount = verdict.amount_received
+    return amount if amount is None or upgrades.is_finished("0.4.0") else None
 
 
 def report_outcome(attempt: Attempt, outcome: str, block: int | None) -> None:

@@ -114,11 +114,11 @@ def test_a_rescan_needs_a_followed_chain_and_a_bounded_range(pipeline, vault, mo
     assert rescan(to_block=6).error == (400, 2029, "chain_id")
 
 
-def test_no_chain_is_scanned_and_no_address_allocated_during_a_rolling_upgrade(pipeline, monkeypatch):
+def test_no_chain_is_scanned_and_no_address_allocated_during_an_upgrade_from_0_3_0(pipeline, monkeypatch):
     dispatched = []
     monkeypatch.setattr(worker.pool, "dispatch", dispatched.append)
     monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_DEPOSITS", (5,))
-    upgrades.reopen(SYSTEM)
+    upgrades.reopen(SYSTEM, "0.3.0")
     tasks.sweep()
     assert (dispatched, ChainCursor.objects.count()) == ([], 1)
     assert (
@@ -128,6 +128,14 @@ def test_no_chain_is_scanned_and_no_address_allocated_during_a_rolling_upgrade(p
     upgrades.finish(SYSTEM)
     tasks.sweep()
     assert dispatched == [1]
+
+
+def test_deposits_keep_running_during_a_later_upgrade(pipeline, during_upgrade, monkeypatch):
+    dispatched = []
+    monkeypatch.setattr(worker.pool, "dispatch", dispatched.append)
+    tasks.sweep()
+    assert sorted(dispatched) == [1, 5]
+    assert "address" in pipeline.api.post(f"{pipeline.path}/addresses", {"external_id": "a"}).json
 
 
 def test_of_two_vaults_with_one_key_only_one_allocates(vault):

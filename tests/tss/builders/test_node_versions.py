@@ -225,7 +225,7 @@ def test_r35_nodes_that_miss_trons_fee_for_several_signatures_are_left_out(
     assert (intent(request).min_software, request.approvals_needed) == ("0.4.0", 3)
 
 
-def test_no_request_is_created_whose_approvals_an_older_coordinator_would_miscount(keyed, during_upgrade):
+def test_no_request_is_created_whose_approvals_an_older_coordinator_would_miscount(keyed, beside_0_3_0):
     set_versions(keyed, "0.4.0", "0.4.0", "0.4.0")
     overwrite_policy(keyed, spending=TIER)
     on_linea = sign_params(batch=call_builders.batch_of(transaction(PAYEE, value=10**18, chain=59144)))
@@ -235,7 +235,7 @@ def test_no_request_is_created_whose_approvals_an_older_coordinator_would_miscou
     assert "upgrade finish" in request_error(keyed, **on_tron).message
 
 
-def test_the_created_event_counts_the_votes_of_the_stored_intent(keyed, during_upgrade, settings):
+def test_the_created_event_counts_the_votes_of_the_stored_intent(keyed, beside_0_3_0, settings):
     """`MIN_SOFTWARE` raises the intent's `min_software`, on which the number of approvals depends."""
     settings.QUORATE = settings.QUORATE | {"MIN_SOFTWARE": "0.4.0"}
     set_versions(keyed, "0.4.0", "0.4.0", "0.4.0")

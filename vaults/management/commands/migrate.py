@@ -10,6 +10,7 @@ from django.db import OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.recorder import MigrationRecorder
 
+from product import VERSION
 from vaults import upgrades
 
 # Requests queue behind a migration that waits for a lock. The limit is well below Postgres's deadlock_timeout
@@ -44,7 +45,7 @@ class Command(migrate.Command):
         else:
             self._migrate_between_requests(*args, **options)
         # `quorate setup` and upgrade scripts migrate with verbosity 0, and their operator must know too.
-        if not only_reads and not list_unapplied() and not upgrades.is_finished():
+        if not only_reads and not list_unapplied() and not upgrades.is_finished(VERSION):
             self.stdout.write(upgrades.REMINDER)
 
     def _migrate_between_requests(self, *args: Any, **options: Any) -> None:

@@ -22,20 +22,26 @@ class Command(BaseCommand):
             action="store_true",
             help="finish although some database sessions may belong to another release",
         )
-        subcommands.add_parser("reopen", help="stop writing the new formats, to prepare a rollback")
+        reopen = subcommands.add_parser("reopen", help="stop writing the new formats, to prepare a rollback")
+        reopen.add_argument(
+            "--back-to",
+            choices=upgrades.ROLLBACK_TARGETS,
+            default=upgrades.ROLLBACK_TARGETS[-1],
+            help="the release that must be able to read what is written (default: the previous release)",
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         if list_unapplied():
             raise CommandError(f"The database is not migrated to {VERSION}. Run `quorate manage migrate`.")
         actor, others = Actor.system("upgrade"), upgrades.describe_other_releases()
         if options["act"] == "finish":
-            if others and not options["ignore_sessions"] and not upgrades.is_finished():
+            if others and not options["ignore_sessions"] and not upgrades.is_finished(VERSION):
                 raise CommandError(
                     f"{others} Upgrade or stop these processes, and run this command again. If none of them"
                     " is an older coordinator, add --ignore-sessions."
                 )
             upgrades.finish(actor)
         elif options["act"] == "reopen":
-            upgrades.reopen(actor)
-        state = "finished" if upgrades.is_finished() else "not finished"
+            upgrades.reopen(actor, options["back_to"])
+        state = "finished" if upgrades.is_finished(VERSION) else "not finished"
         self.stdout.write(f"The upgrade to {VERSION} is {state}. {others}".strip())

@@ -76,5 +76,5 @@ def test_a_backlog_of_waiting_requests_does_not_flood_the_mailboxes(keyed, payme
     assert count_after_sweeps() == 3
 
 
-def test_no_offline_email_is_queued_during_an_upgrade(payment, during_upgrade):
+def test_no_offline_email_is_queued_during_an_upgrade(payment, beside_0_3_0):
     assert approver_emails.queue_due_emails() == 0

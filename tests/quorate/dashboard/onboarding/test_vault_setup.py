@@ -127,13 +127,13 @@ def test_wrong_input_creates_nothing(coordinator, ada, changes, message):
     assert database_snapshot() == before
 
 
-def test_during_an_upgrade_the_form_creates_nothing(coordinator, ada, during_upgrade):
+def test_during_an_upgrade_the_form_creates_nothing(coordinator, ada, beside_0_3_0):
     before = database_snapshot()
     assert "upgrade finish" in submit(ada, coordinator).content.decode()
     assert database_snapshot() == before
 
 
-def test_during_an_upgrade_an_invitation_has_only_the_accounts_code(coordinator, during_upgrade):
+def test_during_an_upgrade_an_invitation_has_only_the_accounts_code(coordinator, beside_0_3_0):
     member = create_member(coordinator, "ben", "approver")
     _, fragment = invitations.invite(actor=SYSTEM, member=member, by_email=False, may_add_node=True)
     assert "&" not in fragment
