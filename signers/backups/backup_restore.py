@@ -5,7 +5,7 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 from dataclasses import replace
-from itertools import chain, groupby, islice
+from itertools import groupby, islice
 from operator import itemgetter
 from pathlib import Path
 
@@ -13,7 +13,7 @@ from nacl.utils import random
 
 from mpc.certificate import Certificate
 from signers.backups import file_format, tables
-from signers.backups.contents import BackupContents, BackupPart, SavedShare, split_into_parts
+from signers.backups.contents import BackupContents, BackupPart, SavedShare
 from signers.backups.file_format import BackupFile, BackupLabel, BackupSet
 from signers.backups.snapshot import take_snapshot
 from signers.checks.local_policy import POLICY_FILE
@@ -45,9 +45,7 @@ def create_backup(node: SignerNode, path: Path, secret: UnlockSecret) -> BackupF
     """
     with take_snapshot(node) as snapshot:
         state = snapshot.node_state
-        parts = split_into_parts(snapshot.shares(), snapshot.certificates, snapshot.rows())
-        first = replace(state, **vars(next(parts)))
-        plain = ((part.sets(), part.encode()) for part in chain([first], parts))
+        plain = ((part.sets(), part.encode()) for part in snapshot.parts())
         data = file_format.encode(state.card.node_id, state.made_at, plain, secret, file_format.SCRYPT_COST)
         file_format.write(path, data, lambda written: verify_backup(written, secret))
         hashes = _vault_certificate_hashes(snapshot.vault_shares)

@@ -1,15 +1,16 @@
-"""Unattended backup rotation: write a new backup when the shares change, and delete superseded ones."""
+"""Unattended backup rotation: write a new backup when the node changes, and delete superseded ones."""
 
 import json
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from pathlib import Path
 
 from signers.backups import backup_restore, file_format, tables
-from signers.backups.file_format import BackupFile, BackupSet
+from signers.backups.contents import BackupPart
+from signers.backups.file_format import BackupFile
 from signers.backups.snapshot import take_snapshot
 from signers.errors import NodeError
 from signers.store.engine.encryption import UnlockSecret
@@ -36,7 +37,7 @@ class RotationResult:
 
 
 def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: int) -> RotationResult:
-    """Ensure that the newest backup in `folder` has every current share and opens with `secret`.
+    """Ensure that the newest backup in `folder` is up to date and opens with `secret`.
 
     An older backup is deleted `days` days after its successor was written. The delay is needed because t
     holders' backups recover a key only if they are from the same epoch, and other holders may back up later.
@@ -96,34 +97,23 @@ def _list_backups(
 
 
 def _is_up_to_date(node: SignerNode, backup: BackupFile, secret: UnlockSecret) -> bool:
-    """Return whether `backup` would restore the node with all its current shares and restrictions."""
-    is_old = clock() - backup.label.made_at >= _DAY_MS
-    names = (*tables.RESTRICTIONS, *(tables.ACTIVITY if is_old else ()))
+    """Return whether a new backup would have the same contents, apart from the last day's payments."""
+    ignored = tables.ACTIVITY if clock() - backup.label.made_at < _DAY_MS else ()
     with take_snapshot(node) as snapshot:
-        shares = _hash_sets(share.summary() for share in snapshot.shares())
-        restrictions = _hash_tables(names, snapshot.rows())
-    try:
-        return shares == _hash_sets(backup.sets()) and restrictions == _hash_tables(
-            names,
-            (
-                (table, row)
-                for part in backup_restore.open_backup(backup, secret).parts()
-                for table, rows in part.tables.items()
-                for row in rows
-            ),
-        )
-    except NodeError:
-        return False
+        try:
+            saved = _list_items(backup_restore.open_backup(backup, secret).parts(), ignored)
+            return all(old == new for old, new in zip_longest(saved, _list_items(snapshot.parts(), ignored)))
+        except NodeError:
+            return False
 
 
-def _hash_sets(sets: Iterable[BackupSet]) -> int:
-    return _hash_unordered(each.to_json() for each in sets)
-
-
-def _hash_tables(names: Collection[str], rows: Iterable[tables.TableRow]) -> int:
-    return _hash_unordered(row for row in rows if row[0] in names)
-
-
-def _hash_unordered(items: Iterable[object]) -> int:
-    """Return a checksum of JSON values that does not depend on their order, without keeping them."""
-    return sum(int.from_bytes(sha256(json.dumps(item).encode()).digest()) for item in items)
+def _list_items(parts: Iterable[BackupPart], ignored: Collection[str]) -> Iterator[tuple[str, bytes]]:
+    """Yield the name and a hash of each value in a backup, except its time and the `ignored` tables."""
+    for part in parts:
+        fields = json.loads(part.encode())
+        fields.pop("made_at", None)
+        rows = [entry for entry in fields.pop("tables").items() if entry[0] not in ignored]
+        # Lists are flattened, because the ignored rows move the boundaries between the parts.
+        for name, value in (*fields.items(), *rows):
+            for item in value if isinstance(value, list) else [value]:
+                yield name, sha256(json.dumps(item).encode()).digest()

@@ -10,12 +10,12 @@ import json
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from dataclasses import fields
+from dataclasses import fields, replace
 from pathlib import Path
 
 from mpc.certificate import Certificate
 from signers.backups import tables
-from signers.backups.contents import BackupContents, SavedShare, room_key_name
+from signers.backups.contents import BackupContents, BackupPart, SavedShare, room_key_name, split_into_parts
 from signers.checks.toml_file import MAX_FILE_BYTES
 from signers.errors import NodeError
 from signers.platforms import files
@@ -78,6 +78,12 @@ class StoreSnapshot:
     def rows(self) -> Iterator[tables.TableRow]:
         for table, row in self._scratch.execute("SELECT name, row FROM table_rows ORDER BY rowid"):
             yield table, json.loads(row)
+
+    def parts(self) -> Iterator[BackupPart]:
+        """Yield the parts of a backup of this snapshot."""
+        parts = split_into_parts(self.shares(), self.certificates, self.rows())
+        yield replace(self.node_state, **vars(next(parts)))
+        yield from parts
 
     def _room_shares(self) -> Iterator[SavedShare]:
         sql = "SELECT keys.* FROM key_order CROSS JOIN keys ON keys.rowid = key ORDER BY name, key"

@@ -55,10 +55,9 @@ _CONDITIONS = {
     "passkey_votes": "decision <> 'approve' AND code = ''",
     "request_ids": "final_state NOT IN ('', 'Succeeded')",
 }
-# A change in one of these tables makes the last backup outdated. Signing a payment does not, or a busy node
-# would write a backup every hour; `signers/backups/rotation.py` renews such a backup once a day.
-RESTRICTIONS = ("freezes", "pending_changes", "attachments")
-ACTIVITY = ("payments", "external_id_hashes", "facts")
+# Any change makes the last backup outdated, except in these tables, which change with ordinary payments. A
+# busy node would otherwise write a backup every hour; `signers/backups/rotation.py` renews it once a day.
+ACTIVITY = ("payments", "slots", "compacted_nonces", "external_id_hashes", "request_ids", "passkey_counters")
 _PAGE_ROWS = 1000
 # An attachment can have several megabytes.
 _PAGE_ATTACHMENTS = 2

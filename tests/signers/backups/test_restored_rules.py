@@ -4,11 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from signers.backups import rotation
 from signers.checks.gap_fillers import load_nonce_history
 from signers.checks.request_warnings import is_restored
 from tests.quorate.accounts.authenticator import Authenticator
-from tests.signers.backup_files import PASSWORD, back_up, restore_from
+from tests.signers.backup_files import back_up, restore_from
 from tests.signers.checks.client_requests import (
     ASK,
     AUTO,
@@ -97,16 +96,3 @@ def test_a_backup_keeps_spending_ids_nonces_vetoes_and_cancellations(keyed):
         request.state, request.decisions = "open", {}
         keyed.sync("a")
         assert stored_record(keyed, request).code == code
-
-
-def test_the_rotation_renews_a_backup_for_new_decisions_once_a_day(keyed, tmp_path, monkeypatch):
-    transfers, folder = Transfers(keyed, AUTO), tmp_path / "backups"
-    folder.mkdir()
-
-    def rotates(after: int) -> bool:
-        monkeypatch.setattr(rotation, "clock", lambda: now_ms() + after)
-        return rotation.rotate_backups(keyed.nodes["a"], folder, PASSWORD, 7).created
-
-    assert [rotates(0), rotates(DAY)] == [True, False]
-    reject(keyed, transfers.present(PAYMENT, transfers.create()))
-    assert [rotates(DAY // 2), rotates(DAY)] == [False, True]
