@@ -1,5 +1,8 @@
 """The facts from this node's store that the description of a request needs (`wire/summaries/`)."""
 
+from collections.abc import Collection, Iterator
+
+from mpc.certificate import Certificate
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of
@@ -34,10 +37,11 @@ def parse_documents(
 
 
 def load_context(store: NodeStore, intent: Intent) -> VaultContext:
-    """Return what only the store can tell about a request: a freeze that it lifts, or the old Main quorum."""
+    """Return what only the store can tell about a request: a freeze that it lifts, or other quorums."""
     if intent.type == POLICY_CHANGE:
         freezes = store.freezes.active(intent.vault_id)
-        return VaultContext(lifts_freeze=any(freeze.is_lifted_by(intent) for freeze in freezes))
+        lifts_freeze = any(freeze.is_lifted_by(intent) for freeze in freezes)
+        return VaultContext(lifts_freeze=lifts_freeze, recovery=tuple(_load_recovery(store, intent.vault_id)))
     if intent.type == RECOVERY and intent.retires:
         return VaultContext(old_main=_load_quorum(store, intent.retires[0].group_id))
     if intent.type == ROLE_CHANGE:
@@ -49,9 +53,20 @@ def load_context(store: NodeStore, intent: Intent) -> VaultContext:
 def _load_quorum(store: NodeStore, group_id: str) -> GroupQuorum | None:
     """Return the threshold and size of a group's newest known share set, or None if no set is known."""
     certificate = store.anchors.newest_certificate(group_id)
-    if certificate is None:
-        return None
+    return _count_voters(store, certificate) if certificate else None
+
+
+def _load_recovery(store: NodeStore, vault_id: str) -> Iterator[GroupQuorum]:
+    """Yield the quorum of each Recovery group that is in use, without its replaced nodes."""
+    for group_id in store.anchors.groups(vault_id):
+        newest = store.anchors.newest_certificate(group_id)
+        is_live = not store.anchors.is_out_of_use(vault_id, group_id)
+        if newest and is_live and newest.statement.context.role == "recovery":
+            yield _count_voters(store, newest, store.anchors.revoked(vault_id))
+
+
+def _count_voters(store: NodeStore, certificate: Certificate, revoked: Collection[str] = ()) -> GroupQuorum:
     # Certificates do not say who is a service signer. A holder without a known card counts as a person.
-    cards = [store.cards.newest(node_id) for node_id in holders_of(certificate)]
+    cards = [store.cards.newest(node_id) for node_id in holders_of(certificate) if node_id not in revoked]
     services = sum(card is not None and card.kind == "service" for card in cards)
     return GroupQuorum(certificate.statement.context.threshold, len(cards), services)

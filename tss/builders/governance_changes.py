@@ -10,6 +10,8 @@ from tss.builders.params import RequestParams
 from tss.builders.quorum_safety import check_enough_approvers
 from tss.builders.rosters import get_holder_info
 from tss.builders.source_holders import get_expected_keys, require_active_set, select_all_voters
+from tss.documents import parse_manifest
+from tss.models import ShareSet
 from vaults import policies
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupType
@@ -87,6 +89,7 @@ def build_policy_change(params: RequestParams) -> Draft:
             f"must be at most {active_set.manifest.participants}, the number of holders in the Main group; "
             "with a higher number, requests could never be approved",
         )
+    _check_recovery_stays_possible(params, policy.required_approvals)
     if policy.attachment_hashes != params.vault_policy.attachment_hashes:
         policies.store_new_attachments(params.vault, policy)
     return Draft(
@@ -100,6 +103,19 @@ def build_policy_change(params: RequestParams) -> Draft:
         new_policy_hash=policy.hash(),
         lifts=tuple(freeze.reference() for freeze in active) if by_name else None,
     )
+
+
+def _check_recovery_stays_possible(params: RequestParams, approvals: int) -> None:
+    """Raise ServiceError 2006 if the change raises the required approvals above a Recovery group's size."""
+    groups = Group.objects.filter(vault=params.vault, type=GroupType.RECOVERY, retired_at=None)
+    for text in ShareSet.objects.filter(group__in=groups, active=True).values_list("manifest", flat=True):
+        roster = parse_manifest(text)
+        if params.vault_policy.required_approvals <= roster.participants < approvals:
+            raise invalid(
+                "policy.required_approvals",
+                f"must be at most {roster.participants}, the number of holders in Recovery group"
+                f" {roster.group_id}, or that group could never approve a Recovery; add holders to it first",
+            )
 
 
 def _require_main_group(params: RequestParams) -> Group:

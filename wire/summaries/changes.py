@@ -17,10 +17,13 @@ from wire.intents.intent import (
     SIGN,
     Intent,
 )
+from wire.policy.vault_policy import VaultPolicy
 from wire.summaries.documents import ROLE_NAMES, ChangeRow, GroupQuorum, ParsedDocuments, short_id
 from wire.summaries.policy_changes import policy_changes
 
 JOINS, LEAVES, STAYS = "joins", "leaves", "stays"
+# The default rules of a node delay a Recovery by this time (R17).
+_RECOVERY_DELAY_MS = 24 * 3600 * 1000
 
 
 @dataclass(frozen=True)
@@ -42,6 +45,7 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         rules = list(policy_changes(documents))
         yield from rules
         yield from _list_service_changes(documents, GroupQuorum.of(manifest))
+        yield from _list_recovery_changes(documents)
         # A PolicyChange that changes nothing can only be meant to lift a freeze, even if no freeze is known
         # here.
         if documents.context.lifts_freeze or intent.lifts or not rules:
@@ -94,11 +98,8 @@ def _list_service_changes(documents: ParsedDocuments, old: GroupQuorum | None) -
         old = documents.context.old_main or new._replace(services=0)
     if old is None or not new.services:
         return
-    blocked_before, blocked_after = (
-        max(group.threshold, rules.required_approvals) > group.participants - group.services
-        for group, rules in ((old, policy), (new, documents.new_policy or policy))
-    )
-    if blocked_after and not blocked_before and type != KEY_GEN_FROM_KEY_GROUP:
+    newly_blocked = _find_blocked(new, documents.new_policy or policy) - _find_blocked(old, policy)
+    if newly_blocked and type != KEY_GEN_FROM_KEY_GROUP:
         yield ChangeRow("The group can act without its service signers", "yes", "no", alarm=True)
     # With no approvals counted, the numbers say how many people could use their shares directly.
     tiers = (tier.approvals for tier in policy.spending)
@@ -107,6 +108,29 @@ def _list_service_changes(documents: ParsedDocuments, old: GroupQuorum | None) -
         if after < before and new.services > old.services:
             yield ChangeRow("People needed besides the service signers", str(before), str(after), alarm=True)
             return
+
+
+def _find_blocked(group: GroupQuorum, policy: VaultPolicy) -> set[str]:
+    """Return which of Sign, Reshare and PolicyChange the group's people cannot carry out by themselves."""
+    types, people = (SIGN, RESHARE, POLICY_CHANGE), group.participants - group.services
+    needed = {type: max(group.threshold, policy.approvals_for(type, group.participants)) for type in types}
+    # A type that the policy forbids needs a PolicyChange first.
+    return {type for type in types if needed[type if policy.creators.get(type) else POLICY_CHANGE] > people}
+
+
+def _list_recovery_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
+    """Yield an alarm if a stricter policy prevents a Recovery. Nobody can undo that once Main is lost."""
+    old, new = documents.policy, documents.new_policy or documents.policy
+    what = "A Recovery group can recover the vault"
+    if old.creators.get(RECOVERY) and not new.creators.get(RECOVERY):
+        yield ChangeRow(what, "yes", "no, because nobody may request a Recovery", alarm=True)
+    if documents.context.recovery and new.request_lifetime <= _RECOVERY_DELAY_MS < old.request_lifetime:
+        yield ChangeRow(what, "yes", "not with the usual delay of one day", alarm=True)
+    for group in documents.context.recovery:
+        if old.required_approvals <= group.participants < new.required_approvals:
+            yield ChangeRow(what, "yes", f"no, because it has only {group.participants} holders", alarm=True)
+        elif old.required_approvals <= group.participants - group.services < new.required_approvals:
+            yield ChangeRow(what, "yes", "only with its service signers", alarm=True)
 
 
 def _replaces_main(documents: ParsedDocuments) -> bool:

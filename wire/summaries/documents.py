@@ -48,12 +48,13 @@ class VaultContext:
 
     `old_main` is the quorum of the Main group that a Recovery or RoleChange replaces, or None if it is
     unknown. `lifts_freeze` means that the request lifts a freeze that is in force. `vault_name` is the name
-    that a holder has confirmed on their node.
+    that a holder has confirmed on their node. `recovery` has the voters of each known Recovery group.
     """
 
     old_main: GroupQuorum | None = None
     lifts_freeze: bool = False
     vault_name: str = ""
+    recovery: tuple[GroupQuorum, ...] = ()
 
 
 @dataclass(frozen=True)
