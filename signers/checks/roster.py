@@ -161,12 +161,8 @@ class TrustedPeers:
 
 
 def _is_version_of(card: HolderCard, own: HolderCard) -> bool:
-    """Return whether `card` is this node's current card or an earlier version, as an older share set lists
-    it.
-    """
-    if card.version == own.version:
-        return card == own
-    return card.version < own.version and card.kind == own.kind
+    """Return whether `card` is this node's card, an earlier version, or a later one that a restore lost."""
+    return card == own if card.version == own.version else card.kind == own.kind
 
 
 def check_thresholds(manifest: Manifest) -> None:

@@ -193,17 +193,22 @@ class NodeStore:
     def initialised(self) -> bool:
         return bool(self.database.rows("SELECT id FROM identity"))
 
+    @property
+    def was_restored(self) -> bool:
+        """Return whether the node was ever restored. Resuming its rules only empties the setting."""
+        return bool(self.database.rows("SELECT 1 FROM settings WHERE name = ?", (RESTORED_UNTIL,)))
+
     def card(self) -> HolderCard:
         """Return the node's own holder card, which is public. Raises NodeError not_initialised."""
         return _parse_card(self._identity_row()[1])
 
-    def replace_card(self, card: HolderCard) -> None:
-        """Store the next version of the node's own card. The outbox then sends it to the coordinator.
+    def replace_card(self, card: HolderCard, old_version: int) -> None:
+        """Store a later version of the node's own card. The outbox then sends it to the coordinator.
 
         Raises NodeError card_changed if another process has changed the card first.
         """
         text, before = canonical_bytes(card.to_json()).decode(), self._identity_row()[1]
-        if _parse_card(before).version != card.version - 1 or not (
+        if _parse_card(before).version != old_version or not (
             self.database.execute("UPDATE identity SET card = ? WHERE id = 1 AND card = ?", (text, before))
         ):
             raise NodeError(

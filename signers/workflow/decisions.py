@@ -27,7 +27,7 @@ from signers.store.tables.requests import (
     RequestRecord,
 )
 from signers.store.tables.undelivered import REFUSAL
-from signers.workflow import event_notices, request_status
+from signers.workflow import event_notices, own_card, request_status
 from signers.workflow.ceremony_runner import CeremonyRunner
 from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.introduction_exchange import IntroductionExchange
@@ -245,6 +245,7 @@ class RequestDecisions(NodePart):
         """Check a request and store the verdict. Return the checked request if a rule just approved it."""
         digest = documents.digest
         own_decision = self._store.requests.own_decision(digest, self._identity.node_id)
+        own_card.recover_card(self._store, documents.manifest)
         try:
             self._bind_request_id(documents)
             checked = self._checks.check_request(documents, policy)

@@ -28,7 +28,7 @@ from signers.store.tables.pins import Pin
 from signers.store.tables.requests import RequestRecord
 from signers.store.tables.sessions import RUNNING
 from signers.store.tables.undelivered import AUDIT_STATEMENT, INTRODUCTION
-from signers.workflow import anchor_fetch, event_notices
+from signers.workflow import anchor_fetch, event_notices, own_card
 from signers.workflow.admission import StartAdmission
 from signers.workflow.attachment_fetch import AttachmentFetcher
 from signers.workflow.ceremony_runner import CeremonyRunner
@@ -176,11 +176,7 @@ class SignerNode:
         return self._change_card(cards.with_method(self.store.card(), method, self.identity))
 
     def _change_card(self, card: HolderCard) -> HolderCard:
-        with self.store.database.transaction():
-            self.store.replace_card(card)
-            message = f"version {card.version}, method {card.method}, {len(card.credentials)} passkeys"
-            self.store.log("card_changed", message)
-        return card
+        return own_card.change_card(self.store, self.identity, card)
 
     def pin_anchor(self, anchor: TrustAnchor, *, checked_how: str, pinned_by: str) -> None:
         """Pin a vault's trust anchor that the operator has compared with a holder (R6). Raises NodeError
