@@ -12,6 +12,7 @@ client's signature, and can deliver an approval after it was withdrawn. The node
 import json
 from collections import defaultdict
 from contextlib import suppress
+from dataclasses import replace
 from hashlib import sha256
 from typing import NamedTuple
 
@@ -23,6 +24,7 @@ from signers.store.store import NodeStore, clock
 from signers.store.tables.approved_payments import payment_keys
 from signers.store.tables.facts import Fact
 from signers.store.tables.requests import PEER, RULE
+from signers.store.tables.signed_requests import SignedRequestRecord
 from signers.store.tables.spending import DAY_MS
 from wire.intents.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
 from wire.intents.payloads import DecodedPayload
@@ -31,8 +33,10 @@ from wire.votes.approval import REJECT
 
 # A client may speed up a request for one lifetime, and the speed-up is valid for another.
 PAYMENT_MEMORY_MS = 2 * MAX_LIFETIME_MS + DAY_MS
-# This setting is set once the decisions that older releases stored have their facts.
-_UPGRADED = "facts_recorded"
+# This setting has `_FORMAT` once the decisions that older releases stored have their facts.
+_UPGRADED, _FORMAT = "facts_recorded", "2"
+# Release 0.4.0 knows only this kind of vetoed id, which also names the payments. A rollback needs it.
+_OLD_VETO = "vetoed id"
 
 
 class ApprovedChange(NamedTuple):
@@ -67,7 +71,9 @@ def record_veto(store: NodeStore, digest: str) -> None:
         for key in _list_veto_keys(intent):
             store.facts.add(Fact(f"vetoed payment {key}", digest, intent.request_id, now, api_key, until))
         if (signed := store.signed_requests.get(digest)) is not None and not signed.problem:
-            store.facts.add(Fact(vetoed_id_subject(signed), digest, intent.request_id, now))
+            old = (signed.requester, signed.transfer_hash or signed.payments_hash, signed.external_id)
+            for subject in (vetoed_id_subject(signed), " ".join((_OLD_VETO, *old))):
+                store.facts.add(Fact(subject, digest, intent.request_id, now))
 
 
 def record_acceptance(store: NodeStore, digest: str) -> None:
@@ -84,7 +90,7 @@ def record_older_decisions(store: NodeStore, *, again: bool = False) -> None:
 
     Later calls do nothing without `again`, which covers a rollback followed by another upgrade.
     """
-    if store.setting(_UPGRADED) and not again:
+    if store.setting(_UPGRADED) == _FORMAT and not again:
         return
     with store.database.transaction():
         for text, decision, origin in store.requests.decided_by_people():
@@ -94,7 +100,11 @@ def record_older_decisions(store: NodeStore, *, again: bool = False) -> None:
                 request = store.requests.get(decision.digest.hex())
                 if origin != PEER and (decision.decision != REJECT or (request and request.attempt)):
                     record_approval(store, Intent.parse(text.encode()), origin, decision.time)
-        store.set_setting(_UPGRADED, "1")
+        for fact in store.facts.of_kind(_OLD_VETO):
+            requester, _, external_id = fact.subject.removeprefix(f"{_OLD_VETO} ").split(" ", 2)
+            signed = SignedRequestRecord(fact.digest, "", 0, requester=requester, external_id=external_id)
+            store.facts.add(replace(fact, subject=vetoed_id_subject(signed)))
+        store.set_setting(_UPGRADED, _FORMAT)
 
 
 def load_approved_changes(store: NodeStore, intent: Intent, type: str) -> list[ApprovedChange]:
@@ -107,6 +117,19 @@ def load_approved_changes(store: NodeStore, intent: Intent, type: str) -> list[A
     return [ApprovedChange(Intent.parse(fact.value.encode()), fact.time) for fact in others]
 
 
+def explain_vetoed_payment(store: NodeStore, intent: Intent, api_key: str, now: int) -> str:
+    """Return a warning if a holder has vetoed an equal payment in another request, or else ""."""
+    for key in _list_veto_keys(intent):
+        for fact in store.facts.about(f"vetoed payment {key}", now):
+            # `load_requester` handles the vetoes of a verified key's own requests.
+            if fact.value != api_key if api_key else fact.digest != intent.digest().hex():
+                return (
+                    f"REJECTED BEFORE: a holder rejected or withdrew the same payment in request"
+                    f" {fact.request_id}. This may be the same request."
+                )
+    return ""
+
+
 def explain_decided_payment(store: NodeStore, intent: Intent, requester: VerifiedRequester, now: int) -> str:
     """Return a warning if holders have already decided on what may be the same payment, or else "".
 
@@ -115,14 +138,8 @@ def explain_decided_payment(store: NodeStore, intent: Intent, requester: Verifie
     """
     if not requester.api_key:
         return ""
-    for key in _list_veto_keys(intent):
-        for fact in store.facts.about(f"vetoed payment {key}", now):
-            # `load_requester` handles the vetoes of this key's own requests.
-            if fact.value != requester.api_key:
-                return (
-                    f"REJECTED BEFORE: a holder rejected or withdrew the same payment in request"
-                    f" {fact.request_id}, which this API client had not signed. This may be the same request."
-                )
+    if warning := explain_vetoed_payment(store, intent, requester.api_key, now):
+        return warning
     for key, transactions in _slots_by_payment(intent).items():
         for fact in store.facts.about(f"approved payment {key}", now):
             api_key, external_id, earlier_slots = json.loads(fact.value)

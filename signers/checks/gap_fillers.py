@@ -38,8 +38,13 @@ def classify_signed(store: NodeStore, intent: Intent) -> str:
     """Return whether a request that this node signed is a `PAYMENT`, an `AUTOMATIC_FILLER` or a `FILLER`."""
     if not has_only_empty_transactions(intent):
         return PAYMENT
-    by_rule = store.requests.decision_origin(intent.digest().hex(), store.card().node_id) == RULE
-    return AUTOMATIC_FILLER if by_rule else FILLER
+    digest = intent.digest().hex()
+    # Releases before 0.4.0 recorded no kind, so their fillers have the column's default, `PAYMENT`.
+    if (kind := store.signed_nonces.kind_of(digest)) in (AUTOMATIC_FILLER, FILLER):
+        return kind
+    by_rule = store.requests.decision_origin(digest, store.card().node_id) == RULE
+    # A later veto has overwritten the origin of the approval, which may have been a rule.
+    return AUTOMATIC_FILLER if by_rule or (kind and store.vetoes(digest)) else FILLER
 
 
 def load_nonce_history(store: NodeStore, intent: Intent) -> NonceHistory:

@@ -15,7 +15,8 @@ from signers.store.tables.pending_changes import change_outcome
 from wire.intents.intent import GOVERNANCE_TYPES, Intent
 from wire.policy.address_book import AddressBook
 from wire.policy.attachments import MissingAttachmentError
-from wire.summaries.effects import describe_effect
+from wire.signing.conflict_keys import conflict_keys, is_replaced
+from wire.summaries.effects import describe_effect, summarize_effects
 
 RESTORED = (
     "RESTORED NODE: this node was restored from a backup. The request may have been paid or rejected since"
@@ -32,10 +33,17 @@ def list_warnings(store: NodeStore, intent: Intent, book: AddressBook) -> list[s
         return []
     # This uses the system clock, so that a request can be displayed even while that clock is behind (R15).
     now, warnings = clock(), find_double_payments(store, intent)
-    decided = decision_facts.explain_decided_payment(store, intent, load_requester(store, intent), now)
+    requester, signed = load_requester(store, intent), store.signed_requests.get(intent.digest().hex())
+    decided = decision_facts.explain_decided_payment(store, intent, requester, now)
+    if not requester.api_key:
+        decided = decision_facts.explain_vetoed_payment(store, intent, "", now)
+        # The client's signature is valid, so it is this node's own records that speak against the request.
+        if signed is not None and not signed.problem:
+            warnings.append(f"EXTERNAL ID CONFLICT: {requester.problem}.")
     # Both can be about the same earlier approval.
     if decided and not any(each.partition(":")[0] == decided.partition(":")[0] for each in warnings):
         warnings.append(decided)
+    warnings += _warn_of_replacements(store, intent, book)
     return [*warnings, *_warn_of_changed_names(store, intent, book), *[RESTORED] * is_restored(store, now)]
 
 
@@ -45,6 +53,26 @@ def is_restored(store: NodeStore, now: int) -> bool:
     A service signer is exempt: it has nobody to ask, and does not protect against the coordinator (R1).
     """
     return now < int(store.setting(RESTORED_UNTIL) or 0) and store.card().kind != "service"
+
+
+def _warn_of_replacements(store: NodeStore, intent: Intent, book: AddressBook) -> Iterator[str]:
+    """Yield a warning for each other request that this node has signed for the same nonces or coins."""
+    keys, digest = conflict_keys(intent), intent.digest().hex()
+    for request_id in sorted({use.request_id for use in store.signed_nonces.find_compacted(keys)}):
+        yield (
+            f"REPLACES request {request_id}, which this node has signed for the same nonce or coins;"
+            " this node no longer stores its details. Only one of the two can take effect."
+        )
+    # The coordinator chooses the order of arrival, so that order counts only once both requests are signed.
+    signed = store.requests.get(digest) if store.signed_nonces.kind_of(digest) else None
+    for record in store.signed_nonces.find_conflicting(keys, digest):
+        other = Intent.parse(record.intent.encode())
+        if is_replaced(other, intent) and (signed is None or record.received_at < signed.received_at):
+            effects = summarize_effects((decoded.effects for decoded in other.decoded_payloads), book)
+            yield (
+                f"REPLACES request {other.request_id}, which this node has signed: {effects} Only one of the"
+                " two can take effect."
+            )
 
 
 def _warn_of_changed_names(store: NodeStore, intent: Intent, book: AddressBook) -> Iterator[str]:

@@ -109,7 +109,7 @@ def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
         fact.digest != record.digest for fact in store.facts.about(vetoed_id_subject(record))
     ):
         return VerifiedRequester(
-            problem="a holder rejected the same payments under the same `external_id`, or withdrew an"
+            problem="a holder rejected the same payments or others under this `external_id`, or withdrew an"
             " approval of them; if the payments are intended, send them with a new `external_id`"
         )
     # The coordinator chooses the nonce, so it could aim the cancellation of one transfer at another payment.
@@ -132,11 +132,11 @@ def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
 
 
 def vetoed_id_subject(record: SignedRequestRecord) -> str:
-    """Return the subject of the fact that these payments were vetoed under this external id.
+    """Return the subject of the fact that a request with this external id was vetoed.
 
-    The nonce of a transfer is ignored, because the coordinator can choose another one for each intent.
+    The payments are ignored, because the coordinator can supply their nonce, sender and even amount.
     """
-    return f"vetoed id {record.requester} {record.transfer_hash or record.payments_hash} {record.external_id}"
+    return f"vetoed external id {record.requester} {record.external_id}"
 
 
 def bind_external_id(store: NodeStore, intent: Intent) -> None:

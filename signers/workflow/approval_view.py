@@ -30,22 +30,20 @@ def load_approval_view(store: NodeStore, record: RequestRecord) -> ApprovalView 
     try:
         with refuse_on_error():
             shown = request_status.load_shown_request(store, record)
-            return ApprovalView(_summarize(store, record, shown), _list_details(store, record, shown))
+            return ApprovalView(_summarize(store, shown), _list_details(store, record, shown))
     except RefusalError:
         return None
 
 
-def _summarize(store: NodeStore, record: RequestRecord, shown: ShownRequest) -> ApprovalSummary:
+def _summarize(store: NodeStore, shown: ShownRequest) -> ApprovalSummary:
     """Return the summary that the web console shows too, with the warnings that only this node can give."""
     intent = shown.intent
     requester = _requester_fact(intent, load_requester(store, intent))
     summary = summarize_for_approval(shown.intent_summary, requester, shown.node_name)
     texts = (fact.text for section in summary.sections for fact in section.facts)
-    replacements = request_status.list_replacement_warnings(store, record, shown)
     own_warnings = (
         *(SummaryWarning(text, severe=True) for text in shown.warnings),
         *(SummaryWarning(each) for text in texts for each in lookalike_warnings(text, "the message")),
-        *map(SummaryWarning, replacements),
     )
     return replace(summary, warnings=(*own_warnings, *summary.warnings))
 

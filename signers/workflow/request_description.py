@@ -26,7 +26,7 @@ from wire.summaries import intent_summary
 from wire.summaries.approval_summary import summarize_for_approval
 from wire.summaries.changes import JOINS, LEAVES
 from wire.summaries.documents import ParsedDocuments, VaultContext
-from wire.summaries.effects import is_fully_decoded, summarize_effects
+from wire.summaries.effects import is_fully_decoded
 from wire.summaries.facts import CallDescription, DescriptionRow, Fact, FactSection
 from wire.summaries.intent_summary import IntentSummary
 
@@ -39,10 +39,9 @@ _COLUMNS = 90
 REQUESTER_NAMES = {"member": "member", "robot": "service account"}
 
 
-def describe_request(request: "ShownRequest", replacements: Iterable[str] = (), requester: str = "") -> str:
+def describe_request(request: "ShownRequest", requester: str = "") -> str:
     """Return a text that describes what the request would do, for the command line.
 
-    `replacements` holds the warnings about requests that this node has signed for the same nonces or coins.
     `requester` names the API client whose signed request the node has verified.
     """
     intent, summary = request.intent, request.intent_summary
@@ -51,7 +50,7 @@ def describe_request(request: "ShownRequest", replacements: Iterable[str] = (), 
     alarms = (f"WARNING: {warning.text}" for warning in approval.warnings if warning.severe)
     lines = [
         *_wrap(f"{intent.type}: {summary.sentence}"),
-        *(line for warning in (*request.warnings, *replacements, *alarms) for line in _wrap(f"  {warning}")),
+        *(line for warning in (*request.warnings, *alarms) for line in _wrap(f"  {warning}")),
         *_section_lines(intent, approval.sections),
         "",
         *_change_lines(request),
@@ -139,15 +138,6 @@ class ShownRequest:
             + (", service signer" if card.kind == "service" else "")
             for index, card in enumerate(self.documents.manifest.holders, start=1)
         ]
-
-
-def replacement_warning(request: ShownRequest, other: Intent) -> str:
-    """Return the warning that the request conflicts with `other`, which this node has signed."""
-    effects_text = summarize_effects(
-        (decoded.effects for decoded in other.decoded_payloads), request.documents.book
-    )
-    which = f"request {other.request_id}, which this node has signed"
-    return f"REPLACES {which}: {effects_text} Only one of the two can take effect."
 
 
 def _change_lines(request: ShownRequest) -> list[str]:

@@ -10,9 +10,8 @@ from signers.store.store import NodeStore
 from signers.store.tables.requests import ASK, COMPACTED, NOTICE, OPEN, REFUSED, RULE, RequestRecord
 from signers.workflow import governance_status
 from signers.workflow.approval_notification import build_notification
-from signers.workflow.request_description import ShownRequest, describe_request, replacement_warning
+from signers.workflow.request_description import ShownRequest, describe_request
 from wire.intents.intent import Intent
-from wire.signing.conflict_keys import conflict_keys, is_replaced
 from wire.summaries.descriptor_previews import add_previews
 from wire.summaries.documents import ChangeRow, VaultContext
 from wire.summaries.effects import summarize_effects
@@ -29,7 +28,7 @@ def full_description(store: NodeStore, record: RequestRecord) -> str:
         with refuse_on_error():
             shown = load_shown_request(store, record)
             requester = str(load_requester(store, Intent.parse(record.intent.encode())))
-            description = describe_request(shown, list_replacement_warnings(store, record, shown), requester)
+            description = describe_request(shown, requester)
     except RefusalError as error:
         reason = f"{record.code}: {record.message}" if record.code else error.message
         return sanitize(f"{_UNREADABLE}: {reason}")
@@ -142,24 +141,6 @@ def status_line(store: NodeStore, record: RequestRecord) -> str:
             )
     except RefusalError:
         return f"{text}: {_UNREADABLE}."
-
-
-def list_replacement_warnings(store: NodeStore, record: RequestRecord, shown: ShownRequest) -> list[str]:
-    """Return a warning for each earlier request that this node has signed for the same nonces or coins."""
-    keys = conflict_keys(shown.intent)
-    conflicting = store.signed_nonces.find_conflicting(keys, record.digest)
-    signed = [
-        Intent.parse(other.intent.encode()) for other in conflicting if other.received_at < record.received_at
-    ]
-    compacted = sorted({use.request_id for use in store.signed_nonces.find_compacted(keys)})
-    return [
-        *(
-            f"REPLACES request {request_id}, which this node has signed for the same nonce or coins;"
-            f" {DETAILS_DELETED}. Only one of the two can take effect."
-            for request_id in compacted
-        ),
-        *(replacement_warning(shown, other) for other in signed if is_replaced(other, shown.intent)),
-    ]
 
 
 def passkey_status(store: NodeStore, record: RequestRecord) -> str:

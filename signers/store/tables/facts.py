@@ -37,6 +37,10 @@ class Facts(Table):
         source = "facts WHERE subject = ? AND keep_until > ? ORDER BY time DESC, digest"
         return select(self._database, Fact, source, subject, now)
 
+    def of_kind(self, kind: str) -> list[Fact]:
+        """Return the facts whose subject starts with these words. This reads the whole table."""
+        return select(self._database, Fact, "facts WHERE subject LIKE ?", f"{kind} %")
+
     def delete_expired(self, now: int, limit: int) -> int:
         """Delete up to `limit` expired facts, and return their number."""
         sql = """DELETE FROM facts WHERE (subject, digest) IN

@@ -50,6 +50,10 @@ class SignedNonces(Table):
         """Return the conflict keys for which this node signed in a request that is not compacted yet."""
         return self._column("SELECT slot FROM slots WHERE digest = ?", digest)
 
+    def kind_of(self, digest: str) -> str:
+        """Return the recorded kind of a signed request that is not compacted yet, or else ""."""
+        return self._value("SELECT kind FROM slots WHERE digest = ? LIMIT 1", digest, default="")
+
     def compact(self, record: RequestRecord, keys: Collection[str], kind: str) -> None:
         """Move all conflict keys of a request to `compacted_nonces`, in the caller's transaction."""
         for key in keys:

@@ -247,3 +247,28 @@ def test_decisions_of_an_older_release_still_stop_automatic_approval_of_the_same
         transfers.verdict(transfers.present(twice, transfers.create(amount="2", external_id="inv-18")))
         == "ask"
     )
+
+
+def test_a_veto_covers_other_amounts_recipients_and_request_forms_under_its_id(transfers):
+    reject(transfers.world, transfers.present(PAYMENT, transfers.create()))
+    for again in (
+        transfers.present(replace(PAYMENT, value=PAYMENT.value // 2), transfers.create(amount="0.5")),
+        transfers.present(replace(PAYMENT, to=b"\x11" * 20), transfers.create(to="0x" + "11" * 20)),
+        client_signed_request(transfers.world, transaction(PAYEE, value=5, nonce=3)),
+    ):
+        assert transfers.verdict(again) == "ask"
+        assert "or others under this" in description_after_sync(transfers.world, again)
+
+
+@pytest.mark.parametrize("from_backup", [False, True])
+def test_a_veto_that_0_4_0_stored_covers_its_whole_id(transfers, from_backup):
+    world, store = transfers.world, transfers.world.store("a")
+    reject(world, transfers.present(PAYMENT, transfers.create()))
+    store.database.execute("DELETE FROM facts WHERE subject NOT LIKE 'vetoed id %'")
+    store.database.execute("DELETE FROM signed_requests")
+    store.set_setting("facts_recorded", "1")
+    restore_from(world, "a", back_up(world)).resume_rules() if from_backup else world.restart("a")
+    half = replace(PAYMENT, value=PAYMENT.value // 2)
+    for external_id, verdict in (("inv-17", "ask"), ("inv-18", "auto")):
+        call = transfers.create(amount="0.5", external_id=external_id)
+        assert transfers.verdict(transfers.present(half, call)) == verdict

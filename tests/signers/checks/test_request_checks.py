@@ -502,12 +502,11 @@ def test_r35_a_nonce_s_history_survives_compaction(store) -> None:
     assert load_nonce_history(store, filler(1)).has_payment
 
 
-def test_r35_a_vetoed_id_covers_a_transfer_with_any_nonce_and_other_payments_only_exactly(store) -> None:
-    def subject(payments: str, transfer: str) -> str:
-        return vetoed_id_subject(identify(store, pay(1), payments_hash=payments, transfer_hash=transfer))
-
-    assert subject("one", "transfer") == subject("two", "transfer")
-    assert subject("one", "") != subject("two", "")
+def test_r35_a_vetoed_id_covers_all_payments_of_one_api_key_under_that_id(store) -> None:
+    record = identify(store, pay(1))
+    for name in ("payments_hash", "transfer_hash", "requester", "external_id"):
+        is_covered = vetoed_id_subject(replace(record, **{name: "other"})) == vetoed_id_subject(record)
+        assert is_covered == name.endswith("_hash")
 
 
 def test_signed_requests_are_kept_only_while_they_are_needed(store) -> None:
