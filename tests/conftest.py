@@ -139,6 +139,9 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker("slow")
     if item.get_closest_marker("many") and sum(item.callspec.indices.values()) % _OF_MANY:
         item.add_marker("story")
+    # Every selection that leaves out the stories must also leave out the long stories.
+    if item.get_closest_marker("long_story"):
+        item.add_marker("story")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

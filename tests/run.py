@@ -2,7 +2,8 @@
 
 `bin/test [--quick] [pytest arguments]`. --quick skips tests that are marked slow. With pytest arguments, only
 the selected tests run. `bin/campaign stories` runs this program with --stories: it runs the tests marked
-story, and runs the tests marked embedded again on SQLite.
+story, and runs the tests marked embedded again on SQLite. It leaves out the tests marked long_story, which
+`bin/campaign long-stories` runs with --long-stories.
 
 All stages run even if one fails, and the exit code is 0 if all passed. Types, migrations and live tests run
 in parallel with the other tests, and their output is printed at the end. So are the files in ../shared for
@@ -32,6 +33,11 @@ TEST_SETTINGS, EMBEDDED_SETTINGS = "config.settings.test", "config.settings.embe
 _AT_ONCE = os.cpu_count() or 1
 PYTEST = ["-m", "pytest", f"--numprocesses={_AT_ONCE}", "--no-loadscope-reorder"]
 LIVE = "tests/live"
+# The marker expression of each campaign that this program runs.
+STORIES = {
+    "stories": "story and not long_story and not campaign",
+    "long-stories": "long_story and not campaign",
+}
 # The client environments, which only the live tests use.
 CLIENTS = ("cobo-waas2", "node", "differential")
 # The free memory that is required, in bytes. A run uses about a quarter of it.
@@ -42,7 +48,10 @@ def main(arguments: list[str]) -> int:
     """Run the stages. Return 0 if all passed, 1 if one failed, and 2 if the services are unavailable."""
     parser = argparse.ArgumentParser(prog="bin/test", description=__doc__, allow_abbrev=False)
     parser.add_argument("--quick", action="store_true", help="lint, types and the tests not marked slow")
-    parser.add_argument("--stories", action="store_true", help=argparse.SUPPRESS)
+    for name in STORIES:
+        parser.add_argument(
+            f"--{name}", dest="campaign", action="store_const", const=name, help=argparse.SUPPRESS
+        )
     options, chosen = parser.parse_known_args(arguments)
     # Exit cleanly on SIGTERM too, so that the services below are stopped.
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
@@ -66,7 +75,10 @@ def main(arguments: list[str]) -> int:
                 env["REDIS_URL"] = services.enter_context(provide_redis()).url
             skips = Path(env["QUORATE_STATE"]) / "missing-files.jsonl"
             env[shared_files.LOG_VARIABLE] = str(skips)
-            lanes = _stories(env, chosen) if options.stories else _lanes(env, options.quick, chosen)
+            if options.campaign:
+                lanes = _stories(env, options.campaign, chosen)
+            else:
+                lanes = _lanes(env, options.quick, chosen)
             results = run(lanes)
             missing = shared_files.read_log(skips)
     except ServiceError as error:
@@ -75,9 +87,8 @@ def main(arguments: list[str]) -> int:
     except KeyboardInterrupt:
         print("bin/test: interrupted", file=sys.stderr)
         return 130
-    return _report(
-        "bin/campaign stories" if options.stories else "bin/test", results, time.monotonic() - began, missing
-    )
+    command = f"bin/campaign {options.campaign}" if options.campaign else "bin/test"
+    return _report(command, results, time.monotonic() - began, missing)
 
 
 def _memory_backed_folder() -> Path | None:
@@ -120,9 +131,11 @@ def _lanes(env: dict[str, str], quick: bool, chosen: list[str]) -> list[Lane]:
     return [Lane(main), Lane(code, quiet=True), Lane(beside, quiet=True)]
 
 
-def _stories(env: dict[str, str], chosen: list[str]) -> list[Lane]:
-    lanes = [Lane([Stage("stories", [*PYTEST, "-m", "story and not campaign", *chosen], env)])]
-    return lanes if chosen else [*lanes, Lane([_embedded(env)], quiet=True)]
+def _stories(env: dict[str, str], campaign: str, chosen: list[str]) -> list[Lane]:
+    lanes = [Lane([Stage(campaign, [*PYTEST, "-m", STORIES[campaign], *chosen], env)])]
+    if campaign == "stories" and not chosen:
+        lanes.append(Lane([_embedded(env)], quiet=True))
+    return lanes
 
 
 def _embedded(env: dict[str, str]) -> Stage:

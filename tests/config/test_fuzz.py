@@ -131,7 +131,7 @@ def unlimited(settings: LazySettings) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("step", [8, pytest.param(1, marks=pytest.mark.story)])
+@pytest.mark.parametrize("step", [8, pytest.param(1, marks=pytest.mark.long_story)])
 @pytest.mark.usefixtures("unlimited")
 def test_valid_and_invalid_fuzzed_requests_get_documented_responses(tenant: Tenant, step: int) -> None:
     statuses = fuzz(tenant, each=1, number=20_261_127, step=step)

@@ -39,7 +39,7 @@ def assert_valid(signature: Signature, message: bytes, public_key: bytes) -> Non
 
 # Of five holders alone it takes as long as all that are smaller.
 SIZES = [
-    pytest.param(t, n, marks=[pytest.mark.story] if n == 5 else [])
+    pytest.param(t, n, marks=[pytest.mark.long_story] if n == 5 else [])
     for n in range(2, 6)
     for t in range(2, n + 1)
 ]
@@ -57,7 +57,7 @@ def test_every_quorum_signs_and_so_do_more_than_t_signers(threshold: int, size: 
         assert_valid(signature, item.message, root)
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_a_random_quorum_of_a_large_group_signs() -> None:
     base, chance = run_keygen(14, 20, curves=("secp256k1",)), Random(79)
     base.pairs = dealt_pairs(base)

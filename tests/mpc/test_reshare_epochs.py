@@ -167,7 +167,7 @@ class KeyHistory:
             job()
 
 
-SEEDS = [seed if seed < 8 else pytest.param(seed, marks=pytest.mark.story) for seed in range(24)]
+SEEDS = [seed if seed < 8 else pytest.param(seed, marks=pytest.mark.long_story) for seed in range(24)]
 
 
 @pytest.mark.many

@@ -27,7 +27,7 @@ from tests.packages.building import (
 from tests.waiting import wait_for
 
 # An environment, a coordinator and its nodes.
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 
 @dataclass

@@ -37,7 +37,7 @@ def many_pending_requests(db: None) -> SimulatedCoordinator:
     return coordinator
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_sweeps_syncs_and_request_pages_scan_no_large_table(
     many_pending_requests: SimulatedCoordinator,
 ) -> None:

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from tests.live.sdk_runner import (
-    ENVIRONMENTS,
+    VERSIONS,
     SdkOutput,
     assert_documented,
     assert_error,
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 JOINING = ["dave", "erin", "service"]
 
 
-@pytest.fixture(scope="module", params=ENVIRONMENTS)
+@pytest.fixture(scope="module", params=VERSIONS)
 def sdk_output(stack: Stack, request: pytest.FixtureRequest) -> SdkOutput:
     """Create a key, pin its trust anchor on the nodes that will join it (R6), and run the SDK scenario."""
     vault_id = stack.vault(f"Shared {request.param}")

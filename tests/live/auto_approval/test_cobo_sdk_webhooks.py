@@ -8,7 +8,7 @@ import pytest
 from nacl.signing import VerifyKey
 
 from tests.live.sdk_runner import (
-    ENVIRONMENTS,
+    VERSIONS,
     SdkOutput,
     assert_documented,
     assert_error,
@@ -35,7 +35,7 @@ class WebhookRun:
         return self.seen.results
 
 
-@pytest.fixture(scope="module", params=ENVIRONMENTS)
+@pytest.fixture(scope="module", params=VERSIONS)
 def webhook_run(stack: Stack, request: pytest.FixtureRequest) -> WebhookRun:
     with running_receivers(2) as (receiver, closed):
         nobody = closed.url

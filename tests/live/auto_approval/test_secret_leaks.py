@@ -90,7 +90,7 @@ def test_no_secret_appears_in_http_traffic(stack: Stack, search: SecretSearch) -
     assert search.find(secret_search.traffic(stack)) == set()
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 @pytest.mark.parametrize("process", ["site", "worker"])
 def test_no_secret_appears_in_the_memory_of_the_web_process_or_worker(
     stack: Stack, search: SecretSearch, process: str

@@ -21,7 +21,7 @@ from tests.live.chains.bitcoin import COIN, BdkWallet, Regtest
 from tests.live.chains.conftest import LiveVault
 
 pytestmark = [
-    pytest.mark.story,
+    pytest.mark.long_story,
     pytest.mark.slow,
     pytest.mark.timeout(600),
     pytest.mark.skipif(sys.version_info >= (3, 14), reason="bdkpython has no build for it"),

@@ -65,6 +65,7 @@ def test_a_script_that_rules_approve_deploys_anew_on_each_run(ethereum, project,
         assert [each["nonce"] for each in transfers()] == list(range(count))
 
 
+@pytest.mark.long_story
 def test_a_second_run_before_approval_reuses_the_transfers_of_the_first(
     stack, ethereum, project, approvers, transfers, timed_out
 ):
@@ -83,6 +84,7 @@ def test_a_second_run_before_approval_reuses_the_transfers_of_the_first(
     assert len(transfers()) == 6
 
 
+@pytest.mark.long_story
 def test_after_the_approvals_a_second_run_is_refused_and_the_first_can_be_resumed(
     stack, ethereum, project, approvers, transfers, timed_out, tmp_path
 ):

@@ -22,7 +22,7 @@ def test_the_records_equal_the_chain_after_a_long_campaign(tmp_path):
     run_campaign(tmp_path, seed, int(os.environ.get("QUORATE_CHAOS_TRANSFERS") or 1000), accounts=5)
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_each_deposit_is_confirmed_once_despite_faults_reorgs_and_kills(tmp_path):
     run_deposit_campaign(tmp_path, "brief", addresses=20, deposits=24)
 

@@ -23,7 +23,7 @@ from tests.services.smtp import find_link
 from tests.signers.desktop.computer import take_password
 from tests.waiting import wait_for
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(1200)]
 
 PAIRING, PASSKEY_CHECK = "Compare the code", "Is this passkey yours?"
 

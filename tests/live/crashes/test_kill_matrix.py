@@ -30,7 +30,9 @@ def test_the_whole_matrix_has_at_least_sixty_cells() -> None:
 
 
 @pytest.mark.parametrize(
-    "cell", [pytest.param(each, marks=() if each == SHORT else pytest.mark.story) for each in CELLS], ids=str
+    "cell",
+    [pytest.param(each, marks=() if each == SHORT else pytest.mark.long_story) for each in CELLS],
+    ids=str,
 )
 def test_one_epoch_stays_usable_in_every_cell_of_the_kill_matrix(matrix: KillMatrix, cell: Cell) -> None:
     assert isinstance(matrix.run(cell), CellOutcome)

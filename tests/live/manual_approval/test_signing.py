@@ -31,7 +31,7 @@ def test_a_vault_signs_with_every_scheme(stack: Stack) -> None:
         check_signatures(stack, scheme, PATHS, request)
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 @pytest.mark.parametrize("scheme", ["ecdsa", "ed25519"])
 def test_r23_a_node_killed_during_signing_uses_new_nonces_in_the_next_attempt(
     stack: Stack, scheme: str

@@ -131,7 +131,7 @@ def test_the_demo_backups_reveal_the_private_key_of_the_printed_root_key(
     assert HDKey.from_string(xprv[1]).to_public().to_base58() == keys["SECP256K1"]
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_the_printed_commands_refresh_the_demo_wallet(second_run: SecondRun) -> None:
     refresh, party, backup = [
         line.split("]", 1)[1].strip()
@@ -173,7 +173,7 @@ def test_the_output_announces_the_demo_policy(finished_demo: tuple[Path, str]) -
     assert "DEMO POLICY" in finished_demo[1]
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_a_second_run_repeats_no_step_and_keeps_the_state(
     finished_demo: tuple[Path, str], second_run: SecondRun
 ) -> None:
@@ -186,7 +186,7 @@ def test_a_second_run_repeats_no_step_and_keeps_the_state(
     assert any("steps are not repeated" in line for line in second_run.output)
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_the_printed_admin_login_works(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
     data = read_state_file(finished_demo[0])
     browser = log_in(data, "".join(second_run.output))
@@ -196,7 +196,7 @@ def test_the_printed_admin_login_works(finished_demo: tuple[Path, str], second_r
     assert data["results"][0]["tss_request_id"] in requests
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_the_tutorial_works_as_written(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
     follow_tutorial(finished_demo[0])
 
@@ -227,7 +227,7 @@ def follow_tutorial(state: Path) -> None:
     assert re.search(rf"^{request_id}  \w{{16}}  succeeded$", output, re.M)
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_cobos_sdk_alone_takes_a_new_vault_to_its_recovery(
     finished_demo: tuple[Path, str], second_run: SecondRun
 ) -> None:
@@ -249,7 +249,7 @@ def test_cobos_sdk_alone_takes_a_new_vault_to_its_recovery(
     assert f"{results['vault']['vault_id']}, copied from alice's node" in said
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_a_failed_process_is_reported_with_its_log(
     finished_demo: tuple[Path, str], second_run: SecondRun
 ) -> None:
@@ -268,7 +268,7 @@ def wait_for_child_processes(process: "subprocess.Popen[str]") -> list[psutil.Pr
     return children
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 @pytest.mark.parametrize(
     ("number", "ignore_interrupts"),
     [(signal.SIGTERM, False), (signal.SIGINT, False), (signal.SIGINT, True)],
@@ -284,7 +284,7 @@ def test_signals_stop_every_child(
         assert not alive
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_kill_9_leaves_no_child(finished_demo: tuple[Path, str]) -> None:
     with running_demo(finished_demo[0]) as process:
         children = wait_for_child_processes(process)

@@ -8,7 +8,7 @@ from quickstart.processes import ROOT
 from tests.live.quickstart.demo_process import log_in, read_state_file, read_until, running_demo
 from tests.quorate.dashboard.health_tiles import parse_health_tiles
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 STEP = re.compile(r"\[ *[\d.]+s\] (.*)")
 

@@ -47,7 +47,7 @@ def _create_second_key(api: Quorate, known: dict[str, Any]) -> str:
     return str(api.post(f"{path}/tss_requests", body)["tss_request_id"])
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_manual_approval_prints_commands_that_work(tmp_path: Path) -> None:
     state = tmp_path / "state"
     with running_demo(state, "--port", "0", "--approve", "manual", "--verbose") as process:

@@ -54,6 +54,7 @@ def test_the_allowed_payment_is_mined_and_reported(first_run):
     assert (refused["transaction_hash"], "the highest limit is 2 ETH" in output) == (None, True)
 
 
+@pytest.mark.long_story
 def test_a_second_run_continues_the_chain_and_stops_it(first_run):
     state, _, (_, paid) = first_run
     with running_demo(state, PATH=PATH) as demo:
@@ -72,6 +73,7 @@ def test_a_second_run_continues_the_chain_and_stops_it(first_run):
     assert_stopped(anvil)
 
 
+@pytest.mark.long_story
 def test_the_demo_starts_no_local_chain_if_rpc_providers_are_configured(first_run):
     state = first_run[0]
     with running_demo(state, PATH=PATH, ETHEREUM_NODES="5=http://127.0.0.1:1") as demo:

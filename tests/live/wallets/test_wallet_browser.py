@@ -99,7 +99,7 @@ def test_the_browser_sdk_finds_the_wallets_of_its_user_and_can_read_error_respon
     assert call_sdk(shop, coordinator, "getEnvironmentSettings")["status"] == 404
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_the_browser_sdk_refreshes_a_wallet_and_keeps_its_address(
     coordinator: WalletStack, shop: Page
 ) -> None:

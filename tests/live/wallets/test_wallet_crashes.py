@@ -41,6 +41,7 @@ def active_sets(phone: Phone, wallet_id: str) -> list[str]:
     return [properties["shareSetId"], *(each["shareSetId"] for each in properties["otherShareSets"])]
 
 
+@pytest.mark.long_story
 def test_a_refresh_survives_a_signer_or_coordinator_crash_in_each_round(coordinator: WalletStack) -> None:
     phone = Phone(coordinator, patience_s=120)
     wallet_id = phone.create("SVM")
@@ -60,6 +61,7 @@ def test_a_refresh_survives_a_signer_or_coordinator_crash_in_each_round(coordina
         assert_signs(phone, wallet_id, f"the {victim} died at {ROUNDS[number]}")
 
 
+@pytest.mark.long_story
 def test_a_refresh_can_be_resumed_after_a_device_crash_in_each_round(coordinator: WalletStack) -> None:
     phone = Phone(coordinator, patience_s=120)
     wallet_id = phone.create("SVM")
@@ -81,6 +83,7 @@ def test_a_refresh_can_be_resumed_after_a_device_crash_in_each_round(coordinator
         assert_signs(phone, wallet_id)
 
 
+@pytest.mark.long_story
 def test_crashes_during_share_set_activation_leave_one_active_set_that_signs(
     coordinator: WalletStack,
 ) -> None:

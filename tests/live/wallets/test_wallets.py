@@ -90,6 +90,7 @@ def test_a_taproot_signature_verifies_against_the_address_of_the_wallet(coordina
     assert PublicKeyXOnly(bytes(program)).verify(outcome.signature.signature, b"\xab" * 32)
 
 
+@pytest.mark.long_story
 @pytest.mark.parametrize(
     ("shares", "options"),
     [

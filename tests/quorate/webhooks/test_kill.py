@@ -123,7 +123,7 @@ def redis_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
         yield server.url
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 @pytest.mark.parametrize("kills", [50])
 def test_no_event_is_lost_or_invented_by_kills(
     tenant: Tenant, receiver: Receiver, redis_url: str, kills: int

@@ -83,6 +83,7 @@ def test_the_app_joins_opens_again_quits_and_starts_at_login(computer, at, coord
     assert not re.search("ticket|quorate-backup-", log.read_text())
 
 
+@pytest.mark.long_story
 def test_the_app_sends_nothing_to_a_program_on_its_port_and_reports_a_missing_key_file(
     computer, at, coordinator
 ):
@@ -102,6 +103,7 @@ def test_the_app_sends_nothing_to_a_program_on_its_port_and_reports_a_missing_ke
     assert not computer.state.with_suffix(".key").exists()
 
 
+@pytest.mark.long_story
 def test_a_new_laptop_restores_a_backup_and_keeps_its_password(computer, at, coordinator, keyed, tmp_path):
     password, file, damaged = generate_password(), tmp_path / "a.quorate", tmp_path / "cut.quorate"
     secret = encryption.parse_password(password)

@@ -91,7 +91,7 @@ def used_bytes(store):
 @pytest.mark.paired
 @pytest.mark.parametrize(
     ("store", "count", "limit"),
-    [("sqlite", 200, 800), pytest.param("postgres", 500, 1000, marks=pytest.mark.story)],
+    [("sqlite", 200, 800), pytest.param("postgres", 500, 1000, marks=pytest.mark.long_story)],
     indirect=["store"],
 )
 def test_a_transfer_leaves_less_than_1_kb(keyed, store, count, limit):

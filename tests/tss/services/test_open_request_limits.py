@@ -169,7 +169,7 @@ def test_a_recovery_passes_the_waiting_signatures_of_its_own_vault(keyed, recove
     assert "Upgrade" in explain_request(recovery)["next"]
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_501_open_requests_of_one_vault_do_not_shut_out_the_key_generation_of_another(push_network):
     coordinator = push_network.coordinator
     alice = coordinator.nodes["Alice"]

@@ -111,7 +111,7 @@ def measure_signature(real_coordinator):
     return alice.transport.carried - carried, len(steps), rows_read() - rows
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_a_signature_costs_the_same_with_hundreds_of_vaults(real_coordinator):
     drop_dead_index_entries()
     with connection.cursor() as cursor:
@@ -136,7 +136,7 @@ def test_a_signature_costs_the_same_with_hundreds_of_vaults(real_coordinator):
     real_coordinator.succeed("Sign", main_group(real_coordinator), batch=SIGN)
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 def test_a_full_node_does_not_read_the_backlog_of_a_vault_without_reserve(real_coordinator):
     drop_dead_index_entries()
     request, alice = (

@@ -22,7 +22,7 @@ from vaults.scopes import ALL_SCOPES
 pytestmark = pytest.mark.slow
 
 # Fifty at once: tests/vaults/api/test_idempotency.py, for one call.
-AT_ONCE = [6, pytest.param(50, marks=pytest.mark.story)]
+AT_ONCE = [6, pytest.param(50, marks=pytest.mark.long_story)]
 GROUP = "/wallets/mpc/vaults/{vault_id}/key_share_holder_groups"
 ENDPOINT = "/webhooks/endpoints/{endpoint_id}"
 REQUEST = "/wallets/mpc/vaults/{vault_id}/tss_requests"

@@ -225,7 +225,7 @@ def test_an_outdated_policy_form_does_not_put_old_settings_back(pages):
 
 
 @pytest.mark.slow
-@pytest.mark.story
+@pytest.mark.long_story
 def test_5000_recipients_are_imported_paged_and_searched_with_constant_queries(pages):
     def count_queries():
         with CaptureQueriesContext(connection) as queries:
@@ -256,7 +256,7 @@ def attach(pages, recipients):
 
 
 @pytest.mark.slow
-@pytest.mark.story
+@pytest.mark.long_story
 def test_pages_of_an_attached_address_book_of_5000_recipients_need_constant_queries(pages):
     def count_queries():
         pages.visit("book")  # A process reads an attachment once.

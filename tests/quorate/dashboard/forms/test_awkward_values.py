@@ -102,7 +102,7 @@ def submit(browser, url, form, name, value):
     return response
 
 
-@pytest.mark.story
+@pytest.mark.long_story
 @pytest.mark.timeout(900)
 def test_no_awkward_value_ends_in_a_server_error(keyed, ada):
     overwrite_policy(keyed, book=BOOK.to_json())

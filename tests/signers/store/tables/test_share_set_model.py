@@ -44,7 +44,7 @@ def all_honest() -> Model:
         (one_liar, 800),
         (other_members, 1000),
         (all_honest, 7000),
-        pytest.param(three_attempts, 10_000, marks=pytest.mark.story),
+        pytest.param(three_attempts, 10_000, marks=pytest.mark.long_story),
     ],
 )
 def test_r26_no_reachable_state_loses_the_key_or_makes_two_sets_final(
