@@ -3,7 +3,6 @@
 Error codes are stable. Error messages never contain a secret.
 """
 
-import unicodedata
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -12,6 +11,7 @@ from chains.dates import format_unix_seconds
 from mpc.errors import MPCError
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.user_input import normalize
 
 
 def sanitize(text: str, limit: int | None = 1 << 15) -> str:
@@ -28,7 +28,7 @@ def sanitize(text: str, limit: int | None = 1 << 15) -> str:
         character if is_visible(character) or is_spelling_joiner(text, position) else "?"
         for position, character in enumerate(text[:limit])
     )
-    return unicodedata.normalize("NFC", safe)[:limit]
+    return normalize("NFC", safe)[:limit]
 
 
 class NodeError(Exception):

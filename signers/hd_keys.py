@@ -7,7 +7,6 @@ Ed25519 keys.
 import hashlib
 import hmac
 import re
-import unicodedata
 from collections.abc import Sequence
 
 from mnemonic import Mnemonic
@@ -15,6 +14,7 @@ from mnemonic import Mnemonic
 from mpc.curves import SECP256K1
 from mpc.xprv import ExtendedPrivateKey
 from mpc.xpub import HARDENED, ExtendedPublicKey
+from wire.user_input import normalize
 
 _PATH_STEP = re.compile(r"([0-9]{1,10})(['\u2019hH]?)")
 _MNEMONIC_LENGTHS = (12, 15, 18, 21, 24)
@@ -22,7 +22,7 @@ _MNEMONIC_LENGTHS = (12, 15, 18, 21, 24)
 
 def is_mnemonic(words: Sequence[str]) -> bool:
     """Return whether `words` come from one of the BIP 39 word lists and have a valid checksum."""
-    text = " ".join(words)
+    text = normalize("NFKD", " ".join(words))
     return len(words) in _MNEMONIC_LENGTHS and any(
         Mnemonic(language).check(text) for language in Mnemonic.list_languages()
     )
@@ -30,7 +30,7 @@ def is_mnemonic(words: Sequence[str]) -> bool:
 
 def mnemonic_to_seed(words: Sequence[str]) -> bytes:
     """Return the 64-byte BIP 39 seed of a mnemonic that has no passphrase."""
-    text = unicodedata.normalize("NFKD", " ".join(words))
+    text = normalize("NFKD", " ".join(words))
     return hashlib.pbkdf2_hmac("sha512", text.encode(), b"mnemonic", 2048)
 
 

@@ -274,6 +274,21 @@ LIMITS = [
         "config.settings.base:MAX_API_BODY_BYTES",
         "test_an_api_request_above_256_kib_is_refused",
     ),
+    (
+        "Size of a request's",
+        "config.middleware.body_limit:MAX_HEADER_BYTES",
+        "test_long_input.py::test_headers_are_measured_before_django_parses_them",
+    ),
+    (
+        "Size of `Accept`",
+        "config.middleware.body_limit:MAX_MEDIA_TYPE_BYTES",
+        "test_long_input.py::test_headers_are_measured_before_django_parses_them",
+    ),
+    (
+        "Characters in a form",
+        "wire.user_input:MAX_TYPED_LENGTH",
+        "test_long_input.py::test_a_long_field_does_not_reach_its_view",
+    ),
     ("Rows in a page", "vaults.api.pagination:MAX_LIMIT", "test_a_page_size_above_50_is_refused"),
     (
         "Requests in a JSON-RPC",

@@ -6,6 +6,7 @@ from itertools import pairwise
 from chains.confusables import is_blank
 from vaults.errors import invalid, missing
 from wire.typed_input import normalize_text
+from wire.user_input import MAX_TYPED_LENGTH
 
 
 def validate_name(value: str, *, field: str, max_length: int) -> str:
@@ -16,8 +17,7 @@ def validate_name(value: str, *, field: str, max_length: int) -> str:
     """
     if not value:
         raise missing(field)
-    name = normalize_text(value)
-    if len(name) > max_length:
+    if len(value) > MAX_TYPED_LENGTH or len(name := normalize_text(value)) > max_length:
         raise invalid(field, f"must have at most {max_length} characters")
     if name != name.strip():
         raise invalid(field, "must not begin or end with a space")

@@ -19,7 +19,7 @@ from chains.ibc_addresses import is_cosmos_recipient
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
 from wire.codec.fields import WireError
 from wire.signing import transfer_request
-from wire.user_input import UserInputError
+from wire.user_input import UserInputError, check_length, normalize
 
 _BITCOIN, _BITCOIN_TEST = "Bitcoin", "Bitcoin's test networks"
 _COSMOS_SUFFIX = " (Cosmos)"
@@ -76,7 +76,7 @@ def remove_invisible(text: str) -> str:
 
 def normalize_text(text: str) -> str:
     """Return the text in Unicode NFC, with one ASCII space for each run of spaces of any kind."""
-    return _SPACES.sub(" ", unicodedata.normalize("NFC", text))
+    return _SPACES.sub(" ", normalize("NFC", text))
 
 
 def normalize_name(text: str) -> str:
@@ -87,7 +87,7 @@ def normalize_name(text: str) -> str:
     """
     visible = "".join(
         character if is_spelling_joiner(text, position) else remove_invisible(character)
-        for position, character in enumerate(text)
+        for position, character in enumerate(check_length(text))
     )
     name = normalize_text(" ".join(visible.split())).translate(_NAME_PUNCTUATION)
     if any(unicodedata.category(character) in ("Cc", "Cs") for character in name):
@@ -164,7 +164,7 @@ def parse_address(text: str, chain: str) -> str:
 
 def parse_payment_link(text: str, chain: str) -> PaymentLink:
     """Parse an address on `chain`, or a payment link for that chain (ERC-681, BIP 21)."""
-    words = remove_invisible(text).split()
+    words = remove_invisible(check_length(text)).split()
     link = _parse_link("".join(words).strip(_AROUND_ADDRESS), chain)
     # A Solana address has no checksum, so with a neighbouring character it can become another valid address.
     for word in words if chain == "Solana" else ():
@@ -296,7 +296,7 @@ def parse_amount(text: str, decimals: int, decimal_mark: str = "") -> int:
     `decimal_mark` is "." or "," if the decimal separator is known. Otherwise "1.250" has a decimal point, and
     "1,250" is refused, because it means different amounts in different countries.
     """
-    readings = amount_readings(text)
+    readings = amount_readings(check_length(text))
     if has_exponent(text):
         raise UserInputError("has an exponent, so it may be rounded; write out all of its digits")
     if not readings:

@@ -2,6 +2,8 @@
 
 import re
 import unicodedata
+from itertools import groupby
+from typing import Literal
 from uuid import UUID
 
 # The UTF-16 byte order marks, which PowerShell and Notepad write. Without a mark, UTF-16 is recognized by a
@@ -11,10 +13,34 @@ BYTE_ORDER_MARK = "\ufeff"
 # The characters that word processors and messengers put around an id or substitute for its dashes.
 _ID_DECORATION = re.compile(r"[\s{}\"'\u200b-\u200d\u2060\ufeff\u2010-\u2015\u2212-]|urn:uuid:")
 _DIGITS = re.compile(r"[0-9a-f]{32}")
+# No name, address, amount or note is this long, however it is typed.
+MAX_TYPED_LENGTH = 10_000
+_SHORT_TEXT = 256
 
 
 class UserInputError(ValueError):
     """User input is invalid. The message completes a sentence about the input: "is saved as UTF-16"."""
+
+
+def normalize(form: Literal["NFC", "NFD", "NFKC", "NFKD"], text: str) -> str:
+    """Return exactly what `unicodedata.normalize` returns, without its quadratic cost.
+
+    Python sorts a run of combining marks by insertion, and holds the GIL meanwhile, so it gets only short or
+    sorted text. Nothing is refused, because stored passwords and signed objects may have any run of marks.
+    """
+    if len(text) > _SHORT_TEXT and not unicodedata.is_normalized(form, text):
+        pieces = (text[start : start + _SHORT_TEXT] for start in range(0, len(text), _SHORT_TEXT))
+        decomposed = "".join(normalize("NFKD" if "K" in form else "NFD", piece) for piece in pieces)
+        runs = groupby(decomposed, lambda character: unicodedata.combining(character) > 0)
+        text = "".join("".join(sorted(run, key=unicodedata.combining)) for _, run in runs)
+    return unicodedata.normalize(form, text)  # noqa: TID251
+
+
+def check_length(text: str) -> str:
+    """Return typed text unchanged, or raise `UserInputError` if it is too long to be worth parsing."""
+    if len(text) > MAX_TYPED_LENGTH:
+        raise UserInputError(f"has more than {MAX_TYPED_LENGTH:,} characters; shorten it")
+    return text
 
 
 def read_text(data: bytes) -> str:
@@ -69,8 +95,8 @@ def password_forms(text: str, *, of_files: bool = False) -> tuple[str, ...]:
             "contains characters that are not valid UTF-8: set the terminal's encoding to UTF-8"
         )
     spaced = "".join(" " if unicodedata.category(part) == "Zs" else part for part in text)
-    normal = unicodedata.normalize("NFC", spaced).strip()
-    forms = [normal, text, unicodedata.normalize("NFC", text), unicodedata.normalize("NFD", text)]
+    normal = normalize("NFC", spaced).strip()
+    forms = [normal, text, normalize("NFC", text), normalize("NFD", text)]
     if of_files:
         # Release 0.1.0 retained a byte order mark, and turned every byte that was not UTF-8 into U+FFFD.
         utf16 = f"{BYTE_ORDER_MARK}{normal}".encode("utf-16-le").decode("utf-8", "replace")

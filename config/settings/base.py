@@ -48,6 +48,7 @@ MIDDLEWARE = [
     "config.middleware.page_rate_limit.PageRateLimitMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
+    "config.middleware.field_limit.FieldLimitMiddleware",
 ]
 
 ROOT_URLCONF = "config.urls"

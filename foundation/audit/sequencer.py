@@ -9,7 +9,6 @@ thus comes later in the chain. An event whose transaction is still open is appen
 
 import logging
 import re
-import unicodedata
 from typing import Any
 
 from django.db import connection, transaction
@@ -18,6 +17,7 @@ from django.db.models import Max, QuerySet
 from foundation.audit.hash_chain import GENESIS, AuditEntry, entry_hash
 from foundation.audit.models import AuditRow, PendingEvent
 from wire.codec.canonical_json import MAX_SAFE_INTEGER, CanonicalError
+from wire.user_input import normalize
 
 logger = logging.getLogger(__name__)
 
@@ -81,7 +81,7 @@ def _normalize(fields: dict[str, Any], row_model: Any) -> dict[str, Any]:
     `record` has checked the event. It may have been altered since, or checked with older Unicode tables.
     """
     texts = {
-        name: unicodedata.normalize("NFC", value)[: row_model._meta.get_field(name).max_length]
+        name: normalize("NFC", value)[: row_model._meta.get_field(name).max_length]
         for name, value in fields.items()
         if isinstance(value, str)
     }

@@ -4,20 +4,18 @@ import codecs
 import csv
 import io
 import re
-import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import islice, takewhile
 
 from wire.typed_input import amount_readings, has_exponent, parse_amount, remove_invisible
-from wire.user_input import UserInputError
+from wire.user_input import MAX_TYPED_LENGTH, UserInputError, normalize
 
 _MAX_QUOTED = 60
 # These limits keep the refusal of any file quick. The header is searched for once with each delimiter.
 _LAST_HEADER_ROW = 200
 _MAX_FILLED_CELLS = 100
-_MAX_CELL_LENGTH = 10_000
 # Each delimiter is listed with the decimal separators that spreadsheets use together with it.
 _DELIMITERS = {",": ".", ";": ",", "\t": ".,", "|": ".,"}
 # A title has no cell that is just an address or a number.
@@ -239,14 +237,14 @@ def _check_row_size(number: int, cells: list[str]) -> None:
         raise _OversizedRowError(
             f"Row {number} has more than {_MAX_FILLED_CELLS} cells. Put each entry on a line of its own."
         )
-    if max(map(len, cells)) > _MAX_CELL_LENGTH:
+    if max(map(len, cells)) > MAX_TYPED_LENGTH:
         raise _long_cell_error(number, is_quoted=False)
 
 
 def _long_cell_error(number: int, *, is_quoted: bool) -> CsvFileError:
     advice = "Shorten it, or close its quotation mark" if is_quoted else "Shorten it"
     return _OversizedRowError(
-        f"Row {number} has a cell of more than {_MAX_CELL_LENGTH:,} characters. {advice}."
+        f"Row {number} has a cell of more than {MAX_TYPED_LENGTH:,} characters. {advice}."
     )
 
 
@@ -254,7 +252,7 @@ def _clean_cell(cell: str) -> str:
     """Return a cell without invisible characters, and without the marks that keep it text in spreadsheets."""
     text = cell.strip()
     if not text.isascii():
-        text = re.sub("[\u00a0\u2009\u202f]", " ", unicodedata.normalize("NFC", text))
+        text = re.sub("[\u00a0\u2009\u202f]", " ", normalize("NFC", text))
         # Emoji and some scripts need their joiners, so a note in them stays as it is.
         if (visible := remove_invisible(text)).isascii():
             text = visible.strip()
@@ -310,7 +308,7 @@ def _build_table(
 def _read_bare_numbers(row: str, start: int) -> list[str]:
     """Return the unquoted numbers that a comma-separated row has in sequence from the cell `start` on."""
     written = (match[1] for match in islice(_COMMA_SEPARATED_CELL.finditer(row), start, None))
-    cells = (unicodedata.normalize("NFKC", remove_invisible(cell)).strip() for cell in written)
+    cells = (normalize("NFKC", remove_invisible(cell)).strip() for cell in written)
     return [
         number[1] or number[2] for number in takewhile(bool, map(_BARE_NUMBER.fullmatch, cells)) if number
     ]
@@ -330,4 +328,4 @@ def _check_cell_count(columns: Sequence[str], cells: list[str], joined_amount: s
 
 
 def _has_group_mark(text: str, mark: str) -> bool:
-    return ("," if mark == "." else ".") in unicodedata.normalize("NFKC", text)
+    return ("," if mark == "." else ".") in normalize("NFKC", text)

@@ -1,14 +1,13 @@
 """Recipients as people enter them: a name in the vault's address book, or an address."""
 
 import re
-import unicodedata
 from collections import defaultdict
 from collections.abc import Iterator
 from difflib import get_close_matches
 
 from wire.policy.address_book import AddressBook, NamedRecipient
 from wire.typed_input import chain_name, normalize_name
-from wire.user_input import UserInputError
+from wire.user_input import UserInputError, normalize
 
 # Text with one of these parts is meant as an address or a link. The words of a name are shorter.
 _LIKE_AN_ADDRESS = re.compile(r"0x|:|\.eth$|\S{25}", re.IGNORECASE)
@@ -34,7 +33,7 @@ class RecipientDirectory:
         """
         name = normalize_name(text).casefold()
         # East Asian keyboards type Latin letters in full width.
-        if entries := self._by_name.get(name) or self._by_name.get(unicodedata.normalize("NFKC", name)):
+        if entries := self._by_name.get(name) or self._by_name.get(normalize("NFKC", name)):
             for entry in entries:
                 if entry.chain == chain:
                     return entry.address

@@ -1,6 +1,5 @@
 """The entries `calls` and `logins` of a local rule (R35). `wire/policy/allowed_calls.py` checks the calls."""
 
-import unicodedata
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Self
@@ -11,6 +10,7 @@ from signers.checks.toml_file import text_list
 from wire.codec.fields import FieldReader, WireError
 from wire.policy.address_book import AddressBook
 from wire.policy.allowed_calls import ALLOWED_CALL, TOKEN, AllowedCall, apply_allowlist
+from wire.user_input import normalize
 
 
 @dataclass(frozen=True)
@@ -25,7 +25,7 @@ class RuleCall(AllowedCall):
     def from_fields(cls, fields: FieldReader) -> Self:
         """Parse an entry. An address book has its names in NFC, but an editor may save any normal form."""
         entry = super().from_fields(fields)
-        return replace(entry, contract=unicodedata.normalize("NFC", entry.contract))
+        return replace(entry, contract=normalize("NFC", entry.contract))
 
     @property
     def description(self) -> str:

@@ -6,7 +6,6 @@ allowances and text messages need another rule. `calls` adds contract calls (`si
 """
 
 import re
-import unicodedata
 from bisect import bisect_left
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
@@ -28,6 +27,7 @@ from wire.codec.record import Codec
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
 from wire.policy.spending import amounts_codec, total_spent
+from wire.user_input import normalize
 
 ANYBODY = "*"
 _HOUR_MS, _MINUTE_MS = 3600 * 1000, 60 * 1000
@@ -79,7 +79,7 @@ def _parse_hours(fields: FieldReader, name: str) -> DailyHours:
 
 def _parse_names(fields: FieldReader, name: str) -> tuple[str, ...]:
     """Parse recipients' names. An address book has them in NFC, but an editor may save any normal form."""
-    return tuple(unicodedata.normalize("NFC", text) for text in text_list().read(fields, name))
+    return tuple(normalize("NFC", text) for text in text_list().read(fields, name))
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -63,7 +63,9 @@ class WelcomePage:
         else:
             raise NodeError("step_required", "you have not confirmed that the old node will never run again")
         self.has_node = True
-        if form.get("open") and (invitation := re.search(r"http[!-~]+&node=[\w-]+", form.get("link", ""))):
+        if form.get("open") and (
+            invitation := re.search(r"http[!-~]{1,2048}&node=[\w-]+", form.get("link", ""))
+        ):
             # The Content-Security-Policy forbids a form to redirect to another origin.
             return PageResponse(200, "", {"Refresh": f"0; url={invitation[0]}"})
         return self._renderer.redirect("/")

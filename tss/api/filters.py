@@ -1,6 +1,5 @@
 """Filters and sort orders for the native request lists. Each is backed by an index."""
 
-import unicodedata
 import uuid
 from datetime import datetime
 
@@ -14,6 +13,7 @@ from vaults.api.pagination import PageOrder
 from vaults.api.timestamps import parse_timestamp
 from vaults.errors import invalid
 from vaults.selectors import parse_id
+from wire.user_input import normalize
 
 SORT_BY = {
     "created_timestamp": "created_at",
@@ -48,7 +48,7 @@ def apply_filters(rows: "QuerySet[TssRequest]", request: ApiRequest) -> "QuerySe
     for name, lookup in TIME_FILTERS.items():
         if text := request.query_value(name):
             rows = rows.filter(**{lookup: parse_time(name, text)})
-    if text := unicodedata.normalize("NFC", request.query_value("text")):
+    if text := normalize("NFC", request.query_value("text")):
         if not MIN_TEXT <= len(text) <= MAX_TEXT or "\x00" in text:
             raise invalid("text", f"must have {MIN_TEXT} to {MAX_TEXT} characters")
         rows = selectors.filter_by_description(rows, text)

@@ -6,6 +6,7 @@ lone surrogates, and text that is not in NFC.
 """
 
 import json
+import re
 import unicodedata
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -13,7 +14,7 @@ from typing import Any, TypeAlias
 
 import rfc8785
 
-from wire.user_input import UserInputError, read_text
+from wire.user_input import UserInputError, normalize, read_text
 
 # This is `Any` because the code that receives a JSON value validates it field by field.
 Json: TypeAlias = Any
@@ -21,6 +22,9 @@ Json: TypeAlias = Any
 MAX_SAFE_INTEGER = 2**53 - 1
 MAX_DEPTH = 32
 _TOO_DEEP = f"the document is nested deeper than {MAX_DEPTH} levels"
+_SURROGATE = re.compile("[\ud800-\udfff]")
+# A value's path is copied for each value below it, so a long key must not make it long.
+_MAX_PATH = 256
 
 _encode = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, sort_keys=True, separators=(",", ":"), check_circular=False
@@ -83,7 +87,7 @@ def parse_json(data: bytes, *, max_bytes: int = 1 << 20, compose: bool = False) 
 
     Floats are accepted here, and are rejected later by fields that need an integer. With `compose`, strings
     are normalized to NFC instead of being rejected, because some systems encode typed accents differently.
-    The cost is linear in the size of `data`, which is checked first.
+    The cost is nearly linear in the size of `data`, which is checked first.
     """
     if len(data) > max_bytes:
         raise CanonicalError(f"the document is larger than {max_bytes} bytes")
@@ -153,7 +157,7 @@ def check_value(value: Json, field: str = "", depth: int = 0) -> None:
             if not isinstance(name, str):
                 raise CanonicalError("object keys must be strings", field)
             _check_text(name, field)
-            check_value(item, f"{field}.{name}" if field else name, depth + 1)
+            check_value(item, (f"{field}.{name}" if field else name)[:_MAX_PATH], depth + 1)
     elif isinstance(value, Sequence) and not isinstance(value, bytes | bytearray):
         for position, item in enumerate(value):
             check_value(item, f"{field}[{position}]", depth + 1)
@@ -164,7 +168,7 @@ def check_value(value: Json, field: str = "", depth: int = 0) -> None:
 def _normalize_strings(value: Json, depth: int = 0) -> Json:
     """Return the value with its strings in NFC. Keys and values that are nested too deeply stay unchanged."""
     if isinstance(value, str):
-        return unicodedata.normalize("NFC", value)
+        return normalize("NFC", value)
     if depth < MAX_DEPTH and isinstance(value, list):
         return [_normalize_strings(each, depth + 1) for each in value]
     if depth < MAX_DEPTH and isinstance(value, dict):
@@ -224,6 +228,6 @@ def _check_text(text: str, field: str) -> None:
 
 def _text_error(text: str) -> str:
     """Return why a string is not allowed, or "" if it is valid."""
-    if any("\ud800" <= character <= "\udfff" for character in text):
+    if _SURROGATE.search(text):
         return "contains a lone surrogate"
     return "" if unicodedata.is_normalized("NFC", text) else "is not in Unicode normal form C"

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from itertools import groupby
 
 from chains.confusables import alphabets_in, is_spelling_joiner, is_visible, mixes_alphabets
+from wire.user_input import normalize
 
 MAX_NAME_LENGTH = 64
 # A longer run of letters and digits could be mistaken for an address, unless it is an ordinary word.
@@ -84,7 +85,7 @@ def find_name_problem(name: str) -> str:
     runs = groupby(name, lambda character: unicodedata.category(character)[0] == "M")
     if any(is_mark and len(list(run)) > _MAX_STACKED_MARKS for is_mark, run in runs):
         return "has too many accents on one letter"
-    plain = unicodedata.normalize("NFKC", name)
+    plain = normalize("NFKC", name)
     if {"(", ")"} & set(_PARENTHESES.sub("", plain)):
         return "must consist of words, and may have only a short word or a year in parentheses"
     if _resembles_address(plain):
@@ -110,7 +111,7 @@ def is_legacy_name(name: str) -> bool:
 
 def name_appearances(name: str) -> tuple[tuple[str, str], ...]:
     """Return keys of which two names share one if they differ only in case or in look-alike characters."""
-    plain = unicodedata.normalize("NFKD", name)
+    plain = normalize("NFKD", name)
     return (
         ("any case", plain.casefold().translate(_LOOKALIKES)),
         ("same case", plain.translate(_LOOKALIKES).translate(_CASED_LOOKALIKES)),

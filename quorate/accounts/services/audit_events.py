@@ -1,11 +1,11 @@
 """Audit log entries for account events and refused logins."""
 
 from typing import Any
-from unicodedata import normalize
 
 from django.contrib.auth.models import User
 
 from foundation.audit import services as audit
+from wire.user_input import normalize
 
 
 def record_account_event(user: User, act: str, **detail: Any) -> None:

@@ -13,6 +13,7 @@ from quorate.accounts.services import challenges, lockout, passkeys, totp, webau
 from quorate.accounts.services.audit_events import record_account_event, record_denied_login
 from wire.codec.canonical_json import Json
 from wire.holders.passkey_credential import PasskeyCredential
+from wire.user_input import normalize
 from wire.votes.webauthn_assertion import PasskeyError, verify_assertion
 
 _WRONG_CREDENTIALS_MESSAGE = (
@@ -27,7 +28,7 @@ def authenticate_with_password(*, username: str, password: str, code: str, addre
     `address` is the client's IP address. Raises AccountError 403, which does not reveal which of the three
     values was wrong, or 429 during a lockout.
     """
-    username = User.normalize_username(username.strip())
+    username = normalize("NFKC", username.strip())
     if "\x00" in username:  # No username contains NUL, and the database would reject it.
         raise AccountError(403, _WRONG_CREDENTIALS_MESSAGE)
     lockout.count_attempt(username=username, address=address)

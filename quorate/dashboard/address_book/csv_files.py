@@ -1,7 +1,6 @@
 """The import and export of the address book's tables as CSV files."""
 
 import re
-import unicodedata
 from collections.abc import Iterator
 from enum import StrEnum
 from functools import partial
@@ -18,6 +17,7 @@ from quorate.payments.csv_reader import (
     quote_cell,
     read_csv,
 )
+from wire.user_input import normalize
 
 MAX_FILE_SIZE = 2 * 1024 * 1024
 _MAX_LISTED_PROBLEMS = 50
@@ -69,10 +69,7 @@ def import_rows(draft: Draft, table: Table, text: str, mode: ImportMode, decimal
     mark = decimal_mark or file.detect_decimal_mark()
     context = ParseContext(draft.symbols, partial(parse_csv_amount, decimal_mark=mark))
     # An exported row stays exactly as it is, even if the API stored a spelling that a form would normalise.
-    exported = {
-        tuple(unicodedata.normalize("NFC", cell) for cell in _file_cells(table, row)): row
-        for row in edited.rows
-    }
+    exported = {tuple(normalize("NFC", cell) for cell in _file_cells(table, row)): row for row in edited.rows}
     imported: dict[Row, CsvRow] = {}
     index, problems = RowIndex(table), {}
     for line in file.rows:

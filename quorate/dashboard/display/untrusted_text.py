@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from itertools import groupby
 
 from chains.confusables import alphabet_of, is_spelling_joiner, is_visible, mixes_alphabets
+from wire.user_input import normalize
 
 MAX_SHOWN = 600
 # More combining marks than this on one character can cover the neighbouring text.
@@ -92,7 +93,7 @@ def _sanitize_word(word: str, problems: set[str]) -> list[TextRun]:
 
 def _is_ascii_variant(character: str) -> bool:
     """Return whether the character is a variant of an ASCII one: full-width, mathematical or circled."""
-    normalized = unicodedata.normalize("NFKC", character)
+    normalized = normalize("NFKC", character)
     return not character.isascii() and normalized.isascii() and normalized.isalnum()
 
 

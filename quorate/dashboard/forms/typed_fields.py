@@ -1,6 +1,5 @@
 """Form fields for values that people type and paste: amounts, recipients and multi-line text."""
 
-import unicodedata
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -11,7 +10,7 @@ from django.utils.safestring import SafeString
 
 from wire.policy.address_book import NamedRecipient
 from wire.typed_input import chain_name, parse_amount
-from wire.user_input import UserInputError
+from wire.user_input import UserInputError, normalize
 
 _GWEI_DECIMALS = 9
 
@@ -53,7 +52,7 @@ class NoteField(VerbatimTextField):
     """A text area for a note. It is trimmed and in Unicode NFC, which signed objects require."""
 
     def to_python(self, value: Any) -> Any:
-        return unicodedata.normalize("NFC", super().to_python(value)).strip()
+        return normalize("NFC", super().to_python(value)).strip()
 
 
 class RecipientInput(forms.TextInput):

@@ -60,6 +60,7 @@ class InvitedHoldersForm(forms.Form):
         label="Holders' e-mail addresses",
         help_text="One on each line, as ann@example.com or Ann Lee &lt;ann@example.com&gt;. For a member, "
         "such as yourself, you can enter the username.",
+        max_length=500 * MAX_PARTICIPANTS,
         widget=forms.Textarea({"rows": 4}),
     )
     threshold = forms.IntegerField(

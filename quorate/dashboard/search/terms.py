@@ -6,7 +6,6 @@ start of a word matches neither.
 
 import logging
 import re
-import unicodedata
 from collections.abc import Iterable, Iterator
 from hashlib import sha256
 
@@ -43,6 +42,7 @@ from wire.intents.intent import Intent
 from wire.policy.address_book import AddressBook
 from wire.signing.conflict_keys import evm_payments
 from wire.typed_input import remove_invisible
+from wire.user_input import normalize
 
 logger = logging.getLogger(__name__)
 
@@ -52,7 +52,7 @@ _MAX_TEXT = 200
 
 def word_terms(text: str) -> list[str]:
     """Return a term for each word of the text. Punctuation separates words."""
-    folded = unicodedata.normalize("NFKC", remove_invisible(text)).casefold()
+    folded = normalize("NFKC", remove_invisible(text)).casefold()
     return [word[:MAX_TERM_LENGTH] for word in re.findall(r"[^\W_]+", folded)]
 
 

@@ -7,7 +7,6 @@ before decryption, so that a record that was copied from elsewhere can be told f
 
 import os
 import secrets
-import unicodedata
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from hashlib import blake2b
@@ -24,7 +23,7 @@ from signers.errors import NodeError
 from signers.input_files import decode_text, read_file, read_private_file
 from signers.platforms import files, protected_secrets
 from signers.platforms.key_store import KeyStore
-from wire.user_input import UserInputError, password_forms, read_text
+from wire.user_input import UserInputError, normalize, password_forms, read_text
 
 MIN_PASSWORD_LENGTH = 12
 KEY_SIZE = 32
@@ -223,7 +222,7 @@ def parse_password(text: str, *, new: bool = False) -> UnlockSecret:
     except UserInputError as error:
         raise NodeError("bad_password", f"the password {error}") from None
     # 0.1.0 also counted surrounding spaces, and counted an accented character as two.
-    counted = forms[0] if new else unicodedata.normalize("NFD", text)
+    counted = forms[0] if new else normalize("NFD", text)
     if len(counted) < MIN_PASSWORD_LENGTH:
         raise NodeError(
             "password_too_short", f"the password must have at least {MIN_PASSWORD_LENGTH} characters"

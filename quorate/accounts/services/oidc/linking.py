@@ -4,8 +4,6 @@ They are a verified e-mail address, an invitation or recovery code, and a recent
 one user, and is never moved to another. Only a code or a login replaces a user's identity.
 """
 
-from unicodedata import normalize
-
 from django.conf import settings
 from django.contrib.auth.models import User
 from django.db import IntegrityError, transaction
@@ -16,6 +14,7 @@ from quorate.accounts.services import recovery
 from quorate.accounts.services.audit_events import record_account_event
 from quorate.accounts.services.oidc.emails import USE_A_LINK
 from quorate.accounts.services.oidc.transport import quoted
+from wire.user_input import normalize
 
 
 def find_account(subject: str) -> ProviderAccount | None:
