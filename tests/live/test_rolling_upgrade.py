@@ -1,4 +1,4 @@
-"""The previous release keeps running while its database is migrated.
+"""An earlier release keeps running while its database is migrated.
 
 `bin/campaign failover` upgrades under load.
 """
@@ -15,39 +15,93 @@ from tests.campaigns.releases import (
     extract_release,
     production_installation,
 )
-from vaults.upgrades import ROLLING_SINCE, needs_downtime
+from tests.live.differential.anvil import anvil
+from vaults.upgrades import ROLLBACK_TARGETS, ROLLING_SINCE, TASK_VERSIONS, needs_downtime
+from wire.software_version import parse_version
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(1200)]
 
 HOLDERS = ("alice", "bob")
 RECIPIENT = "0x52908400098527886E0F7030069857D2E4169EE7"
 
 
-@pytest.fixture(scope="module")
-def previous(tmp_path_factory):
-    """The release's own code. It uses today's packages, which saves their installation."""
-    folder = tmp_path_factory.mktemp("release") / "tree"
+def released(version, tmp_path):
+    """Return the release's own code. It uses today's packages, which saves their installation."""
+    folder = tmp_path / "release"
     try:
-        extract_release(ROLLING_SINCE, folder)
+        extract_release(version, folder)
     except ReleaseUnavailable as error:
         pytest.skip(str(error))
     (folder / ".venv").symlink_to(ROOT / ".venv")
-    return Program(ROLLING_SINCE, folder)
+    return Program(version, folder)
 
 
-def test_only_migrations_up_to_the_previous_release_need_downtime(previous):
-    assert {key for key in TODAY.migrations() if needs_downtime(*key)} == previous.migrations()
+def test_only_migrations_up_to_the_oldest_rolling_release_need_downtime(tmp_path):
+    oldest = released(ROLLING_SINCE, tmp_path)
+    assert {key for key in TODAY.migrations() if needs_downtime(*key)} == oldest.migrations()
 
 
-def test_workers_of_the_previous_release_know_every_current_task(previous):
+@pytest.mark.parametrize("version", ROLLBACK_TARGETS)
+def test_a_task_waits_for_the_upgrade_exactly_if_older_workers_do_not_know_it(version, tmp_path):
     app.loader.import_default_modules()
-    known = (previous.root / "tests/interface/snapshot.txt").read_text().splitlines()
+    known = (released(version, tmp_path).root / "tests/interface/snapshot.txt").read_text().splitlines()
     ours = [name for name in app.tasks if not name.startswith(("celery.", "tests."))]
+    gated = {name for name, since in TASK_VERSIONS.items() if parse_version(since) > parse_version(version)}
     assert ours
-    assert [name for name in ours if f"task {name}" not in known] == []
+    assert {name for name in ours if f"task {name}" not in known} == gated
 
 
-def test_the_previous_release_creates_keys_signs_and_pays_on_the_new_schema(previous, tmp_path):
+def test_deposits_keep_running_through_an_upgrade_from_the_previous_release_and_a_rollback(tmp_path):
+    previous, addresses = released(ROLLBACK_TARGETS[-1], tmp_path), []
+
+    def confirmed():
+        return [each["to"] for each in at.api.get("/deposits", state="Confirmed", limit="50")["data"]]
+
+    def receive_deposit():
+        """Allocate an address, pay to it, and wait for the confirmed deposit."""
+        body = {"external_id": f"customer-{len(addresses)}"}
+        addresses.append(address := at.api.post(f"/vaults/{vault_id}/addresses", body)["address"])
+        chain.ask(
+            "eth_sendTransaction", {"from": chain.ask("eth_accounts")[0], "to": address, "value": "0x1"}
+        )
+        at.wait_for(f"the deposit of {body}", lambda: address in confirmed())
+
+    def roll(program, *names):
+        for name in names:
+            at.restart(name, program)
+        at.api = at.client(previous)
+        receive_deposit()
+
+    def upgrade(program, *arguments):
+        return at.run_on_coordinator(program, "manage.py", "upgrade", *arguments)
+
+    with anvil(tmp_path / "anvil.log", "--block-time", "1") as chain, production_installation(tmp_path) as at:
+        at.environment |= {"ETHEREUM_NODES": f"1={chain.url}", "ETHEREUM_CONFIRMATIONS": "1=1"}
+        at.make_coordinator(previous)
+        at.start_coordinator(previous)
+        at.make_nodes(previous, HOLDERS)
+        at.start_nodes(previous, *HOLDERS)
+        assert "upgrade finish" in at.run_on_coordinator(TODAY, "manage.py", "migrate")
+        vault_id, _ = at.key_gen("Treasury", HOLDERS, 2)
+        at.sign(vault_id, schemes=("ed25519",))
+        receive_deposit()
+        # The previous release's command must not finish this release's upgrade.
+        upgrade(previous, "finish", "--ignore-sessions")
+        roll(TODAY, "site")
+        with pytest.raises(AssertionError, match="may belong to another release"):
+            upgrade(TODAY, "finish")
+        roll(TODAY, "worker")
+        roll(previous, "site")
+        roll(previous, "worker")
+        roll(TODAY, "site", "worker", "beat")
+        assert "is finished" in upgrade(TODAY, "finish")
+        receive_deposit()
+        at.sign(vault_id, schemes=("ed25519",))
+        assert sorted(confirmed()) == sorted(addresses)
+
+
+def test_the_oldest_rolling_release_creates_keys_signs_and_pays_on_the_new_schema(tmp_path):
+    previous = released(ROLLING_SINCE, tmp_path)
     with production_installation(tmp_path) as at:
         at.make_coordinator(previous)
         at.start_coordinator(previous)
