@@ -4,7 +4,7 @@ import json
 import unicodedata
 from itertools import pairwise
 from random import Random
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from asgiref.sync import async_to_sync
@@ -14,11 +14,16 @@ from django.urls import get_resolver
 from config.middleware.body_limit import BodyLimitMiddleware
 from config.middleware.field_limit import DOCUMENT_FIELDS
 from quorate.accounts.models import LoginTries
+from quorate.rpc import transactions
+from quorate.rpc.errors import RpcError
+from signers.checks import roster
 from signers.hd_keys import is_mnemonic
 from vaults.errors import ServiceError
+from vaults.policy_input import normalize_rules
 from vaults.text_validation import validate_name
 from wire import typed_input
 from wire.codec.canonical_json import CanonicalError, parse_json
+from wire.policy.address_book import AddressBook
 from wire.user_input import MAX_TYPED_LENGTH, UserInputError, normalize, password_forms
 
 FORMS = ("NFC", "NFD", "NFKC", "NFKD")
@@ -100,6 +105,30 @@ def test_typed_text_is_measured_before_it_is_cleaned(parse, text, arguments):
 def test_a_name_is_measured_before_it_is_normalized():
     with pytest.raises(ServiceError, match="at most 30"):
         validate_name("a".ljust(MAX_TYPED_LENGTH) + "b", field="name", max_length=30)
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        {"book": {"tokens": [{"chain": "unknown"}] * 101}},
+        {"spending": [{"above": {"ETH": "invalid"}}] * 17},
+        {"spending": [{"above": dict.fromkeys(map(str, range(1001)), "invalid")}]},
+    ],
+)
+def test_the_lists_of_a_policy_are_counted_before_they_are_converted(rules):
+    with pytest.raises(ServiceError, match=r"at most \d+ entries"):
+        normalize_rules(rules, AddressBook(), "policy.")
+
+
+def test_an_access_list_is_counted_before_it_is_parsed():
+    with pytest.raises(RpcError, match=r"at most \d+ entries"):
+        transactions._parse_access_list([None] * 5000)
+
+
+def test_an_invalid_roster_costs_a_node_no_more_queries_than_the_largest_group():
+    checker = Mock(**{"_find_trusted.return_value": None})
+    roster.TrustedPeers._check_swapped_keys(checker, {"holders": [{"card": {"node_id": "a"}}] * 101})
+    assert checker._find_trusted.call_count == 100
 
 
 def test_a_long_json_key_is_not_copied_for_each_value_below_it():

@@ -3,7 +3,7 @@
 Only text values are converted. Anything of another shape is left for the policy's strict parser to refuse.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sized
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -11,10 +11,22 @@ from typing import Any
 from chains.amounts import MAX_DECIMALS
 from chains.evm_networks import NATIVE_SYMBOLS
 from vaults.errors import invalid
-from wire.policy.address_book import AddressBook
+from wire.policy.address_book import MAX_CONTRACTS, MAX_RECIPIENTS, MAX_TOKENS, AddressBook
+from wire.policy.recipient_names import MAX_NAME_LENGTH
+from wire.policy.vault_policy import MAX_CALLS, MAX_SPENDING_TIERS
 from wire.signing.transfer_request import format_amount
 from wire.typed_input import normalize_name, parse_address, parse_amount, parse_chain, parse_symbol
 from wire.user_input import UserInputError
+
+# The lists are counted before they are converted. The limit of `above` exceeds the number of symbols.
+_MAX_ENTRIES = {
+    "payees": MAX_RECIPIENTS,
+    "tokens": MAX_TOKENS,
+    "contracts": MAX_CONTRACTS,
+    "spending": MAX_SPENDING_TIERS,
+    "calls": MAX_CALLS,
+    "above": 1000,
+}
 
 
 def normalize_rules(rules: Mapping[str, Any], book: AddressBook, path: str) -> dict[str, Any]:
@@ -38,7 +50,9 @@ def normalize_rules(rules: Mapping[str, Any], book: AddressBook, path: str) -> d
                 lists[name] = _convert_objects(lists[name], f"{path}book.{name}", convert)
         if isinstance(tokens := lists.get("tokens"), list):
             typed = (token.get("symbol") for token in tokens if isinstance(token, Mapping))
-            symbols = NATIVE_SYMBOLS.union(symbol for symbol in typed if isinstance(symbol, str))
+            symbols = NATIVE_SYMBOLS.union(
+                symbol for symbol in typed if isinstance(symbol, str) and len(symbol) <= MAX_NAME_LENGTH
+            )
     if "spending" in rules:
         normalized["spending"] = _convert_objects(
             rules["spending"], f"{path}spending", partial(_normalize_tier, symbols)
@@ -48,10 +62,16 @@ def normalize_rules(rules: Mapping[str, Any], book: AddressBook, path: str) -> d
     return normalized
 
 
+def _check_count(entries: Sized, path: str) -> None:
+    if len(entries) > (limit := _MAX_ENTRIES[path.rpartition(".")[2]]):
+        raise invalid(path, f"must have at most {limit} entries")
+
+
 def _convert_objects(value: Any, path: str, convert: Callable[[dict[str, Any], str], None]) -> Any:
     """Return a copy of a list in which `convert` has changed each object."""
     if not isinstance(value, list):
         return value
+    _check_count(value, path)
     entries = [dict(entry) if isinstance(entry, Mapping) else entry for entry in value]
     for index, entry in enumerate(entries):
         if isinstance(entry, dict):
@@ -99,6 +119,7 @@ def _normalize_call(entry: dict[str, Any], path: str) -> None:
 def _normalize_tier(symbols: Iterable[str], tier: dict[str, Any], path: str) -> None:
     if not isinstance(typed := tier.get("above"), Mapping):
         return
+    _check_count(typed, f"{path}.above")
     tier["above"] = amounts = {}
     for symbol, amount in typed.items():
         with suppress(UserInputError):  # The strict parser names an unknown symbol.

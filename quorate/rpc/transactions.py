@@ -10,6 +10,7 @@ from quorate.payments.preparation import TransferOrder
 from quorate.rpc.errors import INVALID_PARAMS, RpcError
 from vaults.errors import as_api_errors
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
+from wire.intents.sign_batch import MAX_MESSAGE_BYTES
 from wire.signing.transfer_request import MAX_UINT256, EvmCall, FeeChoice, parse_address
 
 _KNOWN_FIELDS = {
@@ -118,6 +119,9 @@ def _parse_quantity(params: Mapping[str, Any], name: str, high: int = MAX_UINT25
 def _parse_access_list(value: Any) -> tuple[Any, ...]:
     if not isinstance(value, list):
         raise _invalid_params("The value of accessList must be a list.")
+    # Each entry has an address of 20 bytes, so a longer list could not be signed.
+    if len(value) > (limit := MAX_MESSAGE_BYTES // 20):
+        raise _invalid_params(f"The value of accessList must have at most {limit} entries.")
     return tuple(map(_parse_access_entry, value))
 
 

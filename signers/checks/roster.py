@@ -12,7 +12,7 @@ from wire.codec.canonical_json import CanonicalError, Json, parse_canonical
 from wire.codec.fields import WireError
 from wire.holders.fingerprint import grouped_code
 from wire.holders.holder_card import HolderCard, identity_hash
-from wire.holders.manifest import Manifest
+from wire.holders.manifest import MAX_PARTICIPANTS, Manifest
 from wire.intents.intent import GroupReference, Intent
 from wire.intents.key_import_export import ExportRecipient
 from wire.policy.vault_policy import VaultPolicy
@@ -120,7 +120,7 @@ class TrustedPeers:
         node.
         """
         holders = manifest.get("holders", []) if isinstance(manifest, dict) else []
-        for holder in holders if isinstance(holders, list) else []:
+        for holder in holders[:MAX_PARTICIPANTS] if isinstance(holders, list) else []:
             card = holder.get("card") if isinstance(holder, dict) else None
             if not isinstance(card, dict) or not isinstance(card.get("node_id"), str):
                 continue
