@@ -1,8 +1,7 @@
 """Settings and entry points of the coordinator."""
 
+# This import installs the aliases of moved modules.
+import quorate  # noqa: F401
 from config.celery import app as celery_app
-from config.moved_modules import install_aliases
 
 __all__ = ["celery_app"]
-
-install_aliases()

@@ -1,10 +1,18 @@
+from typing import Any
+
 from django.apps import AppConfig
 from django.contrib.admin.apps import AdminConfig
+
+from foundation.runtime.required_apps import install_unless_listed
 
 
 class DashboardConfig(AppConfig):
     name = "quorate.dashboard"
     default_auto_field = "django.db.models.BigAutoField"
+
+    def __init__(self, *args: Any) -> None:
+        super().__init__(*args)
+        install_unless_listed("quorate.deposits")
 
 
 class QuorateAdminConfig(AdminConfig):

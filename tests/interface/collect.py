@@ -13,6 +13,7 @@ import os
 import pkgutil
 import re
 import sys
+import typing
 import warnings
 from importlib import import_module
 from importlib.util import find_spec
@@ -26,7 +27,9 @@ from django.conf import settings
 from django.core.management import BaseCommand, get_commands, load_command_class
 from django.urls import URLResolver, get_resolver
 
+from chains.decoders import rlp
 from product import ROOT
+from quorate.moved_modules import ALIASES
 from tests.interface.compatibility import SNAPSHOT, broken
 
 PACKAGES = ("config", "foundation", "quickstart", "quorate", "signers", "tss", "vaults")
@@ -37,6 +40,7 @@ PUBLIC_MODULES = (
     "quorate.audit.models",
     "tss.builders",
     "tss.services",
+    "tss.types",
     "vaults.services",
 )
 # These modules import the client's optional dependencies.
@@ -54,6 +58,10 @@ CLICK_PROGRAMS = {
 }
 # Django and its plug-ins give these names to every model.
 _GENERATED = {"DoesNotExist", "MultipleObjectsReturned", "Meta"}
+# The other methods of the types in `chains` and `wire` are internal.
+_WIRE_METHODS = {"encode", "from_json", "parse", "to_json"}
+# Annotations use these names without importing them: RLP's recursive type, and the classes of `NEED_EXTRAS`.
+_FORWARD_NAMES = vars(rlp) | dict.fromkeys(("SolanaSigner", "VaultAccount"), object)
 
 
 def is_ours(thing):
@@ -188,16 +196,33 @@ def signature(function):
     return str(inspect.Signature(bare)).replace("=None", "=")
 
 
-def members(path, cls):
+def types_in(thing, path, only=None):
+    """Return our classes in the annotations of a function or a class, each with `path` as its user."""
+    if not (inspect.isfunction(thing) or inspect.isclass(thing)) or not is_ours(thing):
+        return {}
+    hints = typing.get_type_hints(thing, localns=_FORWARD_NAMES)
+    parts = [hint for name, hint in hints.items() if name[0] != "_" and (only is None or name in only)]
+    for part in parts:
+        parts.extend(part if isinstance(part, list) else typing.get_args(part))
+    classes = (typing.get_origin(part) or part for part in parts)
+    return {each: path for each in classes if inspect.isclass(each) and is_ours(each)}
+
+
+def members(path, cls, used):
+    """Yield the lines for the members of a class, and add the types in their annotations to `used`."""
     inherited = [base for base in cls.__mro__ if is_ours(base)]
     if hasattr(cls, "_meta"):
         yield from (f"python {path}.{field.name}" for field in cls._meta.get_fields() if field.concrete)
     names = {name for base in inherited for name in (*vars(base), *vars(base).get("__annotations__", ()))}
+    if cls.__module__.startswith(("chains.", "wire.")) and hasattr(cls, "__dataclass_fields__"):
+        names &= _WIRE_METHODS | set(inspect.signature(cls).parameters)
+    used |= types_in(cls.__init__, path) | types_in(cls, path, only=names)
     for name in names - _GENERATED:
         value = inspect.getattr_static(cls, name, None)
         function = getattr(value, "__func__", value)
         if name.startswith("_"):
             continue
+        used |= types_in(getattr(value, "fget", getattr(value, "func", function)), f"{path}.{name}")
         if inspect.isfunction(function):
             if is_ours(function):
                 yield f"python {path}.{name}{signature(function)}"
@@ -241,6 +266,7 @@ def python_names():
     for package in PUBLIC_PACKAGES:
         names = [each.name for each in pkgutil.iter_modules([ROOT / package])]
         modules += [package, *(f"{package}.{name}" for name in names if not name.startswith("_"))]
+    public, used = set(), {}
     for module_name in modules:
         prefix = re.sub(r"^client\b", "quorate_client", module_name)
         if module_name in NEED_EXTRAS:
@@ -253,16 +279,36 @@ def python_names():
             if inspect.isclass(value) and is_ours(value):
                 has_constructor = not hasattr(value, "_meta") and not hasattr(value, "__members__")
                 yield f"python {path}{signature(value) if has_constructor else ''}"
-                yield from members(path, value)
+                yield from members(path, value, used)
+                public.add(value)
             else:
+                used |= types_in(value, path)
                 yield f"python {path}{signature(value) if inspect.isroutine(value) else ''}"
+    if internal := [f"{path} uses {cls}" for cls, path in used.items() if cls not in public]:
+        sys.exit("Public signatures have internal types. Export them from tss.types:\n" + "\n".join(internal))
+
+
+def module_aliases():
+    for name in ALIASES:
+        import_module(name)
+        yield f"module {name}"
 
 
 def interface():
     os.environ["DJANGO_SETTINGS_MODULE"] = "config.settings.embedded"
     django.setup()
     warnings.simplefilter("ignore", DeprecationWarning)
-    sections = (routes, vertex_routes, commands, configuration, tasks, tables, metrics, python_names)
+    sections = (
+        routes,
+        vertex_routes,
+        commands,
+        configuration,
+        tasks,
+        tables,
+        metrics,
+        python_names,
+        module_aliases,
+    )
     return sorted({line for section in sections for line in section()})
 
 

@@ -129,3 +129,48 @@ def test_a_folder_of_data_files_hides_no_module_of_the_package(installed, tmp_pa
 def test_a_command_runs_its_own_modules_in_any_folder(installed, tmp_path, package):
     others = ["product.py", "signers.py", "wire.py"]
     assert product.VERSION in run_python(installed, tmp_path, others, "-m", package, "--version")
+
+
+_EXTEND_SETTINGS = "from config.settings.embedded import *\n"
+_APPS_OF_0_3_0 = """
+renamed = [app.replace("foundation.audit", "quorate.audit") for app in INSTALLED_APPS]
+INSTALLED_APPS = tuple(app for app in renamed if app not in ("foundation.events", "quorate.deposits"))
+"""
+_LOAD_MODELS = """
+import os, quorate, django
+os.environ.update(DJANGO_SETTINGS_MODULE="own_settings", QUORATE_STATE=os.path.abspath("state"))
+django.setup()
+from quorate.audit.models import AuditRow
+from quorate.webhooks.models import OutboxEvent
+assert (AuditRow._meta.app_label, OutboxEvent._meta.app_label) == ("audit", "webhooks")
+"""
+_OWN_FOUNDATION = "import foundation\nassert 'tree' not in foundation.__file__\n"
+# Each entry has a program, its other files, and its own settings.
+PROGRAMS_OF_0_3_0 = {
+    "old path of a type": (
+        f"import quorate\nfrom wire.sign_batch import SignBatch{_LOAD_MODELS}"
+        "import tss.types\nassert tss.types.SignBatch is SignBatch",
+        [],
+        "",
+    ),
+    "unused folder": (_LOAD_MODELS, ["config/gunicorn.conf.py", "config/settings.py"], ""),
+    "unused modules": (_LOAD_MODELS, ["config.py", "product.py", "tss.py", "wire.py"], ""),
+    "foundation first": (_OWN_FOUNDATION + _LOAD_MODELS, ["foundation.py"], ""),
+    "foundation last": (_LOAD_MODELS + _OWN_FOUNDATION, ["foundation.py"], ""),
+    "foundation package": (f"{_LOAD_MODELS}import foundation.money", ["foundation/money.py"], ""),
+    "listed apps": (f"{_LOAD_MODELS}import config.urls", [], _APPS_OF_0_3_0),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", PROGRAMS_OF_0_3_0)
+def test_a_program_written_for_0_3_0_loads_the_models(installed, tmp_path, name):
+    program, own_files, settings = PROGRAMS_OF_0_3_0[name]
+    (tmp_path / "own_settings.py").write_text(_EXTEND_SETTINGS + settings)
+    run_python(installed, tmp_path, own_files, "-c", program)
+
+
+def test_a_name_in_the_programs_own_foundation_is_never_replaced(installed, tmp_path):
+    (tmp_path / "foundation.py").write_text("db = None")
+    with pytest.raises(AssertionError, match=r"needs the name foundation\.db\. Rename"):
+        run_python(installed, tmp_path, [], "-c", "import quorate, config.settings.base")
