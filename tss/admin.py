@@ -19,6 +19,7 @@ from tss.models import (
     NodeEpoch,
     NodeReport,
     NodeSetup,
+    NotFrozenMessage,
     PairingSlot,
     Participant,
     PolicyStatement,
@@ -129,6 +130,12 @@ class PolicyStatementAdmin(ReadOnlyAdmin):
 class NodeSetupAdmin(ReadOnlyAdmin):
     organisation_path = "node__organisation"
     list_display = ("node", "software", "notifications")
+
+
+@admin.register(NotFrozenMessage)
+class NotFrozenMessageAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("vault", "sender", "node", "is_answer")
 
 
 @admin.register(PairingSlot)

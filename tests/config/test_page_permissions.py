@@ -114,6 +114,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "POST node/v1/history": (401, 401, 401, 401, 401),
     "POST node/v1/introductions": (401, 401, 401, 401, 401),
     "POST node/v1/items": (401, 401, 401, 401, 401),
+    "POST node/v1/not-frozen": (401, 401, 401, 401, 401),
     "POST node/v1/pair": (401, 401, 401, 401, 401),
     "POST node/v1/passkeys": (401, 401, 401, 401, 401),
     "POST node/v1/peers": (401, 401, 401, 401, 401),
@@ -142,7 +143,7 @@ ORGANISATION = {
     "audit": "auditrow",
     "dashboard": "keyplan letter",
     "tss": "approval ceremony erasure evidence freeze introduction message nodebacklog nodeepoch"
-    " nodereport nodesetup pairingslot participant"
+    " nodereport nodesetup notfrozenmessage pairingslot participant"
     " policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
     " signingresult tssrequest voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"

@@ -122,6 +122,26 @@ class Freeze(models.Model):
         return f"{self.vault_id} by {self.node_id}"
 
 
+class NotFrozenMessage(models.Model):
+    """A "not frozen" question or answer that `node` has not fetched yet (`wire.votes.not_frozen`)."""
+
+    node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+", db_index=False)
+    vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)
+    sender = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+", db_index=False)
+    is_answer = models.BooleanField()
+    content = models.TextField()
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(
+                fields=["node", "vault", "sender", "is_answer"], name="one_not_frozen_message"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.vault_id} from {self.sender_id} to {self.node_id}"
+
+
 class PolicyStatement(models.Model):
     """A node's latest signed statement of the policy that it enforces (`wire.policy.policy_statement`).
 

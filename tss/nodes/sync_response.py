@@ -35,6 +35,7 @@ from wire.node_api.node_api_limits import (
 from wire.software_version import parse_version
 
 _POLICY_STATEMENTS_SINCE = (0, 3, 0)
+NOT_FROZEN_SINCE = (0, 5, 0)
 # This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
 # again.
 _MAX_RESPONSE_BYTES = 8 << 20
@@ -57,6 +58,7 @@ class SyncResponse:
     policy_news: list[str] = field(default_factory=list)
     erasures: list[dict[str, Any]] = field(default_factory=list)
     epochs_wanted: list[str] = field(default_factory=list)
+    not_frozen: bool = False
     urgent: bool = False
 
     def __bool__(self) -> bool:
@@ -70,7 +72,7 @@ class SyncResponse:
             name: value for name, value in vars(self).items() if name not in ("epochs_wanted", "urgent")
         }
         # Nodes of 0.1.0 do not know these fields, so they are omitted when empty.
-        newer = ("codes", "freezes", "policy_news", "erasures")
+        newer = ("codes", "freezes", "policy_news", "erasures", "not_frozen")
         return {name: value for name, value in fields.items() if value or name not in newer}
 
 
@@ -90,6 +92,9 @@ def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) 
         _add_share_updates(node, cursor, rows.shares, response)
         _add_freezes(node, dict(rows.freezes), response)
         _add_policy_updates(node, rows.policy_news, response)
+        # A node that was rolled back would never fetch its messages.
+        if rows.not_frozen and parse_version(node.software) >= NOT_FROZEN_SINCE:
+            response.not_frozen = response.urgent = True
     return response
 
 

@@ -21,6 +21,7 @@ from tss.models import (
     Freeze,
     Message,
     NodeEpoch,
+    NotFrozenMessage,
     Participant,
     PolicyStatement,
     Proofs,
@@ -125,6 +126,9 @@ _ANNOUNCED = CompiledQuery(
         :_MAX_ANNOUNCED
     ]
 )
+_NOT_FROZEN = CompiledQuery(
+    lambda node: NotFrozenMessage.objects.filter(node=node).values_list("pk", flat=True)[:1]
+)
 # The due rows are one page of answers, and the next page to ask for.
 _DUE = CompiledQuery(
     lambda node, now: (
@@ -187,6 +191,7 @@ class SyncRows(NamedTuple):
     * `sent_proofs`: the node's rows in the known requests whose proofs are not confirmed yet.
     * `freezes`: the id and time of the active freezes of the node's vaults.
     * `policy_news`: the ids of the vaults that have policy updates for the node.
+    * `not_frozen`: the id of one "not frozen" message that waits for the node, if there is any.
     * `shares`: for a full report, the group id and id of each current Erase. For a report of changes, the id
       and epoch of the groups that are due for a check.
     """
@@ -197,6 +202,7 @@ class SyncRows(NamedTuple):
     sent_proofs: list[Voter]
     freezes: list[tuple[int, datetime]]
     policy_news: list[uuid.UUID]
+    not_frozen: list[int]
     shares: Sequence[Any] = ()
 
 
@@ -214,6 +220,7 @@ def load_sync_rows(node: Node, cursor: SyncCursor) -> SyncRows:
         _VOTERS_WITH_PROOFS.bind(node=node.pk, known=known),
         _NODE_FREEZES.bind(node=node.pk),
         _ANNOUNCED.bind(node=node.pk),
+        _NOT_FROZEN.bind(node=node.pk),
     ]
     if cursor.changes is None:
         groups = sorted(str(key) for text in cursor.epochs if (key := parse_id(text)) is not None)
