@@ -16,13 +16,14 @@ class Verdict:
     `action` is the least that is enough: `AUTO` (a rule), `BY_PASSKEY` (a passkey vote, R10), `ASK` (a
     passkey vote with a confirmation code, R33) or `ON_NODE`. `rule` is the matching local rule, or None if
     the node has no vote. `node_only_reason` explains `ON_NODE` to the holder. `warnings` is empty if a rule
-    approves unattended.
+    approves unattended. `silent_nodes` has the ids in `not_frozen_by` that lack a recent statement.
     """
 
     action: str = ON_NODE
     rule: LocalRule | None = None
     node_only_reason: str = "your node has no vote on the request"
     warnings: tuple[str, ...] = ()
+    silent_nodes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -4,6 +4,8 @@ from collections.abc import Iterable, Sequence
 
 from mpc.certificate import Certificate
 from signers.checks.certificate_chain import CertificateVerifier
+from signers.checks.local_policy import LocalPolicy
+from signers.checks.request_warnings import is_restored
 from signers.errors import RefusalError, format_utc, sanitize
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
@@ -60,6 +62,21 @@ def check_not_frozen(intent: Intent, freezes: Sequence[SignedFreeze]) -> None:
             f"{describe_freeze(freezes[0])} To lift the freeze, the Main group must approve a PolicyChange"
             " request.",
         )
+
+
+def can_state_not_frozen(store: NodeStore, data_key: DataKey, vault_id: str) -> bool:
+    """Return whether this node's holder could freeze the vault, and no freeze is known or forgotten (R13)."""
+    card, holders = store.card(), store.anchors.holders(vault_id, data_key) - store.anchors.revoked(vault_id)
+    may_be_behind = is_restored(store, store.now()) or store.shares.quarantine(vault_id) is not None
+    is_person = card.node_id in holders and card.kind != "service"
+    return is_person and not may_be_behind and not store.freezes.active(vault_id)
+
+
+def load_not_frozen_times(store: NodeStore, intent: Intent, rules: LocalPolicy) -> dict[str, int]:
+    """Return the time of the latest statement of each node that a rule names and that is still trusted."""
+    if named := {node_id for rule in rules.rules for node_id in rule.not_frozen_by or ()}:
+        named -= store.anchors.revoked(intent.vault_id) | store.pins.removed()
+    return {node_id: store.freezes.not_frozen_at(intent.vault_id, node_id) for node_id in named}
 
 
 def describe_freeze(freeze: SignedFreeze) -> str:

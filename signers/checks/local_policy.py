@@ -33,6 +33,8 @@ A rule has these entries:
   tweak can lead from any key to any other.
 * For Sign only, the spending limits (`signers/checks/spending_limits.py`): `to`, `most`, `per_day`, `fee`,
   `hours`, `requesters`, `texts_only`, `fill_gaps`, `calls`, `logins`.
+* For Sign only, `not_frozen_by`: the ids of nodes that must each have stated in the last `not_frozen_within`
+  seconds (default: 300) that the vault is not frozen. Otherwise the holder decides on the node (R13).
 """
 
 from collections.abc import Sequence
@@ -52,6 +54,7 @@ from signers.checks.spending_limits import ANYBODY, SpendingLimits
 from signers.checks.toml_file import TomlTable, id_list, parse_toml_document, read_toml, table_list, text_list
 from signers.errors import NodeError, RefusalError
 from signers.outbound_http import is_loopback
+from signers.store.identity import is_node_id
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Codec, integer, text
 from wire.intents.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, REQUEST_TYPES, SIGN, Intent
@@ -83,6 +86,12 @@ class LocalRule(SigningConditions, SpendingLimits):
     minimum_threshold: Annotated[int, integer(low=2)] = 2
     delay: Annotated[int, integer(high=MAX_DELAY_S)] = 0
     action: Annotated[str, text(choices=(ASK, AUTO, ON_NODE, BY_PASSKEY))]
+    not_frozen_by: Annotated[tuple[str, ...] | None, text_list()] = None
+    not_frozen_within: Annotated[int | None, integer(low=120, high=MAX_DELAY_S)] = None
+
+    @property
+    def not_frozen_s(self) -> int:
+        return self.not_frozen_within or 300
 
     def applies_to(self, intent: Intent) -> bool:
         """Return whether the rule matches the intent, without regard to its spending limits."""
@@ -165,6 +174,10 @@ class LocalRule(SigningConditions, SpendingLimits):
             if getattr(self, entry.name) != entry.default
         ]
         limits += self.names_of_set_limits
+        if self.not_frozen_by is not None or self.not_frozen_within:
+            limits.append("not_frozen_by")
+            if not self.not_frozen_by or not all(map(is_node_id, self.not_frozen_by)):
+                raise WireError(fields.path("not_frozen_by"), "must list one or more complete node ids")
         if limits and SIGN not in self.types:
             raise WireError(fields.path(limits[0]), 'is allowed only in a rule whose `types` include "Sign"')
         if self.action == BY_PASSKEY and (self.types != (SIGN,) or self.to is None or self.most is None):

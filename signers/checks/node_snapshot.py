@@ -1,12 +1,13 @@
 """Everything that a node knows about a request at one moment: the input of `signers/checks/verdict.py`."""
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 
 from signers.checks import approvals, decision_facts, gap_fillers, pending_restrictions, request_warnings
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.description_context import load_context
+from signers.checks.freeze_checks import load_not_frozen_times
 from signers.checks.local_policy import LocalPolicy
 from signers.checks.pending_restrictions import PendingState
 from signers.checks.requesters import load_requester
@@ -59,6 +60,8 @@ class NodeSnapshot:
     fits_notification: bool = True
     # This is true if the request creates shares, and the holder has yet to write down the backup password.
     lacks_backup_password: bool = False
+    # This says when each node in the rules' `not_frozen_by` last knew no freeze of the vault.
+    not_frozen_at: Mapping[str, int] = field(default_factory=dict)
 
 
 def take_snapshot(
@@ -96,6 +99,7 @@ def take_snapshot(
         restored=intent.sign is not None and request_warnings.is_restored(store, now),
         load_warnings=partial(request_warnings.list_warnings, store, intent, request.policy.book),
         lacks_backup_password=intent.makes_shares and store.setting(PASSWORD_STATE) == UNCONFIRMED,
+        not_frozen_at=load_not_frozen_times(store, intent, rules),
     )
 
 

@@ -7,6 +7,7 @@ a confirmation code nor `passkey_alone` for a request that has one.
 from collections.abc import Iterator
 
 from signers.checks import decision_facts
+from signers.checks.checked_request import Verdict
 from signers.checks.double_payments import find_double_payments
 from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
@@ -53,6 +54,16 @@ def is_restored(store: NodeStore, now: int) -> bool:
     A service signer is exempt: it has nobody to ask, and does not protect against the coordinator (R1).
     """
     return now < int(store.setting(RESTORED_UNTIL) or 0) and store.card().kind != "service"
+
+
+def warn_of_silent_nodes(store: NodeStore, verdict: Verdict) -> str:
+    """Return the warning about a verdict's missing "not frozen" statements, or "" if none is missing."""
+    labels = {pin.node_id: sanitize(pin.label) for pin in store.pins.all()} if verdict.silent_nodes else {}
+    names = ", ".join(labels.get(node_id) or node_id for node_id in verdict.silent_nodes)
+    return names and (
+        f'POSSIBLY FROZEN: your rule needs a recent "not frozen" statement from the node of {names}. It is'
+        " offline, or the coordinator is withholding a freeze. Call its holder before you approve."
+    )
 
 
 def _warn_of_replacements(store: NodeStore, intent: Intent, book: AddressBook) -> Iterator[str]:

@@ -130,7 +130,9 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
     passkey_alone = known.card.method == PASSKEY and request.intent.type in known.rules.passkey_alone
     unattended = action in (AUTO, BY_PASSKEY)
     trusts_external_id = not all(rule.for_any_requester for rule in rules) and known.card.kind != "service"
-    if action == ON_NODE or known.card.method == BOTH or known.quarantine is not None:
+    if silent := _find_silent_nodes(known, rules) if request.intent.sign else ():
+        reason = "a holder in `not_frozen_by` has not recently stated that the vault is not frozen"
+    elif action == ON_NODE or known.card.method == BOTH or known.quarantine is not None:
         reason = _BY_RULES
     elif known.restored and (unattended or passkey_alone):
         reason = "your node was recently restored from a backup"
@@ -144,7 +146,18 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
         return Verdict(BY_PASSKEY, rules[0], "", warnings)
     if not reason and not known.fits_notification:
         reason = "the request is too long for a notification"
-    return Verdict(ON_NODE if reason else ASK, rules[0], reason, warnings)
+    return Verdict(ON_NODE if reason else ASK, rules[0], reason, warnings, silent)
+
+
+def _find_silent_nodes(known: NodeSnapshot, rules: Sequence[LocalRule]) -> tuple[str, ...]:
+    """Return the other nodes in `not_frozen_by` whose freeze the coordinator could be withholding (R13)."""
+    silent = {
+        node_id
+        for rule in rules
+        for node_id in rule.not_frozen_by or ()
+        if not 0 <= known.now - known.not_frozen_at.get(node_id, 0) < 1000 * rule.not_frozen_s
+    }
+    return tuple(sorted(silent - {known.card.node_id}))
 
 
 def _explain_node_only(request: CheckedRequest, known: NodeSnapshot, warnings: Sequence[str]) -> str:

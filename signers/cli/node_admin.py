@@ -135,6 +135,8 @@ def policy(context: CliContext) -> None:
         click.echo(f"at least {rule.minimum_threshold} holders needed")
         if rule.names_of_set_limits:
             click.echo(f"  {rule.description}")
+        for node_id in rule.not_frozen_by or ():
+            click.echo(f'  asks you unless {node_id} stated "not frozen" within {rule.not_frozen_s} s')
         covered = [book for vault, book in vault_books.items() if {"*", vault} & {*rule.vaults}]
         books = [book for book in covered if book is not None]
         # Names can be checked only if the node has received the policy of every vault that the rule covers.

@@ -26,6 +26,7 @@ from wire.policy.policy_statement import MAX_GROUPS, SignedPolicyStatement
 from wire.policy.vault_policy import VaultPolicy
 from wire.signing.signed_request import SignedRequestChain
 from wire.votes.freeze import SignedFreeze
+from wire.votes.not_frozen import MAX_MESSAGES, NotFrozen
 from wire.votes.passkey_approval import PasskeyApproval
 
 R = TypeVar("R", bound=Record)
@@ -344,6 +345,8 @@ class NodeSyncResponse(ResponseRecord):
     audit: ShownCheckpoint | None = None
     # A coordinator before 0.3.0 does not send this field, and accepts only full reports.
     changes: Annotated[ChangesReceipt | None, nested(ChangesReceipt, sparse=True)] = None
+    # This is true if "not frozen" questions or statements are waiting for this node.
+    not_frozen: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
 
 
 @dataclass(frozen=True)
@@ -453,6 +456,11 @@ def parse_introductions(value: Json) -> tuple[SignedIntroduction, ...]:
             SignedIntroduction, FieldReader(value, "answer").list("introductions", max_length=_MAX_ITEMS)
         )
     )
+
+
+def parse_not_frozen(value: Json) -> list[NotFrozen]:
+    """Parse "not frozen" questions and statements, and skip malformed ones. Raises WireError."""
+    return _parse_valid(NotFrozen, FieldReader(value, "answer").list("items", max_length=MAX_MESSAGES))
 
 
 def parse_attachment(value: Json) -> str:

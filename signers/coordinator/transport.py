@@ -26,6 +26,7 @@ from signers.coordinator.responses import (
     parse_fingerprints,
     parse_introductions,
     parse_missing_digests,
+    parse_not_frozen,
     parse_pairing_messages,
     parse_proposals,
 )
@@ -40,6 +41,7 @@ from wire.node_api.node_request_signature import sign_request
 from wire.node_api.setup_report import SetupReport
 from wire.policy.policy_statement import SignedPolicyStatement
 from wire.votes.freeze import SignedFreeze
+from wire.votes.not_frozen import NotFrozen
 
 T = TypeVar("T")
 
@@ -48,7 +50,7 @@ HISTORY_PATH, FREEZE_PATH, ANCHOR_PATH = "/node/v1/history", "/node/v1/freeze", 
 INTRODUCTIONS_PATH, POLICIES_PATH = "/node/v1/introductions", "/node/v1/policies"
 ITEMS_PATH, STREAM_PATH, SETUP_PATH = "/node/v1/items", "/node/v1/stream", "/node/v1/setup"
 ATTACHMENT_PATH, PROPOSALS_PATH, PAIR_PATH = "/node/v1/attachment", "/node/v1/proposals", "/node/v1/pair"
-PASSKEYS_PATH = "/node/v1/passkeys"
+PASSKEYS_PATH, NOT_FROZEN_PATH = "/node/v1/passkeys", "/node/v1/not-frozen"
 # This is enough for a round in which 14 other signers send the messages for 64 ECDSA signatures. A longer
 # response is dropped without being parsed.
 MAX_RESPONSE_BYTES = 52 << 20
@@ -120,6 +122,9 @@ class CoordinatorTransport(Protocol):
 
     def pair(self, proposal_hash: bytes, message: PairingMessage) -> list[PairingMessage]:
         """Send this node's pairing message, and return the messages of all people. Raises TransportError."""
+
+    def not_frozen(self, messages: Sequence[NotFrozen]) -> list[NotFrozen]:
+        """Send "not frozen" questions and answers, and return those for this node. Raises TransportError."""
 
 
 class JsonClient:
@@ -274,6 +279,10 @@ class HttpTransport:
     def pair(self, proposal_hash: bytes, message: PairingMessage) -> list[PairingMessage]:
         body = {"proposal": proposal_hash.hex(), **message.to_json()}
         return parse_response(self.call(PAIR_PATH, body, 0), parse_pairing_messages)
+
+    def not_frozen(self, messages: Sequence[NotFrozen]) -> list[NotFrozen]:
+        body: dict[str, Json] = {"items": [message.to_json() for message in messages]}
+        return parse_response(self.call(NOT_FROZEN_PATH, body, 0), parse_not_frozen)
 
     def freeze(self, freeze: SignedFreeze) -> None:
         """Submit a freeze for the coordinator to pass on to all other nodes. Raises TransportError."""

@@ -107,13 +107,17 @@ def format_fingerprint(
     return "\n".join(f"{' ' * indent}{name:<13}{value}" for name, value in rows)
 
 
-def check_node_id(text: str) -> None:
-    """Raise NodeError bad_node_id if the text is not a well-formed node id (R4)."""
+def is_node_id(text: str) -> bool:
     try:
         size = len(b58decode(text.removeprefix(NODE_ID_PREFIX))) if text.startswith(NODE_ID_PREFIX) else 0
     except EncodingError:
         size = 0
-    if size != HASH_SIZE:
+    return size == HASH_SIZE
+
+
+def check_node_id(text: str) -> None:
+    """Raise NodeError bad_node_id if the text is not a well-formed node id (R4)."""
+    if not is_node_id(text):
         raise NodeError("bad_node_id", f"{text[:80]} is not a valid node ID: check that you copied all of it")
 
 

@@ -181,6 +181,8 @@ class NodeStore:
         now, mark = clock(), self._load_high_water()
         with self.database.transaction():
             self.set_setting(HIGH_WATER, str(now))
+            # A "not frozen" statement with a future time must not become valid a second time.
+            self.database.execute("DELETE FROM settings WHERE name LIKE ?", ("not_frozen:%",))
             self.shares.cap_grace_period(now + MAX_GRACE_MS)
             self.log(
                 "clock_reset",

@@ -7,6 +7,7 @@ from dataclasses import replace
 from signers.checks import CheckedRequest, decision_facts
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
 from signers.checks.local_policy import LocalPolicy
+from signers.checks.request_warnings import warn_of_silent_nodes
 from signers.checks.roster import UNPINNED
 from signers.checks.verdict import ALREADY_ENDED, NOT_AUTOMATIC, TEMPORARY_REFUSALS
 from signers.checks.vote_counting import parse_decisions_leniently
@@ -241,6 +242,12 @@ class RequestDecisions(NodePart):
             if changed or (is_temporary and self._checks.is_due(record, policy)):
                 self._check_and_record(record.documents(), policy)
 
+    def recheck_waiting(self, policy: LocalPolicy) -> None:
+        """Check the requests again that wait for the holder because a "not frozen" statement was missing."""
+        for record in self._store.requests.all():
+            if record.verdict == ASK and record.message:
+                self._check_and_record(record.documents(), policy)
+
     def _check_and_record(self, documents: RequestDocuments, policy: LocalPolicy) -> CheckedRequest | None:
         """Check a request and store the verdict. Return the checked request if a rule just approved it."""
         digest = documents.digest
@@ -270,7 +277,7 @@ class RequestDecisions(NodePart):
         verdict = NOTICE if not checked.voter else AUTO if checked.automatic else ASK
         approves = verdict == AUTO and own_decision is None
         with self._store.database.transaction():
-            self._save(digest, documents, verdict)
+            self._save(digest, documents, verdict, note=warn_of_silent_nodes(self._store, checked.verdict))
             decision_facts.record_veto(self._store, digest)
             # Without a source, no anchor vouches for the policy, and the coordinator may have invented it.
             if checked.intent.source is not None:
@@ -356,7 +363,12 @@ class RequestDecisions(NodePart):
         self._store.attachments.mark_approved(list_attachment_hashes(new_policy))
 
     def _save(
-        self, digest: str, documents: RequestDocuments, verdict: str, refusal: RefusalError | None = None
+        self,
+        digest: str,
+        documents: RequestDocuments,
+        verdict: str,
+        refusal: RefusalError | None = None,
+        note: str = "",
     ) -> None:
         """Store a request with this node's verdict on it."""
         existing = self._store.requests.get(digest)
@@ -385,7 +397,7 @@ class RequestDecisions(NodePart):
                 proofs=to_store.encode_proofs(with_signed_request=is_unverified),
                 verdict=verdict,
                 code=refusal.code if refusal else "",
-                message=refusal.message if refusal else "",
+                message=refusal.message if refusal else note,
                 received_at=existing.received_at if existing and existing.manifest else self._store.now(),
                 retain_from=expires,
             )

@@ -38,6 +38,7 @@ from signers.workflow.decisions import RequestDecisions
 from signers.workflow.event_loop import NodeEventLoop
 from signers.workflow.group_erasure import EraseHandler
 from signers.workflow.introduction_exchange import IntroductionExchange
+from signers.workflow.not_frozen_exchange import NotFrozenExchange
 from signers.workflow.notifier import HolderNotifier
 from signers.workflow.outbox import CARD_DELIVERED, SyncOutbox
 from signers.workflow.passkey_handler import PasskeyVoteHandler
@@ -114,6 +115,7 @@ class SignerNode:
             attachment_fetcher=self.attachment_fetcher,
             transport=lambda: self.transport,
         )
+        self.not_frozen = NotFrozenExchange(context)
         self.state_reporter = StateReporter(store)
         self.restore_uploader = RestoreUploader(store)
         self.compaction = CompactionSchedule(store)
@@ -366,6 +368,9 @@ class SignerNode:
             self.updates.handle_sync_response(response, self._current_policy()) or delivered or introduced
         )
         progressed = self.policy_sync.exchange(self.transport, response.policy_news) or progressed
+        if self.not_frozen.exchange(self.transport, policy, response.not_frozen):
+            self.decisions.recheck_waiting(self._current_policy())
+            progressed = True
         return progressed or (not self._in_ceremony and self.signing.pairwise_setup.finish_one())
 
     def do_local_work(self) -> None:

@@ -52,7 +52,8 @@ def load_shown_request(store: NodeStore, record: RequestRecord) -> ShownRequest:
     request = ShownRequest.from_documents(
         record.documents(), pins, store.card().node_id, introduced, context, store.attachments.loader
     )
-    return replace(request, warnings=tuple(list_warnings(store, request.intent, request.documents.book)))
+    silence = [record.message] if record.verdict == ASK and record.message else []
+    return replace(request, warnings=(*silence, *list_warnings(store, intent, request.documents.book)))
 
 
 def list_address_book_changes(

@@ -533,6 +533,7 @@ class MailboxTransport:
     def __init__(self, mailbox: Mailbox, node_id: str) -> None:
         self._mailbox = mailbox
         self._node_id = node_id
+        self.sent_not_frozen, self.waiting_not_frozen = [], []
 
     def sync(self, body: dict[str, Any], wait_ms: int) -> NodeSyncResponse:
         assert 0 <= wait_ms <= 25_000
@@ -560,6 +561,12 @@ class MailboxTransport:
 
     def pair(self, proposal_hash, message):
         return self._mailbox.pairing.exchange(self._node_id, message)
+
+    def not_frozen(self, messages):
+        """Keep the messages, and deliver only those that `relay_not_frozen` has chosen."""
+        self.sent_not_frozen += messages
+        received, self.waiting_not_frozen = self.waiting_not_frozen, []
+        return received
 
     def report_setup(self, report: SetupReport) -> None:
         self._mailbox.setup_reports[self._node_id] = report

@@ -60,3 +60,13 @@ def submit_code(world: World, request: Request, code: str) -> None:
     world.mailbox.tamper = with_code
     world.sync("a")
     world.mailbox.tamper = None
+
+
+def relay_not_frozen(world: World, name: str, messages=()) -> list:
+    """Give a node "not frozen" messages, and return those that it has sent since the last call."""
+    node = world.nodes[name]
+    node.transport.waiting_not_frozen = list(messages)
+    if node.not_frozen.exchange(node.transport, node.policy(), has_waiting=True):
+        node.decisions.recheck_waiting(node.policy())
+    sent, node.transport.sent_not_frozen = node.transport.sent_not_frozen, []
+    return sent

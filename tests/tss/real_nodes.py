@@ -18,6 +18,7 @@ from signers.coordinator.responses import (
     parse_attachment,
     parse_introductions,
     parse_missing_digests,
+    parse_not_frozen,
     parse_pairing_messages,
     parse_proposals,
 )
@@ -28,6 +29,7 @@ from signers.coordinator.transport import (
     INTRODUCTIONS_PATH,
     ITEMS_PATH,
     MAX_RESPONSE_BYTES,
+    NOT_FROZEN_PATH,
     PAIR_PATH,
     POLICIES_PATH,
     PROPOSALS_PATH,
@@ -47,6 +49,7 @@ from tss.builders import RequestParams
 from tss.ceremonies import driver
 from tss.models import OPEN_STATES, TssRequest
 from tss.nodes import attachments, handlers, history, introductions, pairing, policies, setup_reports
+from tss.nodes.not_frozen import handle_not_frozen
 from tss.services import create_request
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -59,6 +62,7 @@ from wire.holders.pairing import PairingMessage, PairingProposal
 from wire.node_api.node_request_signature import sign_request
 from wire.node_api.setup_report import SetupReport
 from wire.policy.policy_statement import SignedPolicyStatement
+from wire.votes.not_frozen import NotFrozen
 
 NAMES = ("Alice", "Bob", "Carol")
 SetupStep = Callable[["CoordinatorWithRealNodes"], None]
@@ -110,6 +114,10 @@ class InProcessTransport:
     def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
         call = self._call(POLICIES_PATH, {"statement": statement.to_json()})
         return PolicySyncResponse.from_json(policies.handle_policies(call))
+
+    def not_frozen(self, messages: Sequence[NotFrozen]) -> list[NotFrozen]:
+        body = {"items": [each.to_json() for each in messages]}
+        return parse_not_frozen(handle_not_frozen(self._call(NOT_FROZEN_PATH, body)))
 
     def report_setup(self, report: SetupReport) -> None:
         setup_reports.handle_setup(self._call(SETUP_PATH, report.to_json()))

@@ -51,6 +51,15 @@ class Freezes(Table):
                 upsert(self._database, "freezes", "vault_id, node_id", row, where=_IS_NEWER)
             self._changes.add(change.vault_id)
 
+    def not_frozen_at(self, vault_id: str, node_id: str) -> int:
+        """Return the latest time at which that node certainly knew no freeze, or 0. Backups leave it out."""
+        sql = "SELECT value FROM settings WHERE name = ?"
+        return int(self._value(sql, f"not_frozen:{vault_id}:{node_id}", default="0"))
+
+    def set_not_frozen_at(self, vault_id: str, node_id: str, time: int) -> None:
+        row = {"name": f"not_frozen:{vault_id}:{node_id}", "value": str(time)}
+        upsert(self._database, "settings", "name", row)
+
     def revision(self) -> str:
         """Return a value that changes whenever a freeze is added or lifted."""
         return self._changes.revision()
