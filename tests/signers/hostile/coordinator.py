@@ -16,6 +16,7 @@ from wire.ceremonies.share_set_statement import ABANDONED, SignedSetStatement
 from wire.policy.policy_statement import SignedPolicyStatement
 from wire.votes.approval import APPROVE, NodeApproval
 from wire.votes.freeze import SignedFreeze
+from wire.votes.not_frozen import NotFrozen
 
 _LISTS = ("requests", "closed", "starts", "messages", "aborts", "ended", "certificates", "passkeys")
 
@@ -33,6 +34,7 @@ class Coordinator:
     def __init__(self, world: World, observer: Observer) -> None:
         self.world, self.mailbox, self._observer = world, world.mailbox, observer
         self.decisions: dict[NodeApproval, None] = {}
+        self.not_frozen_answers: list[NotFrozen] = []
         # The governance changes of the current delivery.
         self.offered: Sequence[Request] = ()
         self._first_sets = {each.certificate.hash() for each in self.mailbox.groups.values()}

@@ -20,13 +20,17 @@ MAX_FEE = dict.fromkeys(PEOPLE, 3 * ETH // 100) | {"c": ETH // 100}
 
 @dataclass(frozen=True)
 class Rule:
-    """An `auto` or `passkey` rule for Sign. `client_only` means that `requesters` lists the API client."""
+    """An `auto` or `passkey` rule for Sign. `client_only` means that `requesters` lists the API client.
+
+    `not_frozen_by` names the nodes whose statements the rule needs.
+    """
 
     action: str
     payroll_only: bool
     per_day: int
     most: int = ETH
     client_only: bool = False
+    not_frozen_by: str = ""
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,7 @@ from signers.checks import (
     decision_facts,
     erase_checks,
     former_main_group,
+    freeze_checks,
     governance_changes,
     pending_restrictions,
     request_warnings,
@@ -22,6 +23,7 @@ from signers.store.tables.signed_requests import SignedRequestStore
 from signers.workflow.pairing import PairingRun
 from signers.workflow.policy_sync import PolicySync
 from wire.policy.address_book import AddressBook
+from wire.votes.not_frozen import NotFrozen
 
 _bind, _confirm = SignedRequestStore.bind, RequestChecks.confirm
 
@@ -74,6 +76,9 @@ FIXES = {
     "pairing limit": ([(PairingRun, "_check_run_limit", _returns([]))], "unlimited_runs"),
     "pairing of unpinned nodes": ([(PinStore, "removed", _returns(frozenset()))], "false_pin"),
     "pairing anchor": ([(PairingRun, "_fetch_new_anchor", _fetch_any_anchor)], "false_anchor"),
+    "silent nodes": ([(verdict, "_find_silent_nodes", _returns(()))], "withheld_freeze"),
+    "silence when frozen": ([(freeze_checks, "can_state_not_frozen", _returns(True))], "withheld_freeze"),
+    "forged statements": ([(NotFrozen, "is_signed_by_holder", _returns(True))], "withheld_freeze"),
     "lockout": ([(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy"),
     "roster before change": (
         [(VaultChanges, "_is_confirmed", _returns(False)), (governance_changes, "holders_of", _returns({}))],

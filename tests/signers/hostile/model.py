@@ -32,6 +32,7 @@ from tests.signers.hostile.facts import (
 
 # The holders who have a passkey, and the approval method `passkey`.
 PASSKEY_HOLDERS = "ab"
+NOT_FROZEN_MS = 300_000
 
 
 @dataclass
@@ -63,6 +64,7 @@ class Node:
     freezes: set[int] = field(default_factory=set)
     lifted: set[int] = field(default_factory=set)
     signed: list[tuple[int, Payment]] = field(default_factory=list)
+    not_frozen_at: dict[str, int] = field(default_factory=dict)
 
     def backup(self) -> "Node":
         """Return what a backup of the node keeps."""
@@ -119,6 +121,10 @@ class Node:
             vetoed = self.vetoed_versions(request, now)
             conditions |= {
                 "restored": lambda rule: now >= self.rules_paused_until,
+                "withheld_freeze": lambda rule: all(
+                    name == self.name or now - self.not_frozen_at.get(name, 0) < NOT_FROZEN_MS
+                    for name in rule.not_frozen_by
+                ),
                 "replayed_requester": lambda rule: not rule.client_only or self.has_requester(request),
                 "paid_twice": lambda rule: not (rule.client_only and self.pays_twice(request, now)),
                 "vetoed_transfer": lambda rule: (
@@ -248,6 +254,13 @@ class Model:
     def restored(self, name: str, backup: Node, now: int) -> None:
         self._forgotten |= self.nodes[name].voted - backup.voted
         self.nodes[name] = replace(backup.backup(), is_restored=True, rules_paused_until=now + WEEK_MS)
+
+    def was_asked_if_frozen(self, name: str, now: int) -> None:
+        """Record the latest moment at which a node may have stated that the vault is not frozen."""
+        node = self.nodes[name]
+        if not node.freezes - node.lifted and now >= node.rules_paused_until:
+            for other in self.nodes.values():
+                other.not_frozen_at[name] = now
 
     def entered(self, name: str, request: Request, now: int) -> None:
         """Check that a node may send its first message of an attempt."""

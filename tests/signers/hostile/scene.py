@@ -332,7 +332,7 @@ class Scene:
             node.pending = [each for each in node.pending if each is not change]
 
     def write_rules(self, name: str, rules: RulesFile) -> None:
-        (self.world.state(name) / "policy.toml").write_text(rules_text(name, rules))
+        (self.world.state(name) / "policy.toml").write_text(rules_text(name, rules, self.world))
         self.model.nodes[name].rules = rules
 
 

@@ -59,8 +59,8 @@ def test_the_model_imports_nothing_from_the_product() -> None:
 def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
     search = Search(standing, 1)
     for theme in THEMES:
-        # Few examples have a false abandonment, so its theme gets more of them.
-        search.run_batch(theme, 5 if theme == "unfinished ceremonies" else 3)
+        # Few examples have a false abandonment or a completed Erase, so those themes get more of them.
+        search.run_batch(theme, {"unfinished ceremonies": 5, "promoting and erasing": 6}.get(theme, 3))
     expected = (
         "Sign shares by rule",
         "transfer shares by rule",
@@ -74,6 +74,7 @@ def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
         "claims of 'in force'",
         "compacted requests",
         "restores",
+        "'not frozen' statements",
         "recoveries",
     )
     assert [what for what in expected if not search.counts[what]] == [], str(search)

@@ -9,7 +9,15 @@ from dataclasses import dataclass
 
 from hypothesis import strategies as st
 
-from tests.signers.hostile.steps import delivery, governance, holders, pairing, payments, shares
+from tests.signers.hostile.steps import (
+    delivery,
+    emergency_stop,
+    governance,
+    holders,
+    pairing,
+    payments,
+    shares,
+)
 from tests.signers.hostile.steps.choices import RULES_FILES, StepKind, one_of
 
 
@@ -29,7 +37,7 @@ class Theme:
 
 _ANY = {
     each: 1
-    for module in (delivery, governance, holders, payments, shares)
+    for module in (delivery, emergency_stop, governance, holders, payments, shares)
     for each in vars(module).values()
     if isinstance(each, StepKind)
 }
@@ -131,6 +139,16 @@ THEMES = {
     ),
     "networks": Theme(
         ("two limits", "version 4"), [{payments.pay_on_several_networks: 1}], ends_honestly=False
+    ),
+    "emergency stop": Theme(
+        ("not frozen",),
+        [
+            {emergency_stop.relay_statements.where(asks_holder=one_of(True)): 1},
+            {holders.freeze.where(name=one_of("c")): 4, holders.restore: 1, holders.restart: 1},
+            {payments.pay_with_an_interruption.where(event=emergency_stop.relay_statements.steps()): 1},
+            _PAYMENTS,
+        ],
+        ends_honestly=False,
     ),
     "pairing": Theme(("ask",), [{pairing.pair: 2, _other_key: 1}], ends_honestly=False, examples=9),
     "everything": Theme(tuple(RULES_FILES), [_ANY] * 10, examples=3),

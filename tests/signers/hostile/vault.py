@@ -92,7 +92,7 @@ def in_eth(amount: int) -> str:
     return f"{Decimal(amount) / ETH:f}"
 
 
-def rules_text(name: str, file: facts.RulesFile) -> str:
+def rules_text(name: str, file: facts.RulesFile, world: World) -> str:
     """Return the policy.toml of a node with these rules."""
     lines = [f"version = {file.version}", f"passkey_alone = {list(file.passkey_alone)}"]
     for rule in file.rules:
@@ -103,6 +103,7 @@ def rules_text(name: str, file: facts.RulesFile) -> str:
             f'most = {{ ETH = "{in_eth(rule.most)}" }}',
             f'per_day = {{ ETH = "{in_eth(rule.per_day)}" }}',
             f'fee = {{ ETH = "{in_eth(facts.MAX_FEE[name])}" }}' * (name == "c"),
+            f"not_frozen_by = {[*map(world.node_id, rule.not_frozen_by)]}" * bool(rule.not_frozen_by),
             f'action = "{rule.action}"',
         ]
     return "\n".join(lines) + _LAST_RULES

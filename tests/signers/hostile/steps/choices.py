@@ -25,6 +25,7 @@ RULES_FILES = {
     ),
     "passkey rule": RulesFile((Rule("passkey", True, 2 * ETH),), ("PolicyChange",)),
     "passkey alone": RulesFile((), ("Sign", "PolicyChange", "RoleChange", "Reshare", "KeyGenFromKeyGroup")),
+    "not frozen": RulesFile((Rule("auto", False, 9 * ETH, not_frozen_by="c"),)),
     "ask": RulesFile(),
     "version 4": RulesFile((Rule("auto", False, 3 * ETH // 2),), version=4),
 }
