@@ -17,6 +17,8 @@ class FieldLimitMiddleware(MiddlewareMixin):
     """Middleware that responds with 400 if a field is longer than anything that a person types."""
 
     def process_request(self, request: HttpRequest) -> HttpResponse | None:
+        # Django cannot return the body after it has parsed a multipart form, and some views parse it as JSON.
+        _ = request.body
         posted = (field for field in request.POST.lists() if field[0] not in _LONG_FIELDS)
         for name, values in (*request.GET.lists(), *posted):
             try:

@@ -158,7 +158,7 @@ SITE = {
     "auth": "user",
     "dashboard": "policydraft searchprogress searchterm",
     "tss": "compactionprogress sharedtext",
-    "vaults": "rowcount signedrequest upgrade",
+    "vaults": "releaseupgrade rowcount signedrequest upgrade",
     "webhooks": "eventtemplate nodepresence",
 }
 

@@ -32,7 +32,6 @@ class Migration(migrations.Migration):
                 (
                     "sender",
                     models.ForeignKey(
-                        db_index=False,
                         on_delete=django.db.models.deletion.CASCADE,
                         related_name="+",
                         to="vaults.node",
@@ -41,7 +40,6 @@ class Migration(migrations.Migration):
                 (
                     "vault",
                     models.ForeignKey(
-                        db_index=False,
                         on_delete=django.db.models.deletion.CASCADE,
                         related_name="+",
                         to="vaults.vault",

@@ -126,8 +126,8 @@ class NotFrozenMessage(models.Model):
     """A "not frozen" question or answer that `node` has not fetched yet (`wire.votes.not_frozen`)."""
 
     node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+", db_index=False)
-    vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)
-    sender = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+", db_index=False)
+    vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+")
+    sender = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
     is_answer = models.BooleanField()
     content = models.TextField()
 

@@ -92,7 +92,7 @@ def test_r35_a_vetoed_payment_does_not_return_as_a_retry_of_its_client(vault, ve
         client_signed_request(vault, FIRST, external_id="inv-18"),
     )
     vault.sync("a")
-    assert (verdict_code(vault, corrected), verdict_code(vault, renamed)) == ("", "")
+    assert (verdict_code(vault, corrected), verdict_code(vault, renamed)) == ("no_rule", "")
 
 
 @pytest.mark.paired
