@@ -68,6 +68,7 @@ from mpc.dealing_messages import (
     Deal,
     Hello,
     Prepared,
+    collect_dealer_proofs,
     parse_activated,
     parse_deal,
     parse_hello,
@@ -126,7 +127,8 @@ class _DealingSecrets(NamedTuple):
 class Dealing:
     """One participant's state machine for a dealing (see `mpc.protocol.Machine`).
 
-    Create it with `start` or `from_bytes`.
+    Create it with `start` or `from_bytes`. If a dealer of a reshare sets `prove` before round 1 arrives, its
+    `prepared` message carries the proof that this function makes for the new statement.
     """
 
     context: SessionContext
@@ -139,6 +141,7 @@ class Dealing:
     _bodies: tuple[Mapping[int, bytes], ...] = field(repr=False)
     _secrets: _DealingSecrets = field(repr=False)
     _statement: Statement | None = field(repr=False, default=None)
+    prove: Callable[[Statement], bytes] | None = field(repr=False, default=None, compare=False)
 
     @classmethod
     def start(
@@ -216,6 +219,17 @@ class Dealing:
             return ()
         messages = (parse_prepared(self.context, *item) for item in self._bodies[ROUND_PREPARED].items())
         return tuple(message.signature for message in messages if isinstance(message, Prepared))
+
+    @property
+    def statement(self) -> Statement | None:
+        """Return the public result, or None until this participant has signed `prepared`."""
+        return self._statement
+
+    @property
+    def dealer_proofs(self) -> tuple[bytes, ...]:
+        """Return the dealers' unverified share proofs. Empty until round 2 has been received."""
+        is_received = self.round > ROUND_PREPARED
+        return collect_dealer_proofs(self.context, self._bodies[ROUND_PREPARED]) if is_received else ()
 
     def receive(self, bodies: Mapping[int, bytes]) -> Step:
         """Process the other participants' bodies for `round` and advance one round.
@@ -373,7 +387,8 @@ class Dealing:
             if context.pair_setup:
                 seed = pair_seed(self._secrets.receiving_seed)
                 pairs = pair_up(statement, self.index, seed, hellos, deals)
-        body = Prepared(transcript, self._sign_and_verify(prepared_message(statement))).encode()
+        proof = self.prove(statement) if self.prove else b""
+        body = Prepared(transcript, self._sign_and_verify(prepared_message(statement)), proof).encode()
         return self._advance(bodies, transcript, body, _DealingSecrets(), statement, share, pairs)
 
     def _receive_prepared(self, bodies: Mapping[int, bytes]) -> Step:

@@ -7,10 +7,11 @@ term that a certificate pins needs neither proof nor entropy. Parsing checks onl
 length has its own error code, because it is the known attack that raises the threshold.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
 
+from mpc import share_proof
 from mpc.base_ot import OFFER_SIZE, POINT_SIZE
 from mpc.certificate import SIGNATURE_SIZE
 from mpc.curves import SCALAR_SIZE, Point, curve_named
@@ -27,7 +28,7 @@ MAX_NOTES = 64 * 1024
 MAX_BODY = (MAX_PAIRED - 1) * OFFER_SIZE + MAX_NOTES + 64 * 1024
 NONCE_SIZE = ENTROPY_SIZE = SALT_SIZE = 32
 
-_PREPARED, _COMPLAINT = 1, 2
+_PREPARED, _COMPLAINT, _PROVED = 1, 2, 3
 
 T = TypeVar("T")
 
@@ -99,13 +100,19 @@ class Deal:
 
 @dataclass(frozen=True)
 class Prepared:
-    """The normal message of round 2, which confirms that the sender has stored its pending share (R25)."""
+    """The normal message of round 2, which confirms that the sender has stored its pending share (R25).
+
+    `proof` is a dealer's share proof, if the application asks for one. The application also verifies it.
+    """
 
     echo: bytes
     signature: bytes
+    proof: bytes = b""
 
     def encode(self) -> bytes:
-        return Writer().fixed(self.echo, HASH_SIZE).u8(_PREPARED).fixed(self.signature, SIGNATURE_SIZE).done()
+        writer = Writer().fixed(self.echo, HASH_SIZE).u8(_PROVED if self.proof else _PREPARED)
+        writer.fixed(self.signature, SIGNATURE_SIZE)
+        return (writer.variable(self.proof, share_proof.MAX_SIZE, "proof") if self.proof else writer).done()
 
 
 @dataclass(frozen=True)
@@ -184,6 +191,10 @@ def parse_prepared(context: SessionContext, sender: int, body: bytes) -> Prepare
         echo, kind = reader.fixed(HASH_SIZE, "echo"), reader.u8("kind")
         if kind == _PREPARED:
             return Prepared(echo, reader.fixed(SIGNATURE_SIZE, "signature"))
+        if kind == _PROVED and context.has_source and sender in context.dealer_indices:
+            signature = reader.fixed(SIGNATURE_SIZE, "signature")
+            if proof := reader.variable(share_proof.MAX_SIZE, "proof"):
+                return Prepared(echo, signature, proof)
         if kind != _COMPLAINT:
             raise EncodingError("kind", "is not a known message kind")
         accused = reader.u16("accused")
@@ -192,6 +203,12 @@ def parse_prepared(context: SessionContext, sender: int, body: bytes) -> Prepare
         return Complaint(echo, accused, reader.fixed(KEY_SIZE, "revealed_key"))
 
     return _parse(sender, body, read)
+
+
+def collect_dealer_proofs(context: SessionContext, bodies: Mapping[int, bytes]) -> tuple[bytes, ...]:
+    """Return the proofs in the bodies of round 2, in the order of `context.dealers`. Some may be empty."""
+    messages = (parse_prepared(context, each.index, bodies[each.index]) for each in context.dealers)
+    return tuple(each.proof if isinstance(each, Prepared) else b"" for each in messages)
 
 
 def parse_activated(context: SessionContext, sender: int, body: bytes) -> Activated:

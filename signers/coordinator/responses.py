@@ -17,7 +17,7 @@ from wire.holders.introduction import SignedIntroduction
 from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.holders.pairing import MAX_PROPOSALS, PairingMessage, PairingProposal
 from wire.intents.intent import intent_digest
-from wire.node_api.node_api_limits import MAX_EPOCHS
+from wire.node_api.node_api_limits import MAX_EPOCHS, MAX_HISTORIC_REQUESTS, MAX_LISTED_ENTRIES
 from wire.node_api.node_request_signature import MAX_PEERS
 from wire.node_api.state_changes import BackupPosition
 from wire.policy.address_book import MAX_CONTRACTS
@@ -75,13 +75,11 @@ def _encode_base64(data: bytes) -> str:
 _Certificate = Annotated[
     bytes, Codec(lambda fields, name: _decode_certificate(fields.take(name)), _encode_base64)
 ]
-_Certificates = Annotated[
-    tuple[bytes, ...],
-    Codec(
-        lambda fields, name: tuple(map(_decode_certificate, fields.list(name, max_length=_MAX_CERTIFICATES))),
-        lambda certificates: list(map(_encode_base64, certificates)),
-    ),
-]
+_CERTIFICATES = Codec(
+    lambda fields, name: tuple(map(_decode_certificate, fields.list(name, max_length=_MAX_CERTIFICATES))),
+    lambda certificates: list(map(_encode_base64, certificates)),
+)
+_Certificates = Annotated[tuple[bytes, ...], _CERTIFICATES]
 
 
 @dataclass(frozen=True)
@@ -139,10 +137,13 @@ class HistoryDocuments(_RequestTexts):
     """The documents of a past request that changed a vault's share sets, policy or Main group.
 
     `certificate` is the encoded final certificate of a request that made shares, or the proof of an Erase. It
-    is empty for other requests.
+    is empty for other requests. An entry of a proved history also has the certificates that it names in
+    `named`, and the dealers' share proofs in `proofs` (`wire/history/entry.py`).
     """
 
     certificate: _Certificate = b""
+    named: Annotated[tuple[bytes, ...], replace(_CERTIFICATES, sparse=True)] = ()
+    proofs: Annotated[tuple[bytes, ...], replace(_CERTIFICATES, sparse=True)] = ()
 
 
 @dataclass(frozen=True)
@@ -375,6 +376,13 @@ class ShownGroup(ResponseRecord):
     certificate_hash: Hash
 
 
+_DIGESTS = Codec(
+    lambda fields, name: tuple(
+        each.hex() for each in fields.hex_list(name, 32, max_length=MAX_LISTED_ENTRIES)
+    )
+)
+
+
 def _parse_statements(fields: FieldReader, name: str) -> tuple[SignedPolicyStatement, ...]:
     return tuple(_parse_valid(SignedPolicyStatement, fields.list(name, max_length=_MAX_ITEMS)))
 
@@ -386,7 +394,8 @@ class PolicySyncResponse(ResponseRecord):
     `decrees` holds the governance changes that the node lacks, oldest first. `groups` holds the rosters of
     each group that can sign, including those of its former holders. `certificates` links both to the trust
     anchor. `statements` holds the other nodes' policy statements. `erasures` holds the completed Erase
-    requests that precede one of the changes.
+    requests that precede one of the changes. `history` has the hex digests of the completed requests that the
+    node can fetch, oldest first.
     """
 
     NAME = "answer"
@@ -398,6 +407,7 @@ class PolicySyncResponse(ResponseRecord):
     erasures: Annotated[
         tuple[ShownErasure, ...], replace(list_of(ShownErasure, _MAX_ITEMS), sparse=True)
     ] = ()
+    history: Annotated[tuple[str, ...], replace(_DIGESTS, sparse=True)] = ()
 
 
 @dataclass(frozen=True)
@@ -461,6 +471,12 @@ def parse_introductions(value: Json) -> tuple[SignedIntroduction, ...]:
 def parse_not_frozen(value: Json) -> list[NotFrozen]:
     """Parse "not frozen" questions and statements, and skip malformed ones. Raises WireError."""
     return _parse_valid(NotFrozen, FieldReader(value, "answer").list("items", max_length=MAX_MESSAGES))
+
+
+def parse_entries(value: Json) -> list[HistoryDocuments]:
+    """Parse the unverified completed requests that the node has asked for. Raises WireError."""
+    entries = FieldReader(value, "answer").objects("entries", max_length=MAX_HISTORIC_REQUESTS)
+    return list(map(HistoryDocuments.from_fields, entries))
 
 
 def parse_attachment(value: Json) -> str:

@@ -23,6 +23,7 @@ from signers.coordinator.responses import (
     StreamEvent,
     VaultOrigin,
     parse_attachment,
+    parse_entries,
     parse_fingerprints,
     parse_introductions,
     parse_missing_digests,
@@ -50,7 +51,8 @@ HISTORY_PATH, FREEZE_PATH, ANCHOR_PATH = "/node/v1/history", "/node/v1/freeze", 
 INTRODUCTIONS_PATH, POLICIES_PATH = "/node/v1/introductions", "/node/v1/policies"
 ITEMS_PATH, STREAM_PATH, SETUP_PATH = "/node/v1/items", "/node/v1/stream", "/node/v1/setup"
 ATTACHMENT_PATH, PROPOSALS_PATH, PAIR_PATH = "/node/v1/attachment", "/node/v1/proposals", "/node/v1/pair"
-PASSKEYS_PATH, NOT_FROZEN_PATH = "/node/v1/passkeys", "/node/v1/not-frozen"
+PASSKEYS_PATH, ENTRIES_PATH = "/node/v1/entries"
+NOT_FROZEN_PATH = "/node/v1/passkeys", "/node/v1/not-frozen"
 # This is enough for a round in which 14 other signers send the messages for 64 ECDSA signatures. A longer
 # response is dropped without being parsed.
 MAX_RESPONSE_BYTES = 52 << 20
@@ -104,6 +106,9 @@ class CoordinatorTransport(Protocol):
 
     def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
         """Send this node's policy statement, and return the updates for its vault. Raises TransportError."""
+
+    def fetch_entries(self, vault_id: str, digests: Sequence[str]) -> list[HistoryDocuments]:
+        """Fetch the unverified completed requests with these digests. Raises TransportError."""
 
     def report_setup(self, report: SetupReport) -> None:
         """Send this node's setup state, for its holder's checklist. Raises TransportError."""
@@ -259,6 +264,10 @@ class HttpTransport:
         return parse_response(
             self.call(POLICIES_PATH, {"statement": statement.to_json()}, 0), PolicySyncResponse.from_json
         )
+
+    def fetch_entries(self, vault_id: str, digests: Sequence[str]) -> list[HistoryDocuments]:
+        body: dict[str, Json] = {"vault_id": vault_id, "digests": list(digests)}
+        return parse_response(self.call(ENTRIES_PATH, body, 0), parse_entries)
 
     def report_setup(self, report: SetupReport) -> None:
         self.call(SETUP_PATH, report.to_json(), 0)

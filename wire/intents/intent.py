@@ -9,11 +9,13 @@ from functools import cached_property, lru_cache
 from hashlib import sha256
 from typing import Annotated, Self
 
+from mpc.certificate import Statement
 from mpc.curves import CURVE_NAMES, curve_named
 from mpc.errors import MPCError
 from mpc.xpub import ExtendedPublicKey
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import (
+    Codec,
     Hash,
     Id,
     OptionalHash,
@@ -29,7 +31,7 @@ from wire.codec.record import (
     text,
     texts,
 )
-from wire.holders.manifest import MAX_PARTICIPANTS, ROLES
+from wire.holders.manifest import MAX_PARTICIPANTS, ROLES, Manifest
 from wire.intents.key_import_export import ExportRecipient, Importer
 from wire.intents.payloads import DecodedPayload, decode_batch, derive_items
 from wire.intents.sign_batch import SignBatch
@@ -57,7 +59,9 @@ MAX_LIFETIME_MS = 7 * 24 * 3600 * 1000  # The limit for `expires` minus `not_bef
 # A PolicyChange that requires this software lifts exactly the freezes in `lifts`. Any other lifts every
 # freeze that is older than itself.
 NAMED_FREEZES_SINCE = "0.4.0"
-_MAX_RETIRED, _MAX_LIFTED = 16, 1024
+# This is the first release that reads `history`.
+PROVED_HISTORY_SINCE = "0.5.0"
+_MAX_RETIRED, _MAX_LIFTED, _MAX_SETTLED, MAX_NAMED_SETS = 16, 1024, 4096, 256
 _DIGEST_TAG = b"quorate/intent/v1"
 # Root keys are cached, because validating an Ed25519 point takes longer than parsing an intent.
 _root_key = lru_cache(maxsize=256)(ExtendedPublicKey)
@@ -93,6 +97,16 @@ class GroupReference(Record):
     epoch: Positive
     certificate_hash: OptionalHash = b""
 
+    @classmethod
+    def of(cls, roster: Manifest, certificate_hash: bytes) -> Self:
+        """Return the reference to a roster and to the share set with this hash."""
+        sizes = roster.threshold, roster.participants
+        return cls(roster.group_id, roster.role, roster.hash(), *sizes, roster.epoch, certificate_hash)
+
+    @property
+    def named_set(self) -> "NamedSet":
+        return NamedSet(self.group_id, self.epoch, self.certificate_hash)
+
     def check(self, fields: FieldReader) -> None:
         if self.threshold > self.participants:
             raise WireError(fields.path("threshold"), f"must be between 1 and {self.participants}")
@@ -105,6 +119,11 @@ class ExpectedKey(Record):
     curve: Annotated[str, text(choices=CURVES)]
     root_key: Annotated[bytes, data(high=33)]
     chain_code: Hash
+
+    @classmethod
+    def of(cls, statement: Statement) -> tuple[Self, ...]:
+        """Return the root keys of a share set, one for each curve."""
+        return tuple(cls(each.curve, each.root_key, each.chain_code) for each in statement.curves)
 
     def check(self, fields: FieldReader) -> None:
         size = curve_named(self.curve).point_size
@@ -150,6 +169,37 @@ class LiftedFreeze(Record):
 
 
 @dataclass(frozen=True)
+class NamedSet(Record):
+    """One share set of a group."""
+
+    group_id: Id
+    epoch: Positive
+    certificate_hash: Hash
+
+
+_SETTLED = Codec(
+    lambda fields, name: fields.hex_list(name, 32, max_length=_MAX_SETTLED),
+    lambda hashes: [each.hex() for each in hashes],
+    sparse=True,
+)
+
+
+@dataclass(frozen=True)
+class HistoryLink(Record):
+    """A request's place in the proved history of its vault (`wire/history/state.py`).
+
+    `after` is the digest of the latest governance entry, and is empty for a root: a first key, or the
+    PolicyChange that switches an older vault to proved entries. That switch names the live `sets`. A
+    settlement lists what it overrules in `settles`, and needs at least `approvals` of its source holders.
+    """
+
+    after: OptionalHash = b""
+    sets: Annotated[tuple[NamedSet, ...], replace(list_of(NamedSet, MAX_NAMED_SETS), sparse=True)] = ()
+    settles: Annotated[tuple[bytes, ...], _SETTLED] = ()
+    approvals: Annotated[int, replace(integer(high=MAX_PARTICIPANTS), sparse=True)] = 0
+
+
+@dataclass(frozen=True)
 class Intent(Record):
     """Everything that a request would do. Times are in Unix milliseconds.
 
@@ -170,6 +220,7 @@ class Intent(Record):
     * `remaining_recovery` is for the Erase of a Recovery group. It is the certificate hash of another
       Recovery group, or empty if none remains.
     * `lifts` is for PolicyChange only. It names the freezes that the change lifts (`wire/votes/freeze.py`).
+    * `history` is in every request of a proved vault except a Sign.
     """
 
     NAME, VERSION = "intent", 1
@@ -203,6 +254,17 @@ class Intent(Record):
     remaining_recovery: Annotated[bytes, replace(hexadecimal(32), sparse=True)] = b""
     domain: Annotated[str, text(choices=("vault",))] = "vault"
     lifts: Annotated[tuple[LiftedFreeze, ...], replace(list_of(LiftedFreeze, _MAX_LIFTED), sparse=True)] = ()
+    history: Annotated[HistoryLink | None, nested(HistoryLink, sparse=True)] = None
+
+    @property
+    def extends_chain(self) -> bool:
+        """Return whether this becomes a governance entry, which later requests name in `history.after`."""
+        return self.type in (*KEY_CREATION_TYPES, *GOVERNANCE_TYPES, RECOVERY)
+
+    @property
+    def fate_of_main(self) -> str:
+        """Return what becomes of the old Main group if this request replaces it."""
+        return self.original_main or RETIRED
 
     @property
     def makes_shares(self) -> bool:
@@ -318,6 +380,19 @@ class Intent(Record):
         )
         if self.sign is not None and self.sign.payloads:
             self._check_payloads(self.sign, fields.path("sign"))
+        if self.history is not None:
+            require(self._fits(self.history), "history", "has fields that are not allowed, or lacks one,")
+
+    def _fits(self, link: HistoryLink) -> bool:
+        """Return whether the link has exactly the fields that this type of request needs."""
+        if self.source is None:
+            return link == HistoryLink()
+        if link.after:
+            is_settlement = bool(link.settles) and self.extends_chain
+            return self.type != SIGN and not link.sets and (is_settlement or link == HistoryLink(link.after))
+        is_distinct = len({each.group_id for each in link.sets}) == len(link.sets)
+        is_switch = self.type == POLICY_CHANGE and link == HistoryLink(sets=link.sets)
+        return is_switch and is_distinct and self.source.named_set in link.sets
 
     def _check_payloads(self, batch: SignBatch, path: str) -> None:
         """Check that the items follow from the payloads, so that what is shown is what is signed (R34)."""

@@ -61,3 +61,7 @@ def rotating_window(items: Sequence[T], limit: int, now: int) -> list[T]:
         return list(items)
     start = now // _WINDOW_MS * limit % len(items)
     return [*items[start:], *items[:start]][:limit]
+
+
+# A response lists this many digests of a vault's history, which allows for a century of a daily Refresh.
+MAX_LISTED_ENTRIES = 1 << 16

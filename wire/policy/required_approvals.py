@@ -65,6 +65,7 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
         intent.decoded_payloads,
         intent.min_software,
     )
+    needed = max(needed, intent.history.approvals) if intent.history else needed
     source = RequiredVote(SOURCE, intent.eligible, needed)
     if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
         return (source,)

@@ -1,10 +1,11 @@
 """A holder's decision about an intent, signed with the holder's node key (R9)."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated
 
+from mpc import share_proof
 from mpc.encoding import tagged_hash
-from wire.codec.record import Hash, Signature, Time, text
+from wire.codec.record import Hash, Signature, Time, data, text
 from wire.codec.signed_record import SignedRecord
 
 # A rejection ends the request. A withdrawal takes back the holder's own approval. Both are binding for the
@@ -19,7 +20,8 @@ class NodeApproval(SignedRecord):
     """A node's signed approval, rejection or withdrawal for the intent with this `digest`.
 
     `time` is in Unix milliseconds. `reason` is the holder's free text about a rejection or withdrawal, and
-    the Ed25519 signature covers it too.
+    the Ed25519 signature covers it too. `proof` is the share proof of `wire/history/proofs.py`, if the
+    approval needs one.
     """
 
     NAME, VERSION = "approval", 1
@@ -30,6 +32,7 @@ class NodeApproval(SignedRecord):
     time: Time
     reason: Annotated[str, text(max_length=500, empty=True)] = ""
     signature: Signature = b""
+    proof: Annotated[bytes, replace(data(high=share_proof.MAX_SIZE), sparse=True)] = b""
 
     def signed_bytes(self) -> bytes:
         texts = (self.decision.encode(), self.node_id.encode())

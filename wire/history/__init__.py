@@ -1,0 +1,1 @@
+"""A vault's proved history: its entries, their share proofs, and the state that follows from them."""

@@ -1,0 +1,53 @@
+"""The share proofs that give an entry its authority: those of voters, and those of dealers (R38)."""
+
+from collections.abc import Sequence
+
+from mpc import share_proof
+from mpc.certificate import Statement
+from mpc.encoding import tagged_hash
+from mpc.keyshare import KeyShare
+from wire.intents.intent import EXPORT, GOVERNANCE_TYPES, Intent
+from wire.votes.approval import APPROVE, NodeApproval
+
+
+def needs_vote_proof(intent: Intent, node_id: str) -> bool:
+    """Return whether this holder's approval counts only with a proof. Other types have other proofs."""
+    is_decided_by_votes = intent.type in (*GOVERNANCE_TYPES, EXPORT)
+    return intent.history is not None and is_decided_by_votes and node_id in intent.eligible
+
+
+def prove_vote(share: KeyShare, digest: bytes) -> bytes:
+    """Return the proof for an approval, made with the holder's share of the source set."""
+    return share_proof.prove(share, _vote_message(digest, APPROVE))
+
+
+def is_vote_proved(source: Statement, approval: NodeApproval) -> bool:
+    """Return whether the decision has a valid proof by its holder in the share set `source`."""
+    index = next((each.index for each in source.context.participants if each.node_id == approval.node_id), 0)
+    message = _vote_message(approval.digest, approval.decision)
+    return share_proof.is_valid(source, index, message, approval.proof)
+
+
+def prove_dealing(share: KeyShare, dealt: Statement) -> bytes:
+    """Return a dealer's proof for the new share set `dealt`, made with its share of the source set."""
+    return share_proof.prove(share, _dealer_message(dealt))
+
+
+def find_unproved_dealer(source: Statement, dealt: Statement, proofs: Sequence[bytes]) -> int:
+    """Return the session index of the first dealer without a valid proof, or 0 if all have one.
+
+    `proofs` is in the order of `dealt.context.dealers`.
+    """
+    for position, dealer in enumerate(dealt.context.dealers):
+        proof = proofs[position] if position < len(proofs) else b""
+        if not share_proof.is_valid(source, dealer.source_index, _dealer_message(dealt), proof):
+            return dealer.index
+    return 0
+
+
+def _vote_message(digest: bytes, decision: str) -> bytes:
+    return tagged_hash("quorate/vote-proof/v1", digest, decision.encode())
+
+
+def _dealer_message(dealt: Statement) -> bytes:
+    return tagged_hash("quorate/dealer-proof/v1", dealt.hash())

@@ -1,0 +1,250 @@
+"""A vault's state as a pure function of the set of its verified entries (R39).
+
+Governance entries form a tree by `history.after`, and share sets are ordered by the sets that they replace.
+No date, id or order of arrival decides anything, so everybody who has the same entries has the same state.
+docs/reference/vault-history.md explains the rules, and tests/model/ checks them.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+
+from wire.intents.intent import (
+    CONVERTED,
+    ERASE,
+    EXPORT,
+    POLICY_CHANGE,
+    RECOVERY,
+    REFRESH,
+    ROLE_CHANGE,
+    HistoryLink,
+    Intent,
+    NamedSet,
+)
+from wire.policy.vault_policy import VaultPolicy
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A verified entry: its intent, the hash of the set that it created, and the policy after it."""
+
+    intent: Intent
+    set_hash: bytes = b""
+    policy: VaultPolicy | None = None
+
+    @property
+    def digest(self) -> bytes:
+        return self.intent.digest()
+
+    @property
+    def link(self) -> HistoryLink:
+        return self.intent.history or HistoryLink()
+
+
+@dataclass(frozen=True)
+class Governance:
+    """A vault's policy and Main group. `main_since` is only shown, and compared in policy statements.
+
+    `former_mains` says for each former Main group whether it is `RETIRED` or `CONVERTED`.
+    """
+
+    policy_hash: bytes
+    main_group_id: str
+    main_since: int
+    former_mains: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Side:
+    """The state that follows from one chain of governance entries, which is listed oldest first.
+
+    `sets` has each group's live set, also if the group is in `retired`. `rivals` has the hashes of the sets
+    that are in dispute, and `obsolete` those of the sets whose shares must be erased. `erased` has the Erase
+    entries that count. `settled` says whether a conflict was ever settled on this side.
+    """
+
+    chain: tuple[Entry, ...]
+    governance: Governance
+    sets: Mapping[str, NamedSet]
+    rivals: Mapping[bytes, str]
+    obsolete: frozenset[bytes]
+    erased: tuple[Entry, ...]
+    settled: bool
+    overtaken_by: tuple[Entry, ...] = ()
+
+    @property
+    def tip(self) -> bytes:
+        return self.chain[-1].digest
+
+    @property
+    def retired(self) -> frozenset[str]:
+        """Return the ids of the groups that may no longer sign, deal or decide."""
+        former = {group for group, outcome in self.governance.former_mains.items() if outcome != CONVERTED}
+        return frozenset(former | {each.intent.target.group_id for each in self.erased})
+
+    @property
+    def usable(self) -> frozenset[tuple[bytes, bytes]]:
+        """Return the policy hash and the certificate hash of each set that can be used on this side."""
+        barred = self.retired | set(self.rivals.values())
+        sets = (each for group, each in self.sets.items() if group not in barred)
+        return frozenset((self.governance.policy_hash, each.certificate_hash) for each in sets)
+
+
+@dataclass(frozen=True)
+class VaultState:
+    """A vault's state. It has one side unless there is a conflict.
+
+    `conflict` has the entry digests and certificate hashes that are in dispute. `entries` are those that
+    count, which are all whose chain of governance entries is complete.
+    """
+
+    entries: Mapping[bytes, Entry]
+    sides: tuple[Side, ...]
+    conflict: frozenset[bytes]
+
+    @property
+    def revoked(self) -> frozenset[str]:
+        """Return the ids of the nodes that were replaced on any side (R6)."""
+        return frozenset(each.old for entry in self.entries.values() for each in entry.intent.replaces)
+
+    @property
+    def exported(self) -> bool:
+        return any(entry.intent.type == EXPORT for entry in self.entries.values())
+
+    def approvals_to_settle(self, type: str, holders: int) -> int:
+        """Return how many of a group's holders must approve a settlement to satisfy every side's policy."""
+        policies = filter(None, (side.chain[-1].policy for side in self.sides))
+        return min(holders, max((policy.approvals_for(type, holders) for policy in policies), default=0))
+
+
+def apply(before: Governance, intent: Intent) -> Governance | None:
+    """Return the governance after a request, or None if the request does not start from `before`."""
+    main, source, target = before.main_group_id, intent.source, intent.target.group_id
+    if source is None or intent.policy_hash != before.policy_hash:
+        return None
+    if intent.type == POLICY_CHANGE:
+        return replace(before, policy_hash=intent.new_policy_hash) if source.group_id == main else None
+    if intent.type == RECOVERY:
+        is_entitled = source.role == "recovery" and [each.group_id for each in intent.retires] == [main]
+    else:
+        is_entitled = intent.type == ROLE_CHANGE and (source.role == "recovery" or source.group_id == main)
+    if not is_entitled or target == main:
+        return before if is_entitled and intent.type == RECOVERY else None
+    former = {group: outcome for group, outcome in before.former_mains.items() if group != target}
+    return Governance(before.policy_hash, target, intent.not_before, former | {main: intent.fate_of_main})
+
+
+def compute_state(entries: Iterable[Entry]) -> VaultState | None:
+    """Return the state that these verified entries prove, or None if no root is among them."""
+    counted = _find_counted(entries)
+    governing = [each for each in counted.values() if each.intent.extends_chain]
+    named = {digest for each in governing for digest in (each.link.after, *each.link.settles)}
+    tips = [compute_side(counted, digest) for digest in sorted({each.digest for each in governing} - named)]
+    conflict = {side.tip for side in tips if len(tips) > 1 or side.overtaken_by}
+    sides = {side.tip: side for side in tips}
+    for side in tips:
+        conflict |= {*side.rivals, *(each.digest for each in side.overtaken_by if each.intent.type == ERASE)}
+        # The holders who have overtaken the tip may also continue without it.
+        if side.overtaken_by and (parent := side.chain[-1].link.after):
+            sides[parent] = compute_side(counted, parent)
+    return VaultState(counted, tuple(sides.values()), frozenset(conflict)) if tips else None
+
+
+def compute_side(entries: Mapping[bytes, Entry], tip: bytes, settles: Collection[bytes] = ()) -> Side:
+    """Return the state at a governance entry. `settles` is what a settlement after it would overrule."""
+    chain = [entries[tip]]
+    while chain[-1].link.after:
+        chain.append(entries[chain[-1].link.after])
+    settlements = [set(each) for each in (settles, *(entry.link.settles for entry in chain)) if each]
+    chain.reverse()
+    governance = _start(chain[0].intent)
+    for entry in chain[1:]:
+        governance = apply(governance, entry.intent) or governance
+    dealt, rivals = _find_dealt_sets(entries.values(), settlements)
+    sets = {each.group_id: each for each in chain[0].link.sets}
+    # The sets are in the order of their epochs, so the last one of each group stays.
+    for entry in dealt.values():
+        target = entry.intent.target
+        sets[target.group_id] = NamedSet(target.group_id, target.epoch, entry.set_hash)
+    replaced = [dealt[each.certificate_hash] for each in sets.values() if each.certificate_hash in dealt]
+    erased = tuple(
+        entry
+        for digest, entry in entries.items()
+        if entry.intent.type == ERASE and not any(digest in each for each in settlements)
+    )
+    # A Recovery into a new group retires the old Main group only on its own side.
+    retiring = [each.intent.target.certificate_hash for each in replaced]
+    retiring += [each.certificate_hash for entry in chain for each in entry.intent.retires]
+    obsolete = _with_ancestors(retiring, dealt)
+    side = Side(tuple(chain), governance, sets, rivals, obsolete, erased, bool(settlements))
+    return replace(side, overtaken_by=_find_overtaking(side, dealt.values()))
+
+
+def _start(root: Intent) -> Governance:
+    return Governance(root.new_policy_hash or root.policy_hash, root.target.group_id, root.not_before)
+
+
+def _find_counted(entries: Iterable[Entry]) -> dict[bytes, Entry]:
+    """Return the entries that a valid chain of governance entries leads to, sorted by digest."""
+    followers = defaultdict[bytes, list[Entry]](list)
+    for entry in entries:
+        followers[entry.link.after].append(entry)
+    counted = {}
+    todo = [(root, _start(root.intent)) for root in followers[b""] if root.intent.history is not None]
+    while todo:
+        entry, governance = todo.pop()
+        counted[entry.digest] = entry
+        for follower in followers.pop(entry.digest, ()):
+            if not follower.intent.extends_chain:
+                counted[follower.digest] = follower
+            elif after := apply(governance, follower.intent):
+                todo.append((follower, after))
+    return dict(sorted(counted.items()))
+
+
+def _find_dealt_sets(
+    entries: Iterable[Entry], settlements: Iterable[set[bytes]]
+) -> tuple[dict[bytes, Entry], dict[bytes, str]]:
+    """Return the entries of the sets that are not dropped, by hash and in the order of their epochs.
+
+    Also return the group of each set that has a rival. `settlements` is newest first. A set counts whichever
+    side it was dealt on, because its holders have erased their older shares.
+    """
+    by_epoch = defaultdict[tuple[int, str], dict[bytes, Entry]](dict)
+    for entry in entries:
+        if entry.set_hash:
+            by_epoch[entry.intent.target.epoch, entry.intent.target.group_id][entry.set_hash] = entry
+    dealt: dict[bytes, Entry] = {}
+    rivals, dropped = dict[bytes, str](), set[bytes]()
+    for (_, group_id), sets in sorted(by_epoch.items()):
+        left = {key for key, entry in sets.items() if entry.intent.target.certificate_hash not in dropped}
+        for settled in settlements:
+            # A set is dropped only in favour of a rival.
+            left = left - settled or left
+        dropped |= sets.keys() - left
+        dealt |= {key: sets[key] for key in sorted(left)}
+        rivals |= dict.fromkeys(left if len(left) > 1 else (), group_id)
+    return dealt, rivals
+
+
+def _with_ancestors(hashes: Iterable[bytes], dealt: Mapping[bytes, Entry]) -> frozenset[bytes]:
+    """Return these certificate hashes with those of the sets that they have replaced."""
+    found = set[bytes]()
+    for each in hashes:
+        while each and each not in found:
+            found.add(each)
+            each = dealt[each].intent.target.certificate_hash if each in dealt else b""
+    return frozenset(found)
+
+
+def _find_overtaking(side: Side, dealings: Iterable[Entry]) -> tuple[Entry, ...]:
+    """Return the entries that erased the Main group, or took the tip's deciders' place without knowing it."""
+    source, found = side.chain[-1].intent.source, []
+    for entry in (*side.erased, *dealings):
+        intent, target = entry.intent, entry.intent.target
+        is_concurrent = side.tip not in (entry.link.after, entry.digest) and intent.type != REFRESH
+        if intent.type == ERASE and target.group_id == side.governance.main_group_id:
+            found.append(entry)
+        elif source and is_concurrent and target.group_id == source.group_id:
+            found += [entry] * (intent.type == ERASE or target.epoch > source.epoch)
+    return tuple(found)
