@@ -51,8 +51,7 @@ HISTORY_PATH, FREEZE_PATH, ANCHOR_PATH = "/node/v1/history", "/node/v1/freeze", 
 INTRODUCTIONS_PATH, POLICIES_PATH = "/node/v1/introductions", "/node/v1/policies"
 ITEMS_PATH, STREAM_PATH, SETUP_PATH = "/node/v1/items", "/node/v1/stream", "/node/v1/setup"
 ATTACHMENT_PATH, PROPOSALS_PATH, PAIR_PATH = "/node/v1/attachment", "/node/v1/proposals", "/node/v1/pair"
-PASSKEYS_PATH, ENTRIES_PATH = "/node/v1/entries"
-NOT_FROZEN_PATH = "/node/v1/passkeys", "/node/v1/not-frozen"
+PASSKEYS_PATH, NOT_FROZEN_PATH, ENTRIES_PATH = "/node/v1/passkeys", "/node/v1/not-frozen", "/node/v1/entries"
 # This is enough for a round in which 14 other signers send the messages for 64 ECDSA signatures. A longer
 # response is dropped without being parsed.
 MAX_RESPONSE_BYTES = 52 << 20
