@@ -13,6 +13,7 @@ from tss.models import (
     Erasure,
     Evidence,
     Freeze,
+    HistoryEntry,
     Introduction,
     Message,
     NodeBacklog,
@@ -184,6 +185,12 @@ class ReportedSetAdmin(ReadOnlyAdmin):
 class ErasureAdmin(ReadOnlyAdmin):
     organisation_path = "request__organisation"
     list_display = ("request", "group", "valid_until")
+
+
+@admin.register(HistoryEntry)
+class HistoryEntryAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("vault", "digest", "created_at")
 
 
 @admin.register(SharedText)

@@ -206,6 +206,10 @@ class Vault(models.Model):
     name = models.CharField(max_length=30)
     type = models.CharField(max_length=16, choices=VaultType.choices)
     policy = models.TextField()  # canonical JSON of wire.policy.vault_policy.VaultPolicy
+    # Only `tss.history` writes these. The tip is the hex digest of the latest governance entry that the rows
+    # reflect, and is empty if the history is not proved. The conflict is true while the entries disagree.
+    history_tip = models.CharField(max_length=64, blank=True, default="", db_default="")
+    history_conflict = models.BooleanField(default=False, db_default=False)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     class Meta:

@@ -142,7 +142,7 @@ PAGES: dict[str, tuple[int, ...]] = {
 ORGANISATION = {
     "audit": "auditrow",
     "dashboard": "keyplan letter",
-    "tss": "approval ceremony erasure evidence freeze introduction message nodebacklog nodeepoch"
+    "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"
     " nodereport nodesetup notfrozenmessage pairingslot participant"
     " policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
     " signingresult tssrequest voter",

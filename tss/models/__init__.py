@@ -30,7 +30,7 @@ from tss.models.requests import (
     State,
     TssRequest,
 )
-from tss.models.share_sets import Erasure, SetStatement, ShareBackup, ShareSet
+from tss.models.share_sets import Erasure, HistoryEntry, SetStatement, ShareBackup, ShareSet
 from tss.models.shared_texts import SharedText
 from tss.models.votes import Approval, Decision, Introduction, Proofs, Refusal, SignedBy, Voter
 
@@ -46,6 +46,7 @@ __all__ = [
     "Evidence",
     "EvidenceKind",
     "Freeze",
+    "HistoryEntry",
     "Introduction",
     "Message",
     "NodeBacklog",

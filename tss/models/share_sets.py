@@ -1,4 +1,4 @@
-"""Models for certified share sets, their backups and their erasure."""
+"""Models for certified share sets, their backups and their erasure, and for a vault's proved history."""
 
 from typing import ClassVar
 
@@ -10,7 +10,7 @@ from tss.models.ceremonies import (
     Ceremony,
 )
 from tss.models.requests import TssRequest
-from vaults.models import Group, Node
+from vaults.models import Group, Node, Vault
 
 
 class ShareSet(models.Model):
@@ -93,3 +93,23 @@ class Erasure(models.Model):
 
     def __str__(self) -> str:
         return f"Erase of group {self.group_id}"
+
+
+class HistoryEntry(models.Model):
+    """A verified entry of a vault's proved history (R38). Rows never change, and `id` is their order.
+
+    `content` is the JSON text of the entry's wire form. `set_hash` is the hex hash of the certificate that
+    the entry created, or "". An entry that a node has uploaded may have no request in the database.
+    """
+
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="history_entries")
+    digest = models.CharField(max_length=64, unique=True)
+    set_hash = models.CharField(max_length=64, blank=True)
+    content = models.TextField()
+    created_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        verbose_name_plural = "history entries"
+
+    def __str__(self) -> str:
+        return self.digest[:16]
