@@ -6,12 +6,17 @@ nodes' own function so that it builds only requests that they will accept.
 
 import json
 import uuid
+from datetime import datetime
+from typing import Any
+
+from django.db.models import Exists, OuterRef, Q
 
 from tss.documents import parse_intent, parse_policy
-from tss.models import HistoryEntry
+from tss.models import HistoryEntry, ShareSet
 from vaults.models import Vault
 from wire.history.entry import CompletedRequest
 from wire.history.state import Entry, VaultState, compute_state
+from wire.intents.intent import HistoryLink, NamedSet
 
 
 def store_entry(vault_id: uuid.UUID, completed: CompletedRequest) -> bool:
@@ -22,6 +27,7 @@ def store_entry(vault_id: uuid.UUID, completed: CompletedRequest) -> bool:
     fields = {
         "vault_id": vault_id,
         "set_hash": completed.entry.set_hash.hex(),
+        "extends_chain": completed.intent.extends_chain,
         "content": json.dumps(completed.to_json(), separators=(",", ":")),
     }
     _, is_new = HistoryEntry.objects.get_or_create(digest=completed.digest, defaults=fields)
@@ -52,3 +58,40 @@ def load_tip(vault_id: uuid.UUID) -> bytes:
 def set_tip(vault_id: uuid.UUID, digest: bytes) -> None:
     """Record that the rows now reflect this governance entry. The caller must lock the vault."""
     Vault.objects.filter(pk=vault_id).update(history_tip=digest.hex())
+
+
+def load_chain(vault_id: uuid.UUID, tip: bytes, since: datetime) -> list[dict[str, Any]]:
+    """Return the governance entries that lead to `tip` in their wire form, oldest first.
+
+    The chain starts at the root, or after the last entry that was stored before `since`.
+    """
+    rows = HistoryEntry.objects.filter(vault=vault_id, extends_chain=True, created_at__gte=since)
+    stored = dict(rows.values_list("digest", "content")) if tip else {}
+    chain = []
+    while tip.hex() in stored:
+        chain.append(json.loads(stored[tip.hex()]))
+        tip = (parse_intent(chain[-1]["intent"]).history or HistoryLink()).after
+    return chain[::-1]
+
+
+def load_disputed(vault_id: uuid.UUID) -> list[dict[str, Any]]:
+    """Return the entries that show the vault's conflict in their wire form, with the chains of all sides."""
+    state = load_state(vault_id)
+    if state is None or not state.conflict:
+        return []
+    digests = {each.digest.hex() for side in state.sides for each in (*side.chain, *side.overtaken_by)}
+    sets = [each.hex() for each in state.conflict]
+    rows = HistoryEntry.objects.filter(Q(digest__in=digests) | Q(set_hash__in=sets), vault=vault_id)
+    return list(map(json.loads, rows.order_by("pk").values_list("content", flat=True)))
+
+
+def load_live_sets(vault_id: uuid.UUID) -> tuple[NamedSet, ...]:
+    """Return the active share set of each group in use, as the switch to a proved history names them."""
+    sets = ShareSet.objects.filter(group__vault=vault_id, group__retired_at=None, active=True)
+    rows = sets.order_by("pk").values_list("group", "epoch", "certificate_hash")
+    return tuple(NamedSet(str(group), epoch, bytes.fromhex(digest)) for group, epoch, digest in rows)
+
+
+def select_unproved(digest_path: str) -> Q:
+    """Select the condition that the successful request whose digest is in this column has no entry."""
+    return ~Q(Exists(HistoryEntry.objects.filter(digest=OuterRef(digest_path))))

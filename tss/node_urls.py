@@ -4,6 +4,7 @@ from django.urls import path
 
 from tss.nodes import (
     attachments,
+    entries,
     handlers,
     history,
     http_views,
@@ -19,6 +20,7 @@ urlpatterns = [
     path("node/v1/anchor", http_views.make_threaded_view(handlers.handle_anchor)),
     path("node/v1/attachment", http_views.make_threaded_view(attachments.handle_attachment)),
     path("node/v1/enrol", http_views.make_threaded_view(handlers.handle_enrol)),
+    path("node/v1/entries", http_views.make_threaded_view(entries.handle_entries)),
     path("node/v1/freeze", http_views.make_threaded_view(handlers.handle_freeze)),
     path("node/v1/history", http_views.make_threaded_view(history.handle_history)),
     path("node/v1/introductions", http_views.make_threaded_view(introductions.handle_introductions)),

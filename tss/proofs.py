@@ -5,7 +5,7 @@ pinned trust anchor (R3, R12).
 """
 
 import uuid
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
@@ -15,9 +15,12 @@ import msgspec
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_manifest
 from tss.errors import ItemRefused
+from tss.history import load_chain, load_disputed, select_unproved
 from tss.models import RequestType, ShareSet, TssRequest
 from tss.vault_state import select_governance_changes
-from wire.intents.intent import Intent
+from vaults.models import Node
+from vaults.representation import reads_history
+from wire.intents.intent import HistoryLink, Intent
 
 # Each step is an index lookup, so the cost depends on the new certificates and not on the vault's age.
 _CERTIFICATE_CHAIN = """
@@ -66,41 +69,58 @@ def build_documents(
     Passing `VaultState.last_change` saves a query if the node has all governance changes. See
     docs/reference/protocol.md, section 5.
     """
+    link, since = parse_intent(request.intent).history, verified.changes_until
     changes = []
-    if request.source_group_id and last_change and last_change >= verified.changes_until:
-        changes = add_confirmation(load_governance_changes(request.vault_id, verified.changes_until))
+    if request.source_group_id and last_change and last_change >= since:
+        unproved = add_confirmation(load_governance_changes(request.vault_id, since))
+        tip = link.after if link else bytes.fromhex(request.vault.history_tip)
+        changes = [*map(serialize_governance_change, unproved), *load_chain(request.vault_id, tip, since)]
+    elif link and not verified:
+        # `last_change` does not cover the first key, which is the root of a new vault's history.
+        changes = load_chain(request.vault_id, link.after, since)
+    if link and link.settles:
+        shown = {each["intent"] for each in changes}
+        changes += [each for each in load_disputed(request.vault_id) if each["intent"] not in shown]
     return _assemble_documents(request, changes, verified)
 
 
 def build_historic_documents(request: TssRequest) -> dict[str, Any]:
     """Return all documents of a successful request, without the governance changes that came after it."""
-    ended = _succeeded_at(request)
-    governance_changes = [
-        change
-        for change in load_governance_changes(request.vault_id, NOTHING_VERIFIED.changes_until)
-        if _succeeded_at(change) <= ended
-    ]
-    return _assemble_documents(request, governance_changes, NOTHING_VERIFIED)
+    ended, link = _succeeded_at(request), parse_intent(request.intent).history
+    unproved = [each for each in load_governance_changes(request.vault_id) if _succeeded_at(each) <= ended]
+    chain = load_chain(request.vault_id, link.after, NOTHING_VERIFIED.changes_until) if link else []
+    changes = [*map(serialize_governance_change, unproved), *chain]
+    return _assemble_documents(request, changes, NOTHING_VERIFIED)
 
 
 def _assemble_documents(
-    request: TssRequest, governance_changes: list[TssRequest], verified: VerifiedHistory
+    request: TssRequest, changes: list[dict[str, Any]], verified: VerifiedHistory
 ) -> dict[str, Any]:
     intent = parse_intent(request.intent)
-    intents = [intent, *(parse_intent(change.intent) for change in governance_changes)]
+    intents = [intent, *(parse_intent(change["intent"]) for change in changes)]
     chain = load_certificates_for(intents, verified.sets) if intent.source else ()
     return {
-        **_serialize_documents(request),
+        **serialize_documents(request),
         # Nodes before 0.3.0 skip fields that they do not know.
         **({"signed_request": request.signed_request} if request.signed_request else {}),
         "certificates": [to_base64(certificate) for certificate in chain],
-        "decrees": [serialize_governance_change(change) for change in governance_changes],
+        "decrees": changes,
     }
 
 
 def serialize_governance_change(request: TssRequest) -> dict[str, Any]:
-    """Return the documents by which a node verifies a governance change that has succeeded."""
-    return {**_serialize_documents(request), "certificate": _load_final_certificate(request)}
+    """Return the documents by which a node verifies an unproved request that has succeeded."""
+    return {**serialize_documents(request), "certificate": _load_result(request)}
+
+
+def keep_readable(changes: list[dict[str, Any]], node: Node) -> list[dict[str, Any]]:
+    """Return the serialized changes without the entries of a proved history, if the node is too old."""
+    return [each for each in changes if reads_history(node) or parse_intent(each["intent"]).history is None]
+
+
+def measure_change(change: Mapping[str, Any]) -> int:
+    """Estimate the size of a serialized change in bytes, counting only the parts that can be large."""
+    return sum(map(len, change.values())) + sum(map(len, change.get("named", ())))
 
 
 def history_verified_with(request: TssRequest) -> VerifiedHistory:
@@ -119,7 +139,7 @@ def collect_certificate_hashes(intents: Iterable[Intent]) -> set[str]:
     """Return the certificate hashes of all share sets that these intents name."""
     hashes = set()
     for intent in intents:
-        references = (intent.source, intent.target, *intent.retires)
+        references = (intent.source, intent.target, *intent.retires, *(intent.history or HistoryLink()).sets)
         hashes |= {reference.certificate_hash.hex() for reference in references if reference}
         hashes |= {intent.remaining_recovery.hex()} if intent.remaining_recovery else set()
     return hashes
@@ -157,18 +177,18 @@ def from_base64(text: str) -> bytes:
 def load_governance_changes(
     vault_id: uuid.UUID, since: datetime = NOTHING_VERIFIED.changes_until
 ) -> list[TssRequest]:
-    """Return the requests that changed the vault's policy or Main group, oldest first (R12, R16)."""
-    succeeded = select_governance_changes(vault_id).filter(updated_at__gte=since)
+    """Return the unproved requests that changed the vault's policy or Main group, oldest first (R12, R16)."""
+    succeeded = select_governance_changes(vault_id).filter(select_unproved("digest"), updated_at__gte=since)
     changes = [
         request
         for request in succeeded.prefetch_related("approvals", "events")
-        if _succeeded_at(request) >= since and not _is_in_place_recovery(parse_intent(request.intent))
+        if _succeeded_at(request) >= since and not is_in_place_recovery(parse_intent(request.intent))
     ]
     return sorted(changes, key=lambda request: (_succeeded_at(request), request.pk))
 
 
 def add_confirmation(changes: list[TssRequest]) -> list[TssRequest]:
-    """Return the changes, followed by the request that created the Main group's current share set.
+    """Return the changes, followed by the request that created the Main group's last unproved share set.
 
     That request is added only if the group's holders or threshold differ from those of the last change.
 
@@ -177,8 +197,10 @@ def add_confirmation(changes: list[TssRequest]) -> list[TssRequest]:
     """
     if not changes or changes[-1].type != RequestType.POLICY_CHANGE:
         return changes
-    sets = ShareSet.objects.filter(group=changes[-1].source_group_id, active=True)
-    current = sets.select_related("ceremony__request").first()
+    sets = ShareSet.objects.filter(
+        select_unproved("ceremony__request__digest"), group=changes[-1].source_group_id
+    )
+    current = sets.select_related("ceremony__request").order_by("-epoch").first()
     if current is None:
         return changes
     old, new = parse_manifest(changes[-1].source_manifest), parse_manifest(current.manifest)
@@ -192,19 +214,22 @@ def _succeeded_at(request: TssRequest) -> datetime:
     return max(event.time for event in request.events.all() if event.kind == "transition")
 
 
-def _is_in_place_recovery(intent: Intent) -> bool:
+def is_in_place_recovery(intent: Intent) -> bool:
     """Return whether the intent is a Recovery of the existing Main group, which stays the Main group."""
     return intent.type == RequestType.RECOVERY and bool(intent.target.certificate_hash)
 
 
-def _load_final_certificate(change: TssRequest) -> str:
-    """Return the certificate of the share set that the request created, in Base64, or ""."""
+def _load_result(change: TssRequest) -> str:
+    """Return the certificate that the request created, or the proof of an Erase, in Base64, or ""."""
+    if change.type == RequestType.ERASE:
+        return to_base64(bytes(change.erasure.proof))
     rows = ShareSet.objects.filter(ceremony__request=change)
     certificate = rows.values_list("certificate", flat=True).first()
     return to_base64(bytes(certificate)) if certificate else ""
 
 
-def _serialize_documents(request: TssRequest) -> dict[str, Any]:
+def serialize_documents(request: TssRequest) -> dict[str, Any]:
+    """Return the request's canonical documents, and the decisions in the order of their arrival."""
     rows = sorted(get_approvals(request), key=lambda row: (row.received_at, row.pk or 0))
     return {
         "intent": request.intent,

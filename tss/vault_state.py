@@ -18,7 +18,8 @@ from vaults.models import Holder, HolderStatus, Vault
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 
-_GOVERNANCE_TYPES = (RequestType.POLICY_CHANGE, RequestType.ROLE_CHANGE, RequestType.RECOVERY)
+MAIN_CHANGING_TYPES = (RequestType.ROLE_CHANGE, RequestType.RECOVERY)
+_GOVERNANCE_TYPES = (RequestType.POLICY_CHANGE, *MAIN_CHANGING_TYPES)
 
 
 @dataclass(frozen=True)
@@ -28,6 +29,7 @@ class VaultState:
     * `frozen_by`: the name of the node with the oldest active freeze, or None.
     * `is_behind`: whether a holder reports a later share set than the database has.
     * `last_change`: the time of the newest governance change, or None.
+    * `history_tip`, `history_conflict`: the vault's columns of these names.
     * `active_sets`: the certificate hash of each group's active share set, by group id.
     * `valid_holders`: the group id and node id of the holders that are not being replaced.
 
@@ -39,6 +41,8 @@ class VaultState:
     frozen_by: str | None
     is_behind: bool
     last_change: datetime | None
+    history_tip: str
+    history_conflict: bool
     active_sets: Mapping[str, str]
     valid_holders: frozenset[tuple[uuid.UUID, str]]
 
@@ -56,13 +60,15 @@ def read_vault_state(vault_id: uuid.UUID, requests: Iterable[TssRequest] = ()) -
         with suppress(CanonicalError, WireError):  # The checks of the request report a corrupt intent.
             intent = parse_intent(request.intent)
             groups.update(each.group_id for each in (intent.source, *intent.retires) if each)
-    [(now, policy, frozen_by, is_behind, last_change)], sets, holders = yield [
+    [(now, policy, frozen_by, is_behind, last_change, tip, conflict)], sets, holders = yield [
         _VAULT.bind(vault=vault_id),
         _ACTIVE_SETS.bind(groups=sorted(groups)),
         _VALID_HOLDERS.bind(groups=sorted(groups)),
     ]
     active_sets = {str(group_id): certificate_hash for group_id, certificate_hash in sets}
-    return VaultState(now, policy, frozen_by, is_behind, last_change, active_sets, frozenset(holders))
+    return VaultState(
+        now, policy, frozen_by, is_behind, last_change, tip, conflict, active_sets, frozenset(holders)
+    )
 
 
 def select_active_freezes(vault: Any) -> "QuerySet[Freeze]":
@@ -84,6 +90,17 @@ def select_last_change(vault: Any) -> Subquery:
     return Subquery(select_governance_changes(vault).order_by("-updated_at").values("updated_at")[:1])
 
 
+def load_main_since(vault_id: uuid.UUID) -> int:
+    """Return the latest `not_before` of the requests that gave the vault a Main group, or 0.
+
+    Nodes of an unproved vault order the changes of the Main group by this date.
+    """
+    first = ShareSet.objects.filter(group__vault=vault_id, previous_hash="").values("ceremony__request")
+    moves = select_governance_changes(vault_id).exclude(type=RequestType.POLICY_CHANGE)
+    rows = [*TssRequest.objects.filter(pk__in=first).only("intent"), *moves.only("intent")]
+    return max((parse_intent(each.intent).not_before for each in rows), default=0)
+
+
 def select_epochs_ahead(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
     """Select the reported epoch, stored epoch and node id of the reports that are ahead, highest first."""
     stored_epoch = Coalesce(Max("group__share_sets__epoch"), 0)
@@ -100,6 +117,8 @@ _VAULT = CompiledQuery(
         Subquery(select_active_freezes(vault).values("node__name")[:1]),
         Exists(select_epochs_ahead(vault)),
         select_last_change(vault),
+        "history_tip",
+        "history_conflict",
     )
 )
 _VALID_HOLDERS = CompiledQuery(

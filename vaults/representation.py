@@ -1,8 +1,10 @@
 """Serializers that build `vaults.responses` from models, for API responses and webhook payloads."""
 
+from collections.abc import Iterable
 from datetime import datetime
 from typing import cast
 
+from django.db.models import prefetch_related_objects
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -21,6 +23,8 @@ from vaults.models import (
     Vault,
 )
 from wire.address_list import AddressQuery, list_addresses
+from wire.intents.intent import PROVED_HISTORY_SINCE
+from wire.software_version import parse_version
 
 
 def to_milliseconds(time: datetime) -> int:
@@ -55,13 +59,49 @@ def vault(row: Vault) -> responses.Vault:
 
 
 def vault_with_signing_group(row: Vault) -> responses.Vault:
-    """Serialize a vault with the only group that can sign. Prefetch `root_keys` and `groups` for a list."""
-    usable = [each for each in row.groups.all() if each.status == GroupStatus.VALID and not each.retired_at]
+    """Serialize a vault with its history, and with the only group that can sign.
+
+    Prefetch `root_keys` and `groups__holders__node` for a list.
+    """
+    prefetch_related_objects([row], "groups" if row.history_tip else "groups__holders__node")
+    usable = [each for each in row.groups.all() if _is_in_use(each)]
     signing, main = (
         [str(each.id) for each in usable if each.type == type] for type in (GroupType.SIGNING, GroupType.MAIN)
     )
     ids = signing or main
-    return {**vault(row), "signing_group_id": ids[0]} if len(ids) == 1 else vault(row)
+    result: responses.Vault = {
+        **vault(row),
+        "history": {
+            "proved": bool(row.history_tip),
+            "conflict": row.history_conflict,
+            "nodes_to_upgrade": [] if row.history_tip else list_nodes_to_upgrade(usable),
+        },
+    }
+    return {**result, "signing_group_id": ids[0]} if len(ids) == 1 else result
+
+
+def list_nodes_to_upgrade(groups: Iterable[Group]) -> list[responses.OutdatedNode]:
+    """Return the nodes that are too old for a proved history. Prefetch `holders` with their nodes.
+
+    A Recovery group may be offline, so its nodes are upgraded when they are needed.
+    """
+    online = (each for each in groups if _is_in_use(each) and each.type != GroupType.RECOVERY)
+    nodes: dict[str, responses.OutdatedNode] = {
+        each.node_id: {"tss_node_id": each.node_id, "name": each.name, "software": each.node.software}
+        for group in online
+        for each in group.holders.all()
+        if each.status == HolderStatus.VALID and not reads_history(each.node)
+    }
+    return sorted(nodes.values(), key=lambda each: (each["name"], each["tss_node_id"]))
+
+
+def reads_history(node: Node) -> bool:
+    """Return whether the node's software can read proved requests."""
+    return parse_version(node.software) >= parse_version(PROVED_HISTORY_SINCE)
+
+
+def _is_in_use(row: Group) -> bool:
+    return row.status == GroupStatus.VALID and not row.retired_at
 
 
 def addresses(row: Vault, query: AddressQuery) -> responses.AddressList:

@@ -78,6 +78,20 @@ class RootPubkey(TypedDict):
     curve: CurveName
 
 
+class OutdatedNode(TypedDict):
+    tss_node_id: NodeId
+    name: str
+    software: Annotated[str, doc("The version that the node last reported; empty if it has reported none")]
+
+
+class VaultHistory(TypedDict):
+    proved: Annotated[bool, doc("Whether every change of the vault needs proofs of key shares")]
+    conflict: Annotated[bool, doc("Whether the coordinator knows changes that contradict each other")]
+    nodes_to_upgrade: Annotated[
+        list[OutdatedNode], doc("The nodes that must be upgraded before the history can be proved")
+    ]
+
+
 class Vault(TypedDict):
     vault_id: Uuid
     project_id: Uuid | None
@@ -87,6 +101,7 @@ class Vault(TypedDict):
     created_timestamp: Timestamp
     # R19: exporting the root key exports every key below it.
     exported_timestamp: Annotated[Timestamp | None, doc("When the private keys were first exported")]
+    history: NotRequired[Annotated[VaultHistory, doc("Absent in webhook events and in a new vault")]]
     signing_group_id: NotRequired[Annotated[Uuid, doc("The group that signs, if exactly one can")]]
 
 

@@ -149,14 +149,24 @@ def service_nodes(*, organisation: Organisation) -> "QuerySet[Node]":
     return rows if organisation.service_signer_enabled else rows.none()
 
 
+def usable_nodes(*, organisation: Organisation) -> "QuerySet[Node]":
+    """Return the organisation's nodes, and the service signers that it may add to a group."""
+    return Node.objects.filter(
+        Q(organisation=organisation) | Q(pk__in=service_nodes(organisation=organisation))
+    )
+
+
+def groups_with_nodes(vault: Vault) -> "QuerySet[Group]":
+    """Return all groups of the vault, with their holders and nodes."""
+    return Group.objects.filter(vault=vault).prefetch_related("holders__node")
+
+
 def peers(*, node: Node) -> "QuerySet[Node]":
     """Return the other nodes that may be in a group with `node`, newest first."""
     others = Node.objects.exclude(pk=node.pk).order_by("-enrolled_at", "tss_node_id")
     if node.organisation is None:
         return others
-    return others.filter(
-        Q(organisation=node.organisation) | Q(pk__in=service_nodes(organisation=node.organisation))
-    )
+    return others & usable_nodes(organisation=node.organisation)
 
 
 # These functions return the counter keys for `vaults.row_counts`. Each list that shows a total has one.

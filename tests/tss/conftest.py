@@ -30,17 +30,34 @@ def coordinator(db: None, request: pytest.FixtureRequest) -> SimulatedCoordinato
 
 
 def coordinator_for(request: pytest.FixtureRequest) -> SimulatedCoordinator:
-    """Return a cached coordinator that already has the key and groups of the test's other fixtures."""
+    """Return a cached coordinator that already has the key and groups of the test's other fixtures.
+
+    The vault's history is proved, unless the test uses `unproved`, or `either_history` says otherwise.
+    """
     groups = [name for name in _SHARED if name in request.fixturenames]
+    proved = "unproved" not in request.fixturenames
+    if "either_history" in request.fixturenames:
+        proved = request.getfixturevalue("either_history") == "proved"
     if groups:
-        return cached_setup(_with_groups, *groups)
-    return cached_setup(
-        SimulatedCoordinator.with_key if "keyed" in request.fixturenames else SimulatedCoordinator.make
-    )
+        return cached_setup(_with_groups, proved, *groups)
+    if "keyed" in request.fixturenames:
+        return cached_setup(SimulatedCoordinator.with_key, 3, 2, proved)
+    return cached_setup(SimulatedCoordinator.make)
 
 
-def _with_groups(*names: str) -> SimulatedCoordinator:
-    coordinator = cached_setup(SimulatedCoordinator.with_key)
+@pytest.fixture
+def unproved() -> None:
+    """Give `keyed` a vault whose history is not proved."""
+
+
+@pytest.fixture(params=["proved", "unproved"])
+def either_history(request: pytest.FixtureRequest) -> str:
+    """Run the test with both kinds of vault as `keyed`."""
+    return request.param
+
+
+def _with_groups(proved: bool, *names: str) -> SimulatedCoordinator:
+    coordinator = cached_setup(SimulatedCoordinator.with_key, 3, 2, proved)
     for name in names:
         type, joining, holder = _SHARED[name]
         group = coordinator.new_group(

@@ -4,6 +4,7 @@ import json
 import shutil
 import time
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from secrets import token_hex
 from typing import Any
@@ -16,6 +17,7 @@ from signers.coordinator.responses import (
     StreamEvent,
     VaultOrigin,
     parse_attachment,
+    parse_entries,
     parse_introductions,
     parse_missing_digests,
     parse_not_frozen,
@@ -25,6 +27,7 @@ from signers.coordinator.responses import (
 from signers.coordinator.transport import (
     ANCHOR_PATH,
     ATTACHMENT_PATH,
+    ENTRIES_PATH,
     HISTORY_PATH,
     INTRODUCTIONS_PATH,
     ITEMS_PATH,
@@ -43,12 +46,12 @@ from signers.workflow.node import SignerNode, create_node, open_store
 from tests import fixture_cache
 from tests.signers.empty_store import create_empty_store
 from tests.signers.world import CHEAP, DEMO_POLICY, SECRET, now_ms
-from tests.tss.simulation import SYSTEM
+from tests.tss.simulation import SYSTEM, unproved_first_keys
 from tss import job_queue
 from tss.builders import RequestParams
 from tss.ceremonies import driver
 from tss.models import OPEN_STATES, TssRequest
-from tss.nodes import attachments, handlers, history, introductions, pairing, policies, setup_reports
+from tss.nodes import attachments, entries, handlers, history, introductions, pairing, policies, setup_reports
 from tss.nodes.not_frozen import handle_not_frozen
 from tss.services import create_request
 from vaults import services as vaults
@@ -115,6 +118,10 @@ class InProcessTransport:
         call = self._call(POLICIES_PATH, {"statement": statement.to_json()})
         return PolicySyncResponse.from_json(policies.handle_policies(call))
 
+    def fetch_entries(self, vault_id: str, digests: Sequence[str]) -> list[HistoryDocuments]:
+        call = self._call(ENTRIES_PATH, {"vault_id": vault_id, "digests": list(digests)})
+        return parse_entries(entries.handle_entries(call))
+
     def not_frozen(self, messages: Sequence[NotFrozen]) -> list[NotFrozen]:
         body = {"items": [each.to_json() for each in messages]}
         return parse_not_frozen(handle_not_frozen(self._call(NOT_FROZEN_PATH, body)))
@@ -163,13 +170,16 @@ class CoordinatorWithRealNodes:
         self.nodes: dict[str, SignerNode] = {}
 
     @classmethod
-    def keyed(cls, template: Path, folder: Path, *steps: SetupStep) -> "CoordinatorWithRealNodes":
+    def keyed(
+        cls, template: Path, folder: Path, *steps: SetupStep, proved: bool = True
+    ) -> "CoordinatorWithRealNodes":
         """Return a copy in which Alice, Bob and Carol hold a 2-of-3 key, and on which `steps` have run.
 
         The original is built once per process, in `template`, so each step must be a module-level function.
-        The nodes restart after each step, and keep only what they have stored.
+        The nodes restart after each step, and keep only what they have stored. Without `proved`, the vault's
+        history is not proved, as if its key had been generated before 0.5.0.
         """
-        coordinator, names = fixture_cache.cached_setup(_make_keyed, template, *steps)
+        coordinator, names = fixture_cache.cached_setup(_make_keyed, template, proved, *steps)
         coordinator.folder = shutil.copytree(coordinator.folder, folder)
         for name in names:
             coordinator.open(name)
@@ -262,17 +272,20 @@ class CoordinatorWithRealNodes:
             node.store.close()
 
 
-def _make_keyed(template: Path, *steps: SetupStep) -> tuple[CoordinatorWithRealNodes, list[str]]:
+def _make_keyed(
+    template: Path, proved: bool, *steps: SetupStep
+) -> tuple[CoordinatorWithRealNodes, list[str]]:
     """Return a coordinator whose nodes are closed, and their names."""
     folder = template / token_hex(4)
     if steps:
-        coordinator = CoordinatorWithRealNodes.keyed(template, folder, *steps[:-1])
+        coordinator = CoordinatorWithRealNodes.keyed(template, folder, *steps[:-1], proved=proved)
         steps[-1](coordinator)
     else:
         coordinator = CoordinatorWithRealNodes(folder)
         for name in NAMES:
             coordinator.join(name)
-        coordinator.succeed("KeyGen", coordinator.group(*NAMES))
+        with nullcontext() if proved else unproved_first_keys():
+            coordinator.succeed("KeyGen", coordinator.group(*NAMES))
     names = list(coordinator.nodes)
     coordinator.close()
     coordinator.nodes = {}

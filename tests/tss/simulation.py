@@ -2,7 +2,9 @@
 
 import secrets
 from collections.abc import Callable, Iterable
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 from django.db import connection
@@ -19,7 +21,14 @@ from tests.quorate.accounts.authenticator import Authenticator
 from tss import services
 from tss.builders import RequestParams
 from tss.ceremonies import driver, mailbox, share_statements
-from tss.documents import get_ceremony_context, get_dealing_context, get_signing_context, load_dealing_source
+from tss.ceremonies.certificates import needs_dealer_proofs
+from tss.documents import (
+    get_ceremony_context,
+    get_dealing_context,
+    get_signing_context,
+    load_dealing_source,
+    parse_intent,
+)
 from tss.job_queue import JobKind
 from tss.models import Ceremony, Message, State, TssRequest
 from tss.nodes import cards
@@ -27,16 +36,25 @@ from tss.representation import milliseconds
 from tss.voting import node_decisions, passkey_votes
 from vaults import services as vaults
 from vaults.actors import Actor
-from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
+from vaults.models import ApiKey, Group, Member, Node, Organisation, ReleaseUpgrade, Vault
 from vaults.services import HolderChoice
 from wire.ceremonies.abort import Abort
 from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
 from wire.ceremonies.share_set_statement import SignedSetStatement
+from wire.history import proofs as share_proofs
 from wire.holders.holder_card import HolderCard, node_id
 from wire.votes.approval import NodeApproval
 from wire.votes.passkey_approval import PasskeyApproval
 
 SYSTEM = Actor.system("test")
+
+
+@contextmanager
+def unproved_first_keys():
+    """Let a KeyGen or an Import start a vault whose history is not proved, as during the upgrade to 0.5.0."""
+    ReleaseUpgrade.objects.update_or_create(version="0.5.0", defaults={"finished_at": None})
+    yield
+    ReleaseUpgrade.objects.filter(version="0.5.0").delete()
 
 
 def submit_decision(*, node, value):
@@ -114,8 +132,15 @@ class SimulatedSigner:
             "node_id": self.node_id,
             "time": milliseconds(request.created_at) + 1,
             "reason": "",
+            "proof": self._prove_vote(request) if decision == "approve" else b"",
         } | changes
         return NodeApproval(**fields).signed_by(self.sign).to_json()
+
+    def _prove_vote(self, request: TssRequest) -> bytes:
+        intent = parse_intent(request.intent)
+        if not share_proofs.needs_vote_proof(intent, self.node_id):
+            return b""
+        return share_proofs.prove_vote(self.shares[intent.source.certificate_hash], intent.digest())
 
     def decide(self, request: TssRequest, decision: str = "approve", **changes: Any) -> None:
         submit_decision(node=self.row, value=self.decision(request, decision, **changes))
@@ -189,6 +214,9 @@ class SimulatedSigner:
             share=self.shares.get(context.previous_certificate_hash) if deals else None,
             imported=self.brought if deals and not context.has_source else (),
         )
+        if deals and needs_dealer_proofs(ceremony):
+            share = self.shares[context.previous_certificate_hash]
+            self.machine.prove = partial(share_proofs.prove_dealing, share)
         self._carry_out(ceremony, step)
 
     def begin_signing(self, ceremony: Ceremony) -> None:
@@ -279,10 +307,13 @@ class SimulatedCoordinator:
         return coordinator
 
     @classmethod
-    def with_key(cls, participants: int = 3, threshold: int = 2) -> "SimulatedCoordinator":
-        """Return a coordinator whose Main group has generated its key."""
+    def with_key(
+        cls, participants: int = 3, threshold: int = 2, proved: bool = True
+    ) -> "SimulatedCoordinator":
+        """Return a coordinator whose Main group has generated its key, by default with a proved history."""
         coordinator = cls.make(participants, threshold)
-        coordinator.succeeded()
+        with nullcontext() if proved else unproved_first_keys():
+            coordinator.succeeded()
         coordinator.group.refresh_from_db()
         return coordinator
 

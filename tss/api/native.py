@@ -98,6 +98,7 @@ class VaultRequestListView(PreparingApiView[list[str]]):
             ],
             threshold=body.optional_integer("threshold"),
             policy=body.optional_dict("policy"),
+            prove_history=body.boolean("prove_history"),
             original_main=body.optional_text("original_main"),
             batch=_parse_batch(body),
             recipient=body.optional_record("export", ExportRecipient),

@@ -139,6 +139,7 @@ REQUEST_BODIES: dict[str, Schema] = {
             ),
             "threshold": PARTICIPANTS,
             "policy": POLICY_CHANGES,
+            "prove_history": BOOLEAN,
             "original_main": choice("retired", "signing"),
             "sign": {"anyOf": [ref("Batch"), ref("Payloads")]},
             "export": ref("Recipient"),

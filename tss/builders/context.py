@@ -41,7 +41,7 @@ class CreationContext:
 
 
 def lock_and_load_context(params: RequestParams) -> CreationContext:
-    """Lock the request's vault, reload its policy, and load the context. Sign requests share the lock.
+    """Lock the request's vault, reload its policy and tip, and load the context. Signs share the lock.
 
     The lock keeps the vault's groups, share sets and policy unchanged until the transaction ends.
     """
@@ -58,6 +58,7 @@ def lock_and_load_context(params: RequestParams) -> CreationContext:
         gather(lock_and_read_sets(), read_vault_state(vault_id), _read_signing_rows(params))
     )
     params.vault.policy = vault.policy
+    params.vault.history_tip, params.vault.history_conflict = vault.history_tip, vault.history_conflict
     by_node: dict[str, list[tuple[str, datetime]]] = {}
     for node_id, certificate_hash, until in proved_sets:
         by_node.setdefault(node_id, []).append((certificate_hash, until))

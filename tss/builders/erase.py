@@ -44,7 +44,11 @@ def build_erase(params: RequestParams) -> Draft:
         expected=get_expected_keys(erased_set),
         retires=(erased_set.retired(),),
         # An older node cannot read the request. It receives the Erase once it is upgraded.
-        told={holder.node_id: holder.name for holder in erased_set.holders if supports_erase(holder.node)},
+        told={
+            holder.node_id: holder.name
+            for holder in erased_set.holders
+            if supports_erase(holder.node, proved=bool(params.vault.history_tip))
+        },
         remaining_recovery=_find_remaining_recovery(group) if erased_set.manifest.role == "recovery" else b"",
     )
 

@@ -52,9 +52,10 @@ def build_role_change(params: RequestParams) -> Draft:
 
 def build_policy_change(params: RequestParams) -> Draft:
     """Draft a change of the vault's policy, which the Main group approves under the current policy (R12)."""
-    if params.policy is None:
+    if params.policy is None and not params.prove_history:
         raise missing("policy")
-    unknown = sorted(set(params.policy) - set(policies.RULES))
+    changes = params.policy or {}
+    unknown = sorted(set(changes) - set(policies.RULES))
     if unknown:
         raise invalid(
             f"policy.{unknown[0]}", f"is not a policy field; the fields are {', '.join(policies.RULES)}"
@@ -66,20 +67,20 @@ def build_policy_change(params: RequestParams) -> Draft:
             "must be the Main group, because only the Main group can approve a policy change",
         )
     active_set = require_active_set(main, params.names.target)
-    policy = policies.apply_changes(
-        params.vault_policy, params.policy, predecessor=params.vault_policy.hash()
-    )
+    policy = policies.apply_changes(params.vault_policy, changes, predecessor=params.vault_policy.hash())
     unchanged = policies.apply_changes(params.vault_policy, {}, predecessor=params.vault_policy.hash())
     active = freezes.list_active_freezes(params.vault.pk)
     # A request can name only the freezes that the coordinator knows, so any other must be lifted by its age.
-    lifts_unknown_freeze = policy == unchanged and not active
+    has_other_purpose = params.prove_history or params.vault.history_conflict
+    lifts_unknown_freeze = policy == unchanged and not active and not has_other_purpose
     if lifts_unknown_freeze and not freezes.is_reported_by_nodes(params.vault):
         raise invalid("policy", "is the same as the current vault policy")
     try:
         check_can_be_changed(policy)
     except WireError as error:
         raise invalid(error.field, error.message) from None
-    by_name = not lifts_unknown_freeze and all_can_read_named_freezes(params.vault)
+    is_proved = params.prove_history or bool(params.vault.history_tip)
+    by_name = not lifts_unknown_freeze and (is_proved or all_can_read_named_freezes(params.vault))
     check_all_can_read(params.vault, policy)
     for name in ("required_approvals", "export_approvals"):
         if getattr(policy, name) <= active_set.manifest.participants:

@@ -19,6 +19,8 @@ from tss.builders.source_holders import (
     rank_all_holders,
     require_active_set,
 )
+from tss.documents import parse_intent
+from tss.models import OPEN_STATES, RequestType, TssRequest
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, RootKey
 from wire.intents.intent import NodeReplacement
@@ -139,6 +141,7 @@ def build_refresh(params: RequestParams) -> Draft:
             "Create a Recovery or Reshare request instead.",
             params.names.target,
         )
+    _check_no_recovery_waits(active_set, params)
     manifest = build_next_roster(active_set)
     check_service_signer(manifest, params)
     return Draft(
@@ -150,6 +153,22 @@ def build_refresh(params: RequestParams) -> Draft:
         expected=get_expected_keys(active_set),
         retires=(active_set.retired(),),
     )
+
+
+def _check_no_recovery_waits(active_set: ActiveShareSet, params: RequestParams) -> None:
+    """Raise ServiceError 2029 if a Refresh would invalidate an open Recovery, which may wait for days."""
+    for request in TssRequest.objects.filter(
+        vault=params.vault, type=RequestType.RECOVERY, state__in=OPEN_STATES
+    ):
+        intent = parse_intent(request.intent)
+        if active_set.certificate_hash in (
+            each.certificate_hash for each in (intent.source, *intent.retires) if each
+        ):
+            raise wrong_state(
+                f"The key shares cannot be rotated while Recovery request {request.id} is open, because that "
+                "request names them. Wait until it ends, or cancel it.",
+                params.names.target,
+            )
 
 
 def build_reshare(params: RequestParams) -> Draft:

@@ -29,7 +29,7 @@ from vaults.policies import current_policy
 from wire.ceremonies.ceremony_context import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
 from wire.holders.manifest import Manifest
 from wire.holders.passkey_credential import RS256
-from wire.intents.intent import ERASE, NAMED_FREEZES_SINCE
+from wire.intents.intent import ERASE, NAMED_FREEZES_SINCE, PROVED_HISTORY_SINCE
 from wire.intents.payloads import DecodedPayload
 from wire.intents.sign_batch import EVM_USER_OPERATION, SignBatch
 from wire.policy.required_approvals import (
@@ -51,7 +51,7 @@ _LONG_PASSKEY_ID, _SHORT_ID_SIZE = "manifest.credentials.long_id", 255
 _DECODING, _NEWEST_DECODING = "policy.spending.decoding", "policy.spending.decoding.2"
 _ERASE, _ATTACHED_BOOK = f"policy.{ERASE}", "policy.book.hash"
 _CALLS, _USER_OPERATION = "policy.calls", f"{_PAYLOADS}.{EVM_USER_OPERATION}"
-NAMED_FREEZES = "intent.lifts"
+NAMED_FREEZES, PROVED_HISTORY = "intent.lifts", "intent.history"
 
 # This is the first node version that supports each feature. A key is a protocol, or the path of a document
 # field such as `policy.spending`. The empty key stands for no particular feature.
@@ -79,6 +79,7 @@ FEATURE_VERSIONS = {
     _CALLS: "0.3.0",
     _USER_OPERATION: "0.3.0",
     NAMED_FREEZES: NAMED_FREEZES_SINCE,
+    PROVED_HISTORY: PROVED_HISTORY_SINCE,
 }
 
 # These texts tell holders what they can do instead of upgrading, or why they must upgrade.
@@ -93,6 +94,7 @@ _UPGRADE_ALTERNATIVES = {
     _CALLS: " Alternatively, leave the contract calls (`calls`) out of the vault policy.",
     _USER_OPERATION: " Older nodes cannot decode user operations.",
     NAMED_FREEZES: " Older nodes cannot read the policy change that unfroze this vault.",
+    PROVED_HISTORY: " Older nodes cannot take part in the proved history of this vault.",
     _ATTACHED_BOOK: (
         " Alternatively, leave contracts and memos out, and limit the address book to 100 recipients with one"
         " address each. Their names need at most 40 characters of one alphabet, words of at most 20, and no"
@@ -115,6 +117,11 @@ def find_newest_feature(
         features += [_USER_OPERATION for each in batch.payloads if each.kind == EVM_USER_OPERATION]
     for policy in filter(None, policies):
         features += _list_policy_features(policy)
+    return pick_newest(*features)
+
+
+def pick_newest(*features: str) -> str:
+    """Return the first of the features that need the newest node version, or "" if none is given."""
     return max(features, key=lambda feature: parse_version(FEATURE_VERSIONS[feature]), default="")
 
 
@@ -167,9 +174,11 @@ def _passkey_feature(algorithm: str, id_size: int) -> str:
     return _RS256 if algorithm == RS256 else ""
 
 
-def supports_erase(node: Node) -> bool:
-    """Return whether the node's software knows the request type Erase."""
-    return parse_version(node.software) >= parse_version(FEATURE_VERSIONS[_ERASE])
+def supports_erase(node: Node, *, proved: bool = False) -> bool:
+    """Return whether the node's software can read an Erase request, which may be `proved`."""
+    return parse_version(node.software) >= parse_version(
+        FEATURE_VERSIONS[PROVED_HISTORY if proved else _ERASE]
+    )
 
 
 def all_can_read_named_freezes(vault: Vault) -> bool:

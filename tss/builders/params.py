@@ -58,6 +58,7 @@ class RequestParams:
     * `source_node_ids`: the source holders; None lets the coordinator choose.
     * `holders`, `threshold`: the new roster of a Reshare.
     * `policy`: the rules that a PolicyChange changes.
+    * `prove_history`: whether a PolicyChange also switches the vault to a proved history.
     * `original_main`: what a RoleChange does with the old Main group.
     * `batch`: the messages of a Sign. It has no items if payloads determine them, and no scheme if the
       payloads are PSBTs.
@@ -78,6 +79,7 @@ class RequestParams:
     holders: Sequence[HolderChoice] = ()
     threshold: int | None = None
     policy: Mapping[str, Json] | None = None
+    prove_history: bool = False
     original_main: str = ""
     batch: SignBatch | None = None
     recipient: ExportRecipient | None = None

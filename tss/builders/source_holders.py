@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 
 from tss.builders.draft import ActiveShareSet, SourceHolders
+from tss.builders.history_link import count_approvals_to_settle
 from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
 from tss.builders.params import RequestParams
 from tss.documents import parse_certificate, parse_manifest
@@ -135,9 +136,10 @@ def _count_required_approvals(
 ) -> int:
     roster = active_set.manifest
     software = FEATURE_VERSIONS[find_required_decoding(active_set, params, payloads)]
-    return source_approvals_needed(
+    needed = source_approvals_needed(
         params.type, roster.threshold, roster.participants, params.vault_policy, payloads, software
     )
+    return max(needed, count_approvals_to_settle(params, roster.participants))
 
 
 def _exclude_own_nodes(holders: Sequence[Holder], params: RequestParams) -> list[Holder]:

@@ -4,25 +4,39 @@ The coordinator replays the public transcript, and what the transcript proves ta
 participant claims. Blame only steers the coordinator's next step; nodes trust only signed proofs (R21).
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from mpc.dealing import find_culprit
-from mpc.dealing_messages import ROUND_PREPARED, Prepared, parse_prepared
+from mpc.dealing_checks import derive_statement, next_transcript
+from mpc.dealing_messages import (
+    ROUND_DEAL,
+    ROUND_HELLO,
+    ROUND_PREPARED,
+    Prepared,
+    collect_dealer_proofs,
+    parse_deal,
+    parse_prepared,
+)
+from mpc.dealing_rules import rules_of
 from mpc.ecdsa_messages import proves_two_announcements
-from mpc.errors import ECHO_MISMATCH, ProtocolAbort
+from mpc.errors import ECHO_MISMATCH, FaultyParticipant, ProtocolAbort, UnknownFault
 from mpc.session import SessionContext
 from tss.ceremonies import rounds
+from tss.ceremonies.certificates import needs_dealer_proofs
 from tss.documents import (
     get_dealing_context,
     get_signing_context,
     load_dealing_source,
     load_participant_names,
+    load_source_statement,
 )
 from tss.models import Ceremony, Message
 from wire.ceremonies.abort import Abort
 from wire.ceremonies.envelope import ABORT, Envelope
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.history.proofs import find_unproved_dealer
 
 
 @dataclass(frozen=True)
@@ -48,10 +62,27 @@ def find_proven_fault(ceremony: Ceremony) -> BlameVerdict | None:
     """
     if not ceremony.changes_shares:
         return None
-    proof = find_culprit(
-        get_dealing_context(ceremony), rounds.load_transcript(ceremony), load_dealing_source(ceremony)
-    )
+    proof = _find_fault(ceremony, rounds.load_transcript(ceremony))
     return None if proof is None else explain_protocol_abort(ceremony, proof)
+
+
+def _find_fault(ceremony: Ceremony, bodies: Mapping[int, Mapping[int, bytes]]) -> FaultyParticipant | None:
+    """Return the first fault in these rounds of a dealing, which may be a dealer's missing share proof."""
+    context, source = get_dealing_context(ceremony), load_dealing_source(ceremony)
+    fault = find_culprit(context, bodies, source)
+    is_prepared = all(len(bodies[number]) == context.size for number in range(ROUND_PREPARED + 1))
+    if fault or not (is_prepared and needs_dealer_proofs(ceremony)):
+        return fault
+    ssid = next_transcript(context, context.session_id(), ROUND_HELLO, bodies[ROUND_HELLO])
+    deals = {index: parse_deal(context, index, body) for index, body in bodies[ROUND_DEAL].items()}
+    try:
+        dealt = derive_statement(context, rules_of(context, source), ssid, deals)
+    except UnknownFault:
+        return None
+    held, proofs = load_source_statement(ceremony), collect_dealer_proofs(context, bodies[ROUND_PREPARED])
+    if held is None or not (index := find_unproved_dealer(held, dealt, proofs)):
+        return None
+    return FaultyParticipant(index, "bad_share_proof", "the proof of its key share is missing or invalid")
 
 
 def explain_protocol_abort(ceremony: Ceremony, proof: ProtocolAbort) -> BlameVerdict:
@@ -70,13 +101,14 @@ def have_all_prepared(ceremony: Ceremony) -> bool:
     """Return whether the ceremony has passed its point of no return (R26).
 
     At that point every participant has signed `prepared` and can fetch the others' messages. Any participant
-    may then have activated its share, whatever happens to the ceremony at the coordinator.
+    may then have activated its share, whatever happens to the ceremony at the coordinator. No honest
+    participant does so if a dealer's share proof is invalid.
     """
     if ceremony.round <= ROUND_PREPARED or not ceremony.changes_shares:
         return False
     bodies = rounds.load_transcript(ceremony)
     prepared = {number: bodies[number] for number in range(ROUND_PREPARED + 1)}
-    return find_culprit(get_dealing_context(ceremony), prepared, load_dealing_source(ceremony)) is None
+    return _find_fault(ceremony, prepared) is None
 
 
 def check_complaint(ceremony: Ceremony, envelope: Envelope) -> BlameVerdict | None:

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 
 from foundation.audit import throttle
-from mpc.signing import KEY_PROOF
 from tss import job_queue
 from tss.ceremonies import blame, envelope_checks, evidence, rounds, supervisor
 from tss.ceremonies.rounds import Mailbox
@@ -79,12 +78,12 @@ def _fail_blamed_ceremonies(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -
 def _conclude_complete(complete: Sequence[Mailbox]) -> dict[str, Exception]:
     """Finish the ceremonies that have all their messages, and return errors by session id.
 
-    Signatures are combined in this process. A worker builds certificates, and also completes an Erase,
-    because that locks the vault.
+    Signatures are combined in this process. A worker builds certificates, and also completes an Erase or a
+    proved Export, because that locks the vault.
     """
     signing = {}
     for mailbox in complete:
-        if mailbox.ceremony.changes_shares or mailbox.ceremony.protocol == KEY_PROOF:
+        if supervisor.locks_vault(mailbox.ceremony):
             job_queue.enqueue_on_commit(job_queue.JobKind.DRIVE_CEREMONY, mailbox.ceremony.session_id)
         else:
             signing[mailbox.ceremony] = mailbox.broadcasts

@@ -12,7 +12,7 @@ from datetime import datetime
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tss import webhook_events
+from tss import history, webhook_events
 from tss.documents import parse_intent, parse_manifest
 from tss.errors import StaleRowError
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, TssRequest
@@ -53,6 +53,10 @@ def find_conflict(request: TssRequest, certificate: Certificate) -> str:
         return "the key shares of the group to be retired have changed since the request was created"
     if group.type == GroupType.MAIN and group.status == GroupStatus.NEW and mains - {retired}:
         return "another group has become the vault's Main group"
+    if retired is not None and intent.history is None and history.load_tip(request.vault_id):
+        return (
+            "the vault has switched to a proved history, in which this request cannot change the Main group"
+        )
     return ""
 
 

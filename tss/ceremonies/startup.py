@@ -30,7 +30,7 @@ from tss.models import (
     State,
     TssRequest,
 )
-from tss.requests import expiry, governance_changes
+from tss.requests import entries, expiry, governance_changes
 from tss.requests.lifecycle import defer_insert, retry_on_conflict, transition
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.sync import notify_nodes, push_events
@@ -38,6 +38,7 @@ from tss.vault_state import VaultState, read_vault_state
 from vaults import services as vaults
 from vaults.actors import Actor
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
+from wire.history.entry import EntryError
 from wire.intents.intent import Intent
 
 _DRIVER = Actor.system("driver")
@@ -272,7 +273,14 @@ def _reopen_ceremony(request: TssRequest, ceremony: Ceremony, now: datetime) -> 
 
 
 def _apply_governance_change(request: TssRequest) -> None:
+    try:
+        entry = entries.build_entry(request)
+    except EntryError as error:
+        _mark_unsatisfiable(request, entries.describe_entry_error(error))
+        return
+
     def rows() -> None:
+        entries.record_entry(request, entry)
         governance_changes.apply_governance_change(request)
         expiry.recheck_requests(request.vault)
 

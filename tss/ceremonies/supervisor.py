@@ -17,16 +17,16 @@ from foundation.runtime import db_clock
 from mpc.certificate import Certificate
 from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
-from mpc.signing import KEY_PROOF, RoundDelivery, Signature
+from mpc.signing import EXPORT, KEY_PROOF, RoundDelivery, Signature
 from tss import job_queue
 from tss.approval_cache import get_voters
 from tss.ceremonies import attempts, blame, certificates, presence, publish, rounds, signatures
 from tss.ceremonies.attempts import NextAttempt
 from tss.ceremonies.startup import get_next_check_time, restart_timeouts
-from tss.documents import load_participant_ids, load_participant_names
+from tss.documents import load_participant_ids, load_participant_names, parse_intent
 from tss.errors import ITEM_ERRORS, StaleRowError
 from tss.models import Ceremony, CeremonyState, ShareSet, State, TssRequest
-from tss.requests import erase_result
+from tss.requests import entries, erase_result
 from tss.requests.lifecycle import (
     defer_sql,
     defer_update,
@@ -40,6 +40,7 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.history.entry import EntryError
 
 logger = logging.getLogger(__name__)
 
@@ -83,7 +84,7 @@ def _supervise(ceremony: Ceremony) -> datetime | None:
     """Do the work of `supervise_ceremony`, without its handling of unexpected errors."""
     # A web process may have died after storing a message and before advancing the round.
     if rounds.advance_round(ceremony) and not ceremony.changes_shares:
-        (_conclude_erase if ceremony.protocol == KEY_PROOF else conclude_signing)(ceremony)
+        (_conclude_locked if locks_vault(ceremony) else conclude_signing)(ceremony)
         return None
     certificate = certificates.build_certificate(ceremony)
     if certificate is not None:
@@ -127,8 +128,15 @@ def _time_out(ceremony: Ceremony, now: datetime) -> datetime | None:
     return None
 
 
-def _conclude_erase(ceremony: Ceremony) -> None:
-    """Combine the Main group's proof and complete the Erase, or fail it and name the cause."""
+def locks_vault(ceremony: Ceremony) -> bool:
+    """Return whether the ceremony's success locks the vault, so that a worker must conclude it."""
+    if ceremony.changes_shares or ceremony.protocol == KEY_PROOF:
+        return True
+    return ceremony.protocol == EXPORT and parse_intent(ceremony.request.intent).history is not None
+
+
+def _conclude_locked(ceremony: Ceremony) -> None:
+    """Complete an Erase with the Main group's proof, or a proved Export, or fail it and name the cause."""
     try:
         proof = b"".join(each.signature for each in signatures.combine_signatures(ceremony))
     except ProtocolAbort as error:
@@ -138,12 +146,22 @@ def _conclude_erase(ceremony: Ceremony) -> None:
     def step(fresh: TssRequest) -> None:
         def rows() -> None:
             _end_ceremony(ceremony, **_SUCCEEDED)
-            erase_result.apply_erase(fresh, proof, _DRIVER)
+            entries.record_entry(fresh, entry)
+            if ceremony.protocol == KEY_PROOF:
+                erase_result.apply_erase(fresh, proof, _DRIVER)
+            else:
+                notify_nodes.wake_holders(fresh)
 
         if fresh.state == State.RUNNING and fresh.attempt == ceremony.attempt:
+            entry = entries.build_entry(fresh, proof)
             transition(request=fresh, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)
 
-    retry_on_conflict(ceremony.request_id, step, locks=vaults.lock_vault_sql(ceremony.vault_id))
+    try:
+        retry_on_conflict(ceremony.request_id, step, locks=vaults.lock_vault_sql(ceremony.vault_id))
+    except EntryError as error:
+        fail_ceremony(
+            ceremony, actor=_DRIVER, reason=entries.describe_entry_error(error), blamed=[], final=True
+        )
 
 
 def conclude_signing(ceremony: Ceremony) -> None:
@@ -335,9 +353,14 @@ def _publish_and_succeed(ceremony: Ceremony, certificate: Certificate, fresh: Ts
     problem = publish.find_conflict(fresh, certificate)
     if problem:
         return problem
+    try:
+        entry = entries.build_entry(fresh, certificate.encode(), certificates.load_dealer_proofs(ceremony))
+    except EntryError as error:
+        return entries.describe_entry_error(error)
 
     def rows() -> None:
         _end_ceremony(ceremony, **_SUCCEEDED)
+        entries.record_entry(fresh, entry)
         publish.publish_share_set(ceremony, fresh, certificate)
 
     notify_nodes.wake_holders(fresh)

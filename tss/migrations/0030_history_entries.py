@@ -21,6 +21,7 @@ class Migration(migrations.Migration):
                 ),
                 ("digest", models.CharField(max_length=64, unique=True)),
                 ("set_hash", models.CharField(blank=True, max_length=64)),
+                ("extends_chain", models.BooleanField()),
                 ("content", models.TextField()),
                 ("created_at", models.DateTimeField(default=django.utils.timezone.now)),
                 (
@@ -34,6 +35,13 @@ class Migration(migrations.Migration):
             ],
             options={
                 "verbose_name_plural": "history entries",
+                "indexes": [
+                    models.Index(
+                        condition=models.Q(("extends_chain", True)),
+                        fields=["vault", "created_at"],
+                        name="governance_entry",
+                    )
+                ],
             },
         ),
     ]

@@ -105,11 +105,18 @@ class HistoryEntry(models.Model):
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="history_entries")
     digest = models.CharField(max_length=64, unique=True)
     set_hash = models.CharField(max_length=64, blank=True)
+    # This marks the governance entries, so that they are found without reading years of Refreshes.
+    extends_chain = models.BooleanField()
     content = models.TextField()
     created_at = models.DateTimeField(default=timezone.now)
 
     class Meta:
         verbose_name_plural = "history entries"
+        indexes: ClassVar = [
+            models.Index(
+                fields=["vault", "created_at"], condition=Q(extends_chain=True), name="governance_entry"
+            )
+        ]
 
     def __str__(self) -> str:
         return self.digest[:16]

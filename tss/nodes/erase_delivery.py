@@ -8,12 +8,13 @@ import uuid
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from django.db.models import Exists, OuterRef, Subquery
+from django.db.models import Exists, OuterRef, QuerySet, Subquery
 from django.utils import timezone
 
 from foundation.audit import throttle
 from tss import proofs
 from tss.builders.node_versions import supports_erase
+from tss.documents import parse_intent
 from tss.models import Erasure, NodeEpoch, SetStatement, ShareSet
 from vaults.models import Node, Vault
 from wire.ceremonies.share_set_statement import ERASED
@@ -53,7 +54,7 @@ def list_erasures_for_node(
         sets = ShareSet.objects.filter(group=group_id, ceremony__members__node=node)
         erased = SetStatement.objects.filter(node=node, state=ERASED, ceremony__share_set__group=group_id)
         if sets.exists() and (str(group_id) in epochs or erased.count() < sets.count()):
-            erasures.append(_serialize_erasure(Erasure.objects.select_related("request").get(pk=erasure_id)))
+            erasures += _serialize_readable(node, Erasure.objects.filter(pk=erasure_id))
     return erasures
 
 
@@ -64,7 +65,16 @@ def list_vault_erasures(node: Node, vault: Vault) -> list[dict[str, Any]]:
     """
     groups = ShareSet.objects.filter(group__vault=vault, ceremony__members__node=node).values("group")
     current = Erasure.objects.filter(group__in=groups, valid_until__gt=timezone.now())
-    return [_serialize_erasure(erasure) for erasure in current.select_related("request").order_by("pk")]
+    return _serialize_readable(node, current)
+
+
+def _serialize_readable(node: Node, erasures: QuerySet[Erasure]) -> list[dict[str, Any]]:
+    """Serialize the Erase requests that the node can read. It receives the others once it is upgraded."""
+    return [
+        _serialize_erasure(each)
+        for each in erasures.select_related("request").order_by("pk")
+        if supports_erase(node, proved=parse_intent(each.request.intent).history is not None)
+    ]
 
 
 def _serialize_erasure(erasure: Erasure) -> dict[str, Any]:

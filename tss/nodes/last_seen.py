@@ -7,8 +7,9 @@ from django.utils import timezone
 
 from foundation.runtime import db_clock
 from tss import job_queue
+from tss.models import PolicyStatement
 from vaults.models import Node
-from vaults.representation import is_online
+from vaults.representation import is_online, reads_history
 
 _LAST_SEEN_INTERVAL = timedelta(seconds=5)
 # The node's sync waits while these requests are enqueued. Any others start at their next regular check.
@@ -29,4 +30,7 @@ def update_last_seen(node: Node, software: str) -> None:
     if node.last_seen_at and not is_online(node):
         job_queue.enqueue_waiting_on_commit(Q(voters__node=node), _MAX_RESUMED)
     # The first response after an upgrade must already have what the new version can read.
-    node.software = software
+    was_too_old, node.software = not reads_history(node), software
+    if was_too_old and reads_history(node):
+        # Its earlier policy exchanges left out the history of its vaults.
+        PolicyStatement.objects.filter(node=node).update(has_news=True)

@@ -8,18 +8,19 @@ from typing import Any
 from django.db import transaction
 from django.db.models import Exists, Max, OuterRef
 
-from tss import proofs
+from tss import history, proofs
 from tss.documents import parse_intent, parse_manifest
-from tss.models import Ceremony, CeremonyState, PolicyStatement, RequestType, ShareSet, TssRequest
-from tss.nodes import erase_delivery
+from tss.models import PolicyStatement, RequestType, ShareSet
+from tss.nodes import entries, erase_delivery
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
+from tss.nodes.held_vaults import require_held_vault
 from tss.sync import policy_updates
 from vaults import services as vaults
-from vaults.errors import ErrorCode, ServiceError, invalid
+from vaults.errors import invalid
 from vaults.models import Node, Vault
-from vaults.selectors import parse_id
+from vaults.representation import reads_history
 from wire.codec.canonical_json import Json
-from wire.intents.intent import POLICY_CHANGE
+from wire.intents.intent import POLICY_CHANGE, Intent
 from wire.policy import policy_statement
 
 # A node that is further behind sends a new statement, and gets the next page.
@@ -39,44 +40,30 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         )
     if statement.node_id != node.pk or not statement.verify(bytes.fromhex(node.signing_key)):
         raise invalid("statement.signature", "is not a valid signature from this node")
-    vault = _require_held_vault(node, statement.vault_id)
+    vault = require_held_vault(node, statement.vault_id)
     _store_statement(node, vault, statement)
     # The sets are read before the changes. A node before 0.4.0 that learned of a newer set of the Main group
     # would refuse a change that an older set decided.
     sets = _list_signing_sets(vault)
-    missed = proofs.add_confirmation(_find_missed_changes(vault, statement))
+    missed = _find_missed_changes(node, vault, statement)
     page, sets = missed[:_MAX_CHANGES], sets if len(missed) <= _MAX_CHANGES else []
     known = {each.certificate_hash.hex() for each in statement.groups}
     tips = {
-        *proofs.collect_certificate_hashes(parse_intent(each.intent) for each in page),
+        *proofs.collect_certificate_hashes(parse_intent(each["intent"]) for each in page),
         *(each.certificate_hash for each in sets),
     }
     other_statements = PolicyStatement.objects.filter(vault=vault, statement__isnull=False).exclude(node=node)
     response: dict[str, Any] = {
         "certificates": [proofs.to_base64(each) for each in proofs.load_certificate_chain(tips, known)],
-        "decrees": [proofs.serialize_governance_change(each) for each in page],
+        "decrees": page,
         "groups": [{"manifest": each.manifest, "certificate_hash": each.certificate_hash} for each in sets],
         "statements": list(other_statements.order_by("pk").values_list("statement", flat=True)),
     }
     if page and (erasures := erase_delivery.list_vault_erasures(node, vault)):
         response["erasures"] = erasures
+    if reads_history(node) and (digests := entries.list_digests(vault.pk)):
+        response["history"] = digests
     return response
-
-
-def _require_held_vault(node: Node, vault_id: str) -> Vault:
-    """Return the vault if the node took part in creating its shares. Raises ServiceError 2028 otherwise."""
-    key = parse_id(vault_id)
-    # A node adopts its share a moment before the coordinator publishes the set, so the open ceremony is read
-    # first: by the time of the second query it is either still open or published.
-    running = Ceremony.objects.filter(
-        vault=key, state=CeremonyState.OPEN, changes_shares=True, members__node=node
-    )
-    held = ShareSet.objects.filter(group__vault=key, ceremony__members__node=node)
-    if key is None or not (running.exists() or held.exists()):
-        raise ServiceError(
-            ErrorCode.NOT_FOUND, "The vault does not exist, or this node has never held a key share in it."
-        )
-    return Vault.objects.get(pk=key)
 
 
 def _store_statement(node: Node, vault: Vault, statement: policy_statement.SignedPolicyStatement) -> None:
@@ -105,15 +92,39 @@ def _list_signing_sets(vault: Vault) -> list[ShareSet]:
     return [share_set for share_set in candidates if parse_manifest(share_set.manifest).role != "recovery"]
 
 
-def _find_missed_changes(vault: Vault, statement: policy_statement.SignedPolicyStatement) -> list[TssRequest]:
-    """Return the governance changes from the first one that the node has not applied."""
-    changes = proofs.load_governance_changes(vault.pk)
-    for position, change in enumerate(changes):
-        intent = parse_intent(change.intent)
-        if intent.type == POLICY_CHANGE:
-            missed = intent.policy_hash == statement.policy_hash
-        else:
-            missed = intent.not_before > statement.main_since
-        if missed:
-            return changes[position:]
-    return []
+def _find_missed_changes(
+    node: Node, vault: Vault, statement: policy_statement.SignedPolicyStatement
+) -> list[dict[str, Any]]:
+    """Return the changes from the first one that the node has not applied: a page, and one more if any."""
+    unproved = proofs.load_governance_changes(vault.pk)
+    # The vault's row was read before the node's announcement was cleared, so its tip may be outdated.
+    tip = history.load_tip(vault.pk) if reads_history(node) else b""
+    chain = history.load_chain(vault.pk, tip, proofs.NOTHING_VERIFIED.changes_until)
+    intents = list(
+        map(parse_intent, [*(each.intent for each in unproved), *(each["intent"] for each in chain)])
+    )
+    first = next((at for at, each in enumerate(intents) if _is_missed(each, statement)), None)
+    if first is None:
+        return []
+    # A statement does not show whether the node has these entries, and the missed one needs them.
+    while first > len(unproved) and _leaves_no_trace(intents[first - 1]):
+        first -= 1
+    requests = proofs.add_confirmation(unproved[first:])[: _MAX_CHANGES + 1]
+    missed = [*map(proofs.serialize_governance_change, requests), *chain[max(0, first - len(unproved)) :]]
+    return missed[: _MAX_CHANGES + 1]
+
+
+def _is_missed(intent: Intent, statement: policy_statement.SignedPolicyStatement) -> bool:
+    if intent.type == POLICY_CHANGE:
+        return intent.policy_hash == statement.policy_hash
+    if _leaves_no_trace(intent):
+        target = intent.target
+        return any(
+            each.group_id == target.group_id and each.epoch < target.epoch for each in statement.groups
+        )
+    return intent.not_before > statement.main_since
+
+
+def _leaves_no_trace(intent: Intent) -> bool:
+    """Return whether the governance entry changes neither the policy nor which group is the Main group."""
+    return intent.source is None or proofs.is_in_place_recovery(intent)

@@ -286,4 +286,4 @@ def _estimate_size(documents: dict[str, Any]) -> int:
         documents.get("signed_request", ""),
         *documents["certificates"],
     )
-    return sum(map(len, texts)) + sum(len(change["manifest"]) for change in documents["decrees"])
+    return sum(map(len, texts)) + sum(map(proofs.measure_change, documents["decrees"]))

@@ -8,7 +8,7 @@ from tss import webhook_events
 from tss.documents import parse_intent
 from tss.models import Ceremony, CeremonyState, Erasure, ShareSet, TssRequest
 from tss.requests import expiry
-from tss.sync import epoch_copies, notify_nodes
+from tss.sync import epoch_copies, notify_nodes, policy_updates
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Group
@@ -29,5 +29,6 @@ def apply_erase(request: TssRequest, proof: bytes, actor: Actor) -> None:
     stalled.update(state=CeremonyState.FAILED)
     if group.retired_at is None:
         vaults.retire_group(actor=actor, group=group)
+    policy_updates.mark_policy_update(group.vault_id)
     expiry.recheck_requests(group.vault)
     notify_nodes.wake_holders(request)

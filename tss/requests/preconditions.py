@@ -2,9 +2,10 @@
 
 import uuid
 
+from tss import history
 from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, State, TssRequest
-from tss.vault_state import VaultState, load_vault_state
+from tss.vault_state import MAIN_CHANGING_TYPES, VaultState, load_main_since, load_vault_state
 from tss.vote_tally import tally_votes
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey
 from wire.codec.canonical_json import CanonicalError
@@ -26,8 +27,8 @@ _SOURCE_GROUP_TYPES = {
 def find_unsatisfiable_reason(request: TssRequest, vault: VaultState | None = None) -> str:
     """Return why the request can no longer be carried out, or "" if it still can.
 
-    Share sets and keys are checked until the result is published. Freezes, policy, roster and votes are
-    checked only until the ceremony runs, because the nodes have then verified them themselves.
+    Share sets and keys are checked until the result is published. Freezes, policy, history, roster and
+    votes are checked only until the ceremony runs, because the nodes have then verified them themselves.
     """
     vault = vault or load_vault_state(request)
     try:
@@ -40,6 +41,7 @@ def find_unsatisfiable_reason(request: TssRequest, vault: VaultState | None = No
         problem = (
             _find_freeze_problem(request, vault)
             or _find_policy_problem(request, vault)
+            or _find_history_problem(request, intent, vault)
             or _find_roster_problem(request, intent)
             or _find_vote_problem(request, vault)
         )
@@ -162,6 +164,27 @@ def _find_policy_problem(request: TssRequest, vault: VaultState) -> str:
     # An approval is valid only under the policy that the intent names.
     unchanged = vault.policy == request.policy
     return "" if unchanged else "the vault policy has changed since the request was created"
+
+
+def _find_history_problem(request: TssRequest, intent: Intent, vault: VaultState) -> str:
+    """Return a reason if nodes would refuse the request because of its place in the history, else ""."""
+    link = intent.history
+    if intent.type == RequestType.SIGN:
+        return ""
+    if link is None and vault.history_tip:
+        return "the vault has switched to a proved history since the request was created"
+    if link is None:
+        is_late = intent.type in MAIN_CHANGING_TYPES and intent.not_before <= load_main_since(
+            request.vault_id
+        )
+        return "the vault's Main group has changed since the request was created" if is_late else ""
+    if link.after.hex() != vault.history_tip:
+        return "the vault's policy or Main group has changed since the request was created"
+    if link.sets and set(link.sets) != set(history.load_live_sets(request.vault_id)):
+        return "the key shares of one of the vault's groups have changed since the request was created"
+    if vault.history_conflict and not link.settles:
+        return "the vault's history has a conflict, which must be settled first"
+    return ""
 
 
 def _find_roster_problem(request: TssRequest, intent: Intent) -> str:

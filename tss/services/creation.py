@@ -13,7 +13,15 @@ from tss import freezes
 from tss.approval_cache import cache_approvals, cache_voters
 from tss.builders import BUILDERS, Draft, RequestParams, quorum_safety, signing
 from tss.builders.context import CreationContext, lock_and_load_context
-from tss.builders.node_versions import FEATURE_VERSIONS, NAMED_FREEZES, RequestVoters, find_newest_feature
+from tss.builders.history_link import build_history_link, check_history_allows
+from tss.builders.node_versions import (
+    FEATURE_VERSIONS,
+    NAMED_FREEZES,
+    PROVED_HISTORY,
+    RequestVoters,
+    find_newest_feature,
+    pick_newest,
+)
 from tss.builders.source_holders import find_required_decoding, is_own_node
 from tss.documents import parse_policy
 from tss.models import (
@@ -33,6 +41,7 @@ from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.selectors import count_scope
 from tss.services.signed_requests import encode_signed_request
 from tss.sync import notify_nodes, push_events
+from tss.vault_state import MAIN_CHANGING_TYPES, load_main_since
 from tss.vote_tally import count_minimum_voters
 from vaults import row_counts, upgrades
 from vaults.actors import Actor
@@ -42,7 +51,6 @@ from wire.ceremonies.ceremony_context import allowed_protocols
 from wire.codec.canonical_json import CanonicalError
 from wire.intents.intent import CURVES, SHARING_TYPES, Intent, IntentRequester, intent_digest
 from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
-from wire.software_version import parse_version
 from wire.votes.freeze import FROZEN_TYPES
 
 # This actor creates the scheduled Refresh requests.
@@ -72,6 +80,8 @@ def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest
     for field, value in (("sign", wish.batch), ("export", wish.recipient), ("import", wish.brought)):
         if value is not None and wish.type.lower() != field:
             raise invalid(field, f"is not allowed in a request of type {wish.type}")
+    if wish.prove_history and wish.type != RequestType.POLICY_CHANGE:
+        raise invalid("prove_history", f"is not allowed in a request of type {wish.type}")
     with transaction.atomic(savepoint=savepoint):
         return _validate_and_create(wish, lock_and_load_context(wish))
 
@@ -84,6 +94,7 @@ def _validate_and_create(params: RequestParams, context: CreationContext) -> Tss
             f"The vault was frozen by {context.vault.frozen_by}. To unfreeze it, the Main group must approve "
             "a policy change."
         )
+    check_history_allows(params)
     builders = BUILDERS | {RequestType.SIGN: partial(signing.build_sign, rows=context.signing)}
     draft = builders[RequestType(params.type)](params)
     _check_no_open_request(params, draft)
@@ -193,7 +204,12 @@ def _build_request(
     now = datetime.now(UTC)
     # The intent has milliseconds, and the row must have exactly the same expiry.
     now = now.replace(microsecond=now.microsecond // 1000 * 1000)
-    expires = now + timedelta(milliseconds=params.vault_policy.request_lifetime)
+    not_before = milliseconds(now)
+    if params.type in MAIN_CHANGING_TYPES:
+        # The clock may have been set back since the last change of the Main group.
+        not_before = max(not_before, load_main_since(params.vault.pk) + 1)
+    lifetime = not_before - milliseconds(now) + params.vault_policy.request_lifetime
+    expires = now + timedelta(milliseconds=lifetime)
     source, protocols = draft.source, allowed_protocols(params.type, draft.batch)
     intent = Intent(
         organisation_id=str(params.vault.organisation_id),
@@ -218,13 +234,14 @@ def _build_request(
         min_software=FEATURE_VERSIONS[protocols[0]],
         policy_hash=params.vault_policy.hash(),
         requester=_build_requester(params.actor),
-        not_before=milliseconds(now),
+        not_before=not_before,
         expires=milliseconds(expires),
         nonce=secrets.token_bytes(32),
         description=params.description,
         sign=draft.batch,
         export=params.recipient,
         importer=params.brought.importer if params.brought else None,
+        history=build_history_link(params, draft),
     )
     decoding = find_required_decoding(source.active_set, params, intent.decoded_payloads) if source else ""
     if decoding:
@@ -238,14 +255,16 @@ def _build_request(
     if draft.lifts is not None or (
         source and intent.makes_shares and freezes.were_lifted_by_name(params.vault)
     ):
-        feature = max(feature, NAMED_FREEZES, key=lambda each: parse_version(FEATURE_VERSIONS[each]))
-    protocol, min_software = request_voters.choose_protocol(protocols, feature)
-    upgrades.require_finished(FEATURE_VERSIONS[feature], "This request")
+        feature = pick_newest(feature, NAMED_FREEZES)
+    newest = pick_newest(feature, PROVED_HISTORY) if intent.history else feature
+    protocol, min_software = request_voters.choose_protocol(protocols, newest)
+    upgrades.require_finished(FEATURE_VERSIONS[newest], "This request")
     # A holder's clock may be ahead, and no request can name a freeze before its time.
     lifts = tuple(freeze for freeze in draft.lifts or () if freeze.time <= intent.not_before)
     intent = replace(intent, protocol=protocol, min_software=min_software, lifts=lifts)
     if draft.lifts is None and intent.names_freezes:
-        # The operator's `MIN_SOFTWARE` must not change which freezes the request lifts.
+        # Neither the operator's `MIN_SOFTWARE` nor a proved history may change which freezes the request
+        # lifts. An older node cannot read `history`, whatever this field says.
         intent = replace(intent, min_software=FEATURE_VERSIONS[feature])
     try:
         encoded = intent.encode()

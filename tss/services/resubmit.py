@@ -112,6 +112,7 @@ def _rebuild_params(actor: Actor, request: TssRequest) -> RequestParams:
         holders=[HolderChoice(holder.node_id, holder.name, signer=holder.signer) for holder in target_voters],
         threshold=manifest.threshold if is_reshare else None,
         policy=_diff_policy(request) if request.new_policy else None,
+        prove_history=bool(intent.history and intent.history.sets),
         original_main=intent.original_main,
         batch=intent.sign,
         recipient=intent.export,

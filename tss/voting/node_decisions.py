@@ -9,7 +9,7 @@ from foundation.audit import throttle
 from foundation.db import CompiledQuery, execute_batch
 from tss.approval_cache import cache_voters, get_voters
 from tss.ceremonies import supervisor
-from tss.documents import get_holder_cards
+from tss.documents import get_holder_cards, load_source_certificate, parse_intent
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import (
     OPEN_STATES,
@@ -17,6 +17,7 @@ from tss.models import (
     CeremonyState,
     Refusal,
     RequestEvent,
+    RequestType,
     SignedBy,
     TssRequest,
     Voter,
@@ -29,6 +30,7 @@ from vaults.actors import Actor
 from vaults.models import Node
 from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
+from wire.history.proofs import is_vote_proved, needs_vote_proof
 from wire.holders.holder_card import HolderCard
 from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON
 from wire.votes import approval as wire_approval
@@ -108,6 +110,8 @@ def _verify_decision(
         raise _report_bad_signature(voter, approval)
     if timezone.now() >= voter.request.expires_at:
         expiry.expire_request(voter.request_id)
+    elif approval.decision == wire_approval.APPROVE:
+        _check_counts_in_entry(voter, approval)
     return voter, VerifiedDecision(
         actor=Actor.of_node(voter.node),
         kind=SignedBy.NODE,
@@ -117,6 +121,22 @@ def _verify_decision(
         signed=approval.to_json(),
         early=early,
     )
+
+
+def _check_counts_in_entry(voter: Voter, approval: wire_approval.NodeApproval) -> None:
+    """Raise ItemRefused if an approval of a proved request would not count in its entry (R38)."""
+    if (
+        voter.request.type == RequestType.SIGN
+        or (intent := parse_intent(voter.request.intent)).history is None
+    ):
+        return
+    if not intent.not_before <= approval.time <= intent.expires:
+        raise ItemRefused("bad_time", "the approval is dated outside the request's lifetime; check the clock")
+    source = load_source_certificate(voter.request) if needs_vote_proof(intent, voter.node_id) else None
+    if source is not None and not is_vote_proved(source.statement, approval):
+        if throttle.should_record((voter.node_id, "share proof")):
+            record_voter_audit_event(voter, "denied", "the approval has no valid proof of the key share")
+        raise ItemRefused("bad_share_proof", "the approval needs a valid proof of the holder's key share")
 
 
 def accept_refusal(*, node: Node, value: Json) -> None:

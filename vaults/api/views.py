@@ -69,7 +69,7 @@ class VaultListView(ApiView):
         project_id = project.id if project else None
         scopes = [selectors.vaults_scope(request.organisation.id, type, project_id) for type in types]
         return paginate(
-            rows.prefetch_related("groups"),
+            rows.prefetch_related("groups__holders__node"),
             request,
             total=sum(map(row_counts.get_total, scopes)),
             shape=representation.vault_with_signing_group,

@@ -1,0 +1,93 @@
+"""A new request's place in the history of its vault: a root, a successor or a settlement (R38, R39)."""
+
+from tss import history
+from tss.builders.draft import Draft
+from tss.builders.params import RequestParams
+from tss.models import RequestType, ShareSet
+from vaults import selectors, upgrades
+from vaults.errors import wrong_state
+from vaults.representation import list_nodes_to_upgrade, reads_history
+from wire.history.state import VaultState
+from wire.intents.intent import GOVERNANCE_TYPES, MAX_NAMED_SETS, PROVED_HISTORY_SINCE, HistoryLink
+
+_SETTLING_TYPES = (*GOVERNANCE_TYPES, RequestType.RECOVERY)
+
+
+def check_history_allows(params: RequestParams) -> None:
+    """Raise ServiceError 2029 if the state of the vault's history rules out the request."""
+    if params.prove_history and params.vault.history_tip:
+        raise wrong_state("The vault's history is already proved.", "prove_history")
+    if params.vault.history_conflict and params.type not in (*_SETTLING_TYPES, RequestType.SIGN):
+        raise wrong_state(
+            "The vault's history has a conflict, because its holders have approved changes that contradict "
+            f"each other. Nodes refuse a request of type {params.type} until the conflict is settled. To "
+            "settle it, create a PolicyChange, which may leave the policy unchanged. If the Main group is "
+            "lost, create a Recovery or a RoleChange."
+        )
+
+
+def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | None:
+    """Return the intent's `history`, or None if the request is not proved. Raises ServiceError 2029."""
+    if params.type == RequestType.SIGN:
+        return None
+    if draft.source is None:
+        return HistoryLink() if _can_start_proved(params) else None
+    if params.prove_history:
+        return _build_switch(params)
+    if not (tip := bytes.fromhex(params.vault.history_tip)):
+        return None
+    if (state := _load_conflict(params)) is None:
+        return HistoryLink(after=tip)
+    approvals = state.approvals_to_settle(params.type, draft.source.active_set.manifest.participants)
+    # If only the tip is in dispute, its deciders' successors confirm it.
+    return HistoryLink(after=tip, settles=_list_overruled(params, state) or (tip,), approvals=approvals)
+
+
+def count_approvals_to_settle(params: RequestParams, holders: int) -> int:
+    """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
+    state = _load_conflict(params)
+    return state.approvals_to_settle(params.type, holders) if state else 0
+
+
+def _load_conflict(params: RequestParams) -> VaultState | None:
+    """Return the vault's state if it has a conflict that the request would settle."""
+    is_settlement = params.vault.history_conflict and params.type in _SETTLING_TYPES
+    return history.load_state(params.vault.pk) if is_settlement else None
+
+
+def _can_start_proved(params: RequestParams) -> bool:
+    """Return whether every node that may join the vault later could take part in a proved history."""
+    nodes = selectors.usable_nodes(organisation=params.vault.organisation)
+    return upgrades.is_finished(PROVED_HISTORY_SINCE) and all(map(reads_history, nodes.only("software")))
+
+
+def _build_switch(params: RequestParams) -> HistoryLink:
+    """Return the link of the PolicyChange that switches the vault to a proved history."""
+    if old := list_nodes_to_upgrade(selectors.groups_with_nodes(params.vault)):
+        names = ", ".join(f"{each['name']} ({each['software'] or 'unknown'})" for each in old)
+        raise wrong_state(
+            f"software_too_old: A proved history needs version {PROVED_HISTORY_SINCE} or newer on the nodes "
+            f"of the Main and Signing groups. Upgrade the nodes of these holders: {names}.",
+            "prove_history",
+        )
+    sets = history.load_live_sets(params.vault.pk)
+    if len(sets) > MAX_NAMED_SETS:
+        raise wrong_state(
+            f"The vault has more than {MAX_NAMED_SETS} groups with key shares. Delete the unused groups.",
+            "prove_history",
+        )
+    return HistoryLink(sets=sets)
+
+
+def _list_overruled(params: RequestParams, state: VaultState) -> tuple[bytes, ...]:
+    """Return the entries and share sets in dispute that are not on the database's side."""
+    own_sets = ShareSet.objects.filter(group__vault=params.vault).values_list("certificate_hash", flat=True)
+    kept = {bytes.fromhex(each) for each in (params.vault.history_tip, *own_sets)}
+    main = params.active_main()
+    # An Erase stands unless the vault would be left without its Main group.
+    kept |= {
+        digest
+        for digest, entry in state.entries.items()
+        if entry.intent.type == RequestType.ERASE and entry.intent.target.group_id != str(main and main.pk)
+    }
+    return tuple(sorted(state.conflict - kept))
