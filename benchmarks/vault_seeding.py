@@ -22,11 +22,11 @@ from mpc.curves import SCALAR_SIZE, curve_named
 from mpc.keyshare import KeyShare
 from signers.store.engine.database import NodeDatabase
 from signers.store.tables.anchors import AnchorStore
-from signers.store.tables.held_keys import expected_keys
 from signers.store.tables.policy_status import PolicyStatus, PolicyStatuses
 from signers.store.tables.shares import ShareStore, share_associated_data
 from signers.workflow.node import SignerNode
 from wire.holders.manifest import Manifest
+from wire.intents.intent import ExpectedKey
 from wire.policy.policy_statement import KnownGroup, SignedPolicyStatement
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
@@ -123,7 +123,7 @@ def _copy_vault(real: SyntheticVault, policy: VaultPolicy, nodes: Sequence[Signe
         real.anchor,
         vault_id=vault_id,
         certificate_hash=certificate.hash(),
-        root_keys=expected_keys(statement),
+        root_keys=ExpectedKey.of(statement),
         policy_hash=replace(policy, vault_id=vault_id).hash(),
         main_group_id=group_id,
     )

@@ -20,7 +20,8 @@ def prove(share: KeyShare, message: bytes) -> bytes:
     result, secret = share.statement.curves[0], share.secret_shares[0]
     curve, context = curve_named(result.curve), _context(share.statement, message)
     # As in RFC 8032, the nonce follows from the secret and all that is signed, so a repeat is equal (R23).
-    wide = (tagged_hash("quorate/share-proof-nonce/v1", half, secret, context) for half in (b"\0", b"\1"))
+    inputs = (secret, context, share.index.to_bytes(2, "big"))
+    wide = (tagged_hash("quorate/share-proof-nonce/v1", half, *inputs) for half in (b"\0", b"\1"))
     public = curve.parse_point(result.public_shares[share.index - 1])
     return pop.prove(curve, context, share.index, secret, public, curve.scalar_from_uniform(b"".join(wide)))
 

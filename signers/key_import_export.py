@@ -15,7 +15,6 @@ from mpc.xprv import ExtendedPrivateKey
 from signers.errors import NodeError
 from signers.private_key_formats import ParsedPrivateKey
 from signers.rooms.key_store import RoomKeyStore
-from signers.store.tables.held_keys import expected_keys
 from signers.store.tables.waiting_keys import EXPORT, IMPORT, WaitingKey, import_name
 from signers.workflow.node import SignerNode
 from wire.ceremonies.envelope import Envelope, EnvelopeError
@@ -129,7 +128,7 @@ def open_export_package(node: SignerNode, package: bytes) -> tuple[ExtendedPriva
             f"the package is encrypted for a key of node {recipient.node_id}, and this node does not have"
             " that key",
         )
-    if expected_keys(certificate.statement) != intent.expected:
+    if ExpectedKey.of(certificate.statement) != intent.expected:
         raise NodeError("key_mismatch", "the package's certificate has different root keys than its request")
     anchor = node.store.anchors.get(intent.vault_id, node.data_key)
     if anchor is not None and anchor.anchor.root_keys != intent.expected:

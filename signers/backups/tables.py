@@ -35,6 +35,8 @@ TABLES = {
     ),
     "attachments": ("hash", "approved", "size", "content"),
     "vault_names": ("vault_id", "name"),
+    "history": ("digest", "vault_id", "request_id", "documents", "proved", "number"),
+    "history_status": ("vault_id", "tip", "applied", "conflict", "usable"),
     # These tables hold what the node has spent, signed and vetoed, and which requests have ended (R13, R35).
     "payments": ("digest", "position", "vault_id", "time", "slots", "paid"),
     "slots": ("slot", "digest", "kind"),
@@ -51,6 +53,7 @@ _BINARY_KEYS = ("compacted_nonces", "external_id_hashes")
 # The SQL condition for the rows to back up, where these are not all rows.
 _CONDITIONS = {
     "attachments": "approved = 1",
+    "history": "proved > 0",
     "decisions": "decision <> 'approve'",
     "passkey_votes": "decision <> 'approve' AND code = ''",
     "request_ids": "final_state NOT IN ('', 'Succeeded')",
@@ -59,8 +62,8 @@ _CONDITIONS = {
 # busy node would otherwise write a backup every hour; `signers/backups/rotation.py` renews it once a day.
 ACTIVITY = ("payments", "slots", "compacted_nonces", "external_id_hashes", "request_ids", "passkey_counters")
 _PAGE_ROWS = 1000
-# An attachment can have several megabytes.
-_PAGE_ATTACHMENTS = 2
+# An attachment can have several megabytes, and a past request has two rosters and several certificates.
+_SMALLER_PAGES = {"attachments": 2, "history": 50}
 
 # The name of a table, and the values of one of its rows.
 TableRow = tuple[str, Json]
@@ -70,7 +73,7 @@ def read_rows(database: NodeDatabase) -> Iterator[TableRow]:
     """Yield the rows to back up. They are read one page at a time, so call this in a `read_snapshot`."""
     for table, columns in TABLES.items():
         select = f"SELECT {', '.join(columns)} FROM {table} WHERE {_CONDITIONS.get(table, 'TRUE')}"  # noqa: S608
-        page = f"ORDER BY 1, 2 LIMIT {_PAGE_ATTACHMENTS if table == 'attachments' else _PAGE_ROWS}"
+        page = f"ORDER BY 1, 2 LIMIT {_SMALLER_PAGES.get(table, _PAGE_ROWS)}"
         rows = database.rows(f"{select} {page}")
         while rows:
             for key, *values in rows:

@@ -8,9 +8,8 @@ from mpc.succession import verify_path
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.tables.anchors import AnchorRecord, AnchorStore, NewestSet, holders_of
-from signers.store.tables.held_keys import expected_keys
 from wire.holders.manifest import Manifest
-from wire.intents.intent import GroupReference, Intent
+from wire.intents.intent import ExpectedKey, GroupReference, Intent
 from wire.trust_anchor import TrustAnchor
 
 
@@ -80,9 +79,8 @@ class CertificateVerifier:
         All certificates on the verified path are stored as trusted. Raises RefusalError with `code` if there
         is no valid path.
         """
-        known = self._anchors.certificate(certificate_hash, self._data_key)
+        known = self._load_trusted(certificate_hash)
         if known is not None:
-            self._check_keys(known, code)  # The trusted certificate could belong to another vault.
             return known
         try:
             path = verify_path(*self._collect_path(certificate_hash))
@@ -97,9 +95,13 @@ class CertificateVerifier:
             self._anchors.trust(certificate, self._anchor.vault_id, self._data_key)
         return path[0]
 
+    def _load_trusted(self, certificate_hash: bytes) -> Certificate | None:
+        # Anybody can make a second vault that claims the same root keys, so its certificates prove nothing.
+        return self._anchors.certificate(certificate_hash, self._data_key, self._anchor.vault_id)
+
     def _check_keys(self, certificate: Certificate, code: str) -> None:
         """Refuse a certificate whose root keys or chain codes differ from those of the trust anchor."""
-        if expected_keys(certificate.statement) != self._anchor.root_keys:
+        if ExpectedKey.of(certificate.statement) != self._anchor.root_keys:
             raise RefusalError(
                 code, "the certificate has different root keys or chain codes than the vault's trust anchor"
             )
@@ -111,7 +113,7 @@ class CertificateVerifier:
         chain: dict[bytes, Certificate] = {}
         next_hash = tip
         while next_hash not in chain:
-            trusted = self._anchors.certificate(next_hash, self._data_key)
+            trusted = self._load_trusted(next_hash)
             certificate = trusted or self._offered.get(next_hash)
             if certificate is None:
                 break

@@ -19,6 +19,7 @@ from typing import NamedTuple
 from chains.decoders.effects import NETWORK, PaymentEffect, UnknownEffect
 from signers.checks.gap_fillers import has_only_empty_transactions
 from signers.checks.requesters import VerifiedRequester, load_requester, vetoed_id_subject
+from signers.checks.vouching import record_erased_group
 from signers.errors import RefusalError, refuse_on_error
 from signers.store.store import NodeStore, clock
 from signers.store.tables.approved_payments import payment_keys
@@ -29,12 +30,12 @@ from signers.store.tables.spending import DAY_MS
 from wire.intents.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
 from wire.intents.payloads import DecodedPayload
 from wire.signing.conflict_keys import payload_conflict_keys
-from wire.votes.approval import REJECT
+from wire.votes.approval import APPROVE, REJECT
 
 # A client may speed up a request for one lifetime, and the speed-up is valid for another.
 PAYMENT_MEMORY_MS = 2 * MAX_LIFETIME_MS + DAY_MS
 # This setting has `_FORMAT` once the decisions that older releases stored have their facts.
-_UPGRADED, _FORMAT = "facts_recorded", "2"
+_UPGRADED, _FORMAT = "facts_recorded", "3"
 # Release 0.4.0 knows only this kind of vetoed id, which also names the payments. A rollback needs it.
 _OLD_VETO = "vetoed id"
 
@@ -52,6 +53,8 @@ def record_approval(store: NodeStore, intent: Intent, origin: str, time: int) ->
     if intent.type in (ERASE, *GOVERNANCE_TYPES):
         subject = _change_subject(intent, intent.type)
         store.facts.add(Fact(subject, digest, intent.request_id, time, intent.encode().decode()))
+        if intent.type == ERASE:
+            record_erased_group(store, intent)
     elif origin != RULE:
         requester, until = load_requester(store, intent), time + PAYMENT_MEMORY_MS
         for key, transactions in _slots_by_payment(intent).items():
@@ -83,6 +86,19 @@ def record_acceptance(store: NodeStore, digest: str) -> None:
 
 def is_accepted(store: NodeStore, change: Intent) -> bool:
     return bool(store.facts.about(f"accepted change {change.digest().hex()}"))
+
+
+def has_consent(store: NodeStore, change: Intent) -> bool:
+    """Return whether the holder has accepted a change, or has approved it and not taken that back."""
+    decision = store.requests.own_decision(change.digest().hex(), store.card().node_id)
+    return is_accepted(store, change) or (decision is not None and decision.decision == APPROVE)
+
+
+def advise_acceptance(change: Intent) -> str:
+    return (
+        f"If the other holders' nodes have applied {change.type} request {change.request_id}, run"
+        f" `changes accept {change.digest().hex()}` on this node"
+    )
 
 
 def record_older_decisions(store: NodeStore, *, again: bool = False) -> None:

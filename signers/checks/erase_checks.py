@@ -11,6 +11,7 @@ from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.decision_facts import load_approved_changes
 from signers.errors import RefusalError, format_utc
 from signers.store.store import NodeStore
+from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.requests import NEVER
 from wire.intents import erase_proof
 from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
@@ -48,7 +49,13 @@ def check_not_promoted(
     `approved_at` is the time of the first approval of a completed Erase. Raises RefusalError may_be_main.
     """
     for change, _ in load_approved_changes(store, intent, ROLE_CHANGE):
-        if change.target.group_id != intent.target.group_id or change.not_before <= anchor.main_since:
+        # In a proved history, a promotion of any date can still arrive.
+        is_past = (
+            store.history.has(change.digest().hex())
+            if change.history
+            else change.not_before <= anchor.main_since
+        )
+        if change.target.group_id != intent.target.group_id or is_past:
             continue
         decision = store.requests.own_decision(change.digest().hex(), store.card().node_id)
         is_open = change.expires > intent.not_before and (decision is None or decision.decision == APPROVE)
@@ -73,6 +80,18 @@ def check_not_erased(store: NodeStore, intent: Intent) -> None:
                 "may_be_erased",
                 f"this node approved Erase request {erase.request_id} for the group that would become the"
                 " Main group: if the group still has its shares, create a new request",
+            )
+
+
+def check_erases_own_line(store: NodeStore, intent: Intent, verifier: CertificateVerifier) -> None:
+    """Refuse to erase a share that only has the id of the erased group, which the coordinator can reuse."""
+    for share in store.shares.final_of_group(intent.target.group_id):
+        named = verifier.verify(intent.target.certificate_hash, "target_not_certified")
+        while not share.erase_at and (context := named.statement.context).epoch > share.epoch:
+            named = verifier.verify(context.previous_certificate_hash, "target_not_certified")
+        if not share.erase_at and named.hash() != parse_certificate(share.certificate).hash():
+            raise RefusalError(
+                "target_mismatch", "the share set to be erased does not follow this node's set"
             )
 
 

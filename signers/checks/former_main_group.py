@@ -10,7 +10,6 @@ from collections.abc import Iterable
 from signers.checks.governance_changes import VaultChanges
 from signers.errors import RefusalError
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import AnchorStore
 from wire.intents.intent import CONVERTED, RECOVERY, RETIRED, ROLE_CHANGE, GroupReference, Intent
 from wire.trust_anchor import TrustAnchor
 
@@ -29,7 +28,7 @@ def record_from_history(store: NodeStore) -> None:
 
 
 def check_kept_for_signing(
-    anchors: AnchorStore,
+    store: NodeStore,
     anchor: TrustAnchor,
     source: GroupReference,
     shown: VaultChanges,
@@ -39,12 +38,15 @@ def check_kept_for_signing(
     Raises RefusalError: source_retired, or source_not_main, to which a coordinator responds with the vault's
     whole history.
     """
-    group_id = source.group_id
+    anchors, group_id = store.anchors, source.group_id
     if source.role != "main" or group_id == anchor.main_group_id:
         return
     if anchors.was_kept_for_signing(anchor.vault_id, group_id):
         return
-    changes = shown.verify_past_main_changes(anchor)
+    status = store.history.status(anchor.vault_id)
+    if status is not None and source.certificate_hash.hex() in status.usable:
+        return
+    changes = [] if status else shown.verify_past_main_changes(anchor)
     # A node that joined the group later has never seen the roster of the vault's first share set.
     first_main_id = anchors.group_of(anchor.certificate_hash) or group_id
     outcome = _replay_outcomes(anchor, changes, first_main_id).get(group_id)

@@ -1,4 +1,4 @@
-"""Verification of governance changes, which update a vault's trust anchor without a ceremony (R12, R16).
+"""Verification of the governance changes of a vault that has no proved history yet (R12, R16, R40).
 
 A node learns of a new vault policy or Main group from the documents of a later request, and trusts only the
 holders' signatures. It skips a change that does not start from the state that it knows, because the anchor
@@ -20,7 +20,7 @@ from mpc.errors import MPCError
 from signers.checks.approvals import load_exclusions
 from signers.checks.certificate_chain import CertificateVerifier, check_newest, check_source
 from signers.checks.checked_request import CheckedRequest
-from signers.checks.decision_facts import is_accepted
+from signers.checks.decision_facts import advise_acceptance, has_consent, is_accepted
 from signers.checks.erase_checks import check_not_erased
 from signers.checks.intent_checks import check_new_policy, check_vault_policy
 from signers.checks.roster import TrustedPeers
@@ -31,10 +31,11 @@ from signers.checks.vote_counting import (
     find_valid_approvers,
     parse_decisions_leniently,
 )
+from signers.checks.vouching import Vouching
 from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import holders_of, is_later, moves_main
+from signers.store.tables.anchors import holders_of, is_later, moves_main, replaces_main
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import GOVERNANCE_TYPES, POLICY_CHANGE, RECOVERY, ROLE_CHANGE, GroupReference, Intent
@@ -42,6 +43,8 @@ from wire.trust_anchor import TrustAnchor
 from wire.votes.vote_checks import holder_cards
 
 _INVALID = (CanonicalError, WireError, MPCError, RefusalError)
+_UNCONFIRMED = "unconfirmed_set"
+_NOT_VOUCHED = "as far as this node knows, only former holders vouch for a share set of this change"
 _LAST_OVERTAKEN = "last_overtaken_change"
 
 
@@ -104,24 +107,52 @@ class VaultChanges:
             return
         if not (accepted := is_accepted(self._store, intent)) and self._is_overtaken_by_erase(intent):
             return
+        certificate = None
         if moves_main(intent, anchor):
-            certificate = self._verify_certificate(intent, documents)
-            anchors.trust(certificate, anchor.vault_id, data_key, group_id=intent.target.group_id)
-            anchors.retire(anchor.vault_id, intent.retires)
+            certificate = self._verify_recovery(anchor, intent, documents)
+            erase_at = self._store.now() + check_vault_policy(documents.policy, intent).erase_grace
         else:
             try:
                 self._verify_decided_by_current_holders(anchor, intent, documents)
             except RefusalError as refusal:
                 self._verify_approvals(_as_before(anchor, intent), intent, documents, Exclusions())
                 if not accepted and not self._is_confirmed(anchor, intent):
-                    raise RefusalError(refusal.code, f"{refusal.message}. {_advise(intent)}") from None
-        # The change is saved before the anchor is updated, so that the node can always prove the state that
-        # it enforces.
-        self._store.history.save(documents, proved=True)
-        if intent.type == POLICY_CHANGE:
-            anchors.change_policy(intent, data_key)
-        else:
-            anchors.move_main(intent, data_key)
+                    raise RefusalError(
+                        refusal.code, f"{refusal.message}. {advise_acceptance(intent)}"
+                    ) from None
+        with self._store.database.transaction():
+            self._store.history.save(documents, proved=True)
+            if certificate is not None:
+                anchors.trust(certificate, anchor.vault_id, data_key, group_id=intent.target.group_id)
+                held = self._store.shares.final_of_group(anchor.main_group_id)
+                self._store.shares.retire(
+                    [each for each in held if each.epoch <= intent.retires[0].epoch], erase_at
+                )
+            anchors.apply_change(intent, data_key)
+
+    def _is_vouched(self, anchor: TrustAnchor, *groups: GroupReference) -> bool:
+        """Return whether current holders vouch for the share sets that these references name."""
+        vouching = Vouching(self._store, self._peers.data_key, anchor)
+        sets = (
+            (self._verifier.verify(each.certificate_hash, "source_not_certified"), each) for each in groups
+        )
+        return all(vouching.is_vouched(certificate, group.group_id) for certificate, group in sets)
+
+    def _verify_recovery(
+        self, anchor: TrustAnchor, intent: Intent, documents: HistoryDocuments
+    ) -> Certificate:
+        """Verify that a current Recovery group has dealt a new Main group, and return its certificate."""
+        certificate, source = self._verify_certificate(intent, documents), intent.source
+        dealer = self._verifier.verify(certificate.statement.context.previous_certificate_hash, "bad_decree")
+        if source is None or (dealer.hash(), dealer.statement.context.role) != (
+            source.certificate_hash,
+            "recovery",
+        ):
+            raise RefusalError("source_not_recovery", "no Recovery group has dealt the new Main group")
+        created = replace(intent.target, certificate_hash=certificate.hash())
+        if not has_consent(self._store, intent) and not self._is_vouched(anchor, created):
+            raise RefusalError(_UNCONFIRMED, f"{_NOT_VOUCHED}. {advise_acceptance(intent)}")
+        return certificate
 
     def _is_overtaken_by_erase(self, intent: Intent) -> bool:
         """Return whether an Erase forbids the change. It is shown again and again, but logged once."""
@@ -130,7 +161,7 @@ class VaultChanges:
         except RefusalError as refusal:
             if self._store.setting(_LAST_OVERTAKEN) != intent.digest().hex():
                 self._store.set_setting(_LAST_OVERTAKEN, intent.digest().hex())
-                self._store.log(refusal.code, f"{refusal.message}. {_advise(intent)}")
+                self._store.log(refusal.code, f"{refusal.message}. {advise_acceptance(intent)}")
             return True
         return False
 
@@ -144,6 +175,9 @@ class VaultChanges:
         anchors, exclusions = self._store.anchors, load_exclusions(self._store, intent)
         change, approvers = self._verify_approvals(anchor, intent, documents, exclusions)
         sides = [] if is_past or intent.source is None else [("source", intent.source, intent.eligible)]
+        groups = (*(group for _, group, _ in sides), intent.target)
+        if not has_consent(self._store, intent) and not self._is_vouched(anchor, *groups):
+            raise RefusalError(_UNCONFIRMED, _NOT_VOUCHED)
         for side, group, voters in (*sides, ("target", intent.target, change.manifest.node_ids)):
             newest = anchors.newest_certificate(group.group_id)
             if newest is not None and (context := newest.statement.context).epoch > group.epoch:
@@ -166,6 +200,12 @@ class VaultChanges:
             if intent.new_policy_hash not in self._confirmed:
                 self._confirm_policies(anchor)
             return intent.new_policy_hash in self._confirmed
+        # A new role says that there was a promotion, but not which sets decided it.
+        others = (
+            each for each in (intent.source, intent.target) if each and each.group_id != anchor.main_group_id
+        )
+        if not self._is_vouched(anchor, *others):
+            return False
         # After a RoleChange, each of the two groups certifies its next share set with its new role.
         for group, old_role, new_role in (
             (intent.source, "main", "signing"),
@@ -202,6 +242,8 @@ class VaultChanges:
                     created = replace(
                         target, certificate_hash=self._verify_certificate(intent, documents).hash()
                     )
+                    if not self._is_vouched(anchor, created):
+                        continue
                     check_newest(self._store.anchors, anchor.vault_id, created, target.epoch, "target")
                 else:
                     continue
@@ -249,13 +291,6 @@ class VaultChanges:
         return self._verifier.verify(certificate.hash(), "target_not_certified")
 
 
-def _advise(change: Intent) -> str:
-    return (
-        f"If the other holders' nodes have applied {change.type} request {change.request_id}, run"
-        f" `changes accept {change.digest().hex()}` on this node"
-    )
-
-
 def _as_before(anchor: TrustAnchor, change: Intent) -> TrustAnchor:
     """Return the anchor with the change's source as Main group: it does not record former Main groups."""
     return replace(anchor, main_group_id=change.source.group_id) if change.source else anchor
@@ -271,6 +306,4 @@ def _starts_from_anchor(intent: Intent, source: GroupReference, anchor: TrustAnc
         # A Recovery group may decide if the Main group is lost (R16).
         from_here = source.group_id == anchor.main_group_id or source.role == "recovery"
         return from_here and intent.target.group_id != anchor.main_group_id
-    return moves_main(intent, anchor) and anchor.main_group_id in {
-        retired.group_id for retired in intent.retires
-    }
+    return replaces_main(intent, anchor)

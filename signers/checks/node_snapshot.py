@@ -17,6 +17,7 @@ from signers.store.backup_records import PASSWORD_STATE, UNCONFIRMED
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of
+from signers.store.tables.history import HistoryStatus
 from signers.store.tables.shares import Quarantine
 from wire.holders.holder_card import HolderCard
 from wire.signing.conflict_keys import conflict_keys
@@ -62,6 +63,8 @@ class NodeSnapshot:
     lacks_backup_password: bool = False
     # This says when each node in the rules' `not_frozen_by` last knew no freeze of the vault.
     not_frozen_at: Mapping[str, int] = field(default_factory=dict)
+    # This is None unless the vault has a proved history.
+    history: HistoryStatus | None = None
 
 
 def take_snapshot(
@@ -100,6 +103,7 @@ def take_snapshot(
         load_warnings=partial(request_warnings.list_warnings, store, intent, request.policy.book),
         lacks_backup_password=intent.makes_shares and store.setting(PASSWORD_STATE) == UNCONFIRMED,
         not_frozen_at=load_not_frozen_times(store, intent, rules),
+        history=store.history.status(vault_id),
     )
 
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from mpc.errors import InvalidParameters
+from mpc.keyshare import KeyShare
 from mpc.session import SessionContext
 from mpc.signing import EARLY, SIGN_ECDSA, SIGN_ECDSA_1, SigningContext
 from signers.checks import (
@@ -37,6 +38,7 @@ from signers.checks.freeze_checks import check_not_frozen
 from signers.checks.governance_changes import VaultChanges
 from signers.checks.local_policy import LocalPolicy
 from signers.checks.node_snapshot import take_snapshot
+from signers.checks.proved_history import UNKNOWN_HISTORY, ProvedHistory, check_link
 from signers.checks.rule_input import RuleInput
 from signers.checks.rule_refusals import NOT_NOW
 from signers.checks.vote_counting import Exclusions
@@ -45,9 +47,12 @@ from signers.errors import RefusalError, refuse_on_error
 from signers.store.engine.cache import RevisionCache
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
+from signers.store.tables.held_keys import find_certified_share, open_share
 from signers.store.tables.requests import SUCCEEDED, RequestRecord
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, session_context, signing_context
+from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.history.proofs import needs_vote_proof
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
 from wire.policy.required_approvals import all_voters, required_votes
@@ -67,6 +72,7 @@ class RequestChecks:
         self._groups_cache = RevisionCache[CheckedRequest](store.database)
         self._data_key = data_key
         self._own_id = store.card().node_id
+        self.history = ProvedHistory(store, data_key)
         former_main_group.record_from_history(store)
         decision_facts.record_older_decisions(store)
 
@@ -176,7 +182,17 @@ class RequestChecks:
         """
         offered = certificate_chain.parse_certificates(certificates)
         verifier = CertificateVerifier(self._store.anchors, self._data_key, anchor, offered)
-        VaultChanges(self._store, self._peers, verifier, changes).apply(anchor.vault_id)
+        new = [each for each in changes if not self._store.history.has(each.digest)]
+        entries = [each for each in new if _is_entry(each)]
+        if self._store.history.status(anchor.vault_id) is None:
+            unproved = [each for each in changes if not _is_entry(each)]
+            try:
+                VaultChanges(self._store, self._peers, verifier, unproved).apply(anchor.vault_id)
+            except RefusalError:
+                if not entries:
+                    raise
+        if entries and (record := self._store.anchors.get(anchor.vault_id, self._data_key)):
+            self.history.add(record.anchor, entries)
         return verifier
 
     # The request's documents
@@ -197,6 +213,12 @@ class RequestChecks:
         self.check_time(intent)
         if intent.source is not None and documents.decrees:
             self.update_history(self.load_anchor(intent), documents.certificates, documents.decrees)
+        if intent.history is not None and intent.history.settles:
+            self.history.follow_settlement(self.load_anchor(intent), intent)
+        if intent.sign is None and intent.source is not None:
+            self.load_anchor(intent)
+            # The verdict repeats this. Here it comes before the refusals that would only be its consequences.
+            check_link(intent, self._store.history.status(intent.vault_id))
         if intent.sign is None or documents.certificates or documents.decrees:
             return self._verify_groups(intent, documents, policy)
         # The checks run on the cache key itself, so their result cannot depend on the messages or the time.
@@ -247,6 +269,8 @@ class RequestChecks:
                     "revoked_node", "the node that would receive the private key was replaced in this vault"
                 )
         voter = self._own_id in all_voters(required_votes(intent, manifest, vault_policy))
+        if needs_vote_proof(intent, self._own_id):
+            self.open_source_share(intent)
         if voter:
             introduced = membership.find_introduced(store, intent, manifest, source_manifest, policy)
             membership.check_share_receivers(
@@ -366,7 +390,23 @@ class RequestChecks:
         erase_checks.check_not_promoted(store, intent, self.load_anchor(intent), first_approval)
         return CheckedRequest(intent, manifest, main, policy, source=certificate, voter=False)
 
+    def add_erasure(self, intent: Intent, entry: HistoryDocuments) -> None:
+        """Store the entry of an Erase, and refuse it unless it counts on every side. Raises RefusalError."""
+        anchor = self.load_anchor(intent)
+        self.history.add(anchor, [entry])
+        state = self.history.compute(anchor)
+        if state is None or not all(intent in (each.intent for each in side.erased) for side in state.sides):
+            raise RefusalError(UNKNOWN_HISTORY, "the Erase was overruled, or follows an unknown change")
+
     # Inputs of the checks
+
+    def open_source_share(self, intent: Intent) -> KeyShare:
+        """Decrypt this node's share of the request's source set. Raises RefusalError no_share."""
+        source = intent.source
+        record = source and find_certified_share(self._store.shares, source.group_id, source.certificate_hash)
+        if not record:
+            raise RefusalError("no_share", "this node has no share of the request's source share set")
+        return open_share(record, self._own_id, self._data_key)
 
     def load_anchor(self, intent: Intent) -> TrustAnchor:
         """Return the trust anchor of the request's vault. Raises RefusalError if it is missing or differs."""
@@ -377,3 +417,11 @@ class RequestChecks:
         # The node's own card is read each time, because a CLI command may have changed it.
         store = self._store
         return roster.TrustedPeers(store.card(), store.pins, store.cards, self._data_key)
+
+
+def _is_entry(documents: HistoryDocuments) -> bool:
+    """Return whether a past request claims to be an entry of a proved history."""
+    try:
+        return Intent.parse(documents.intent.encode()).history is not None
+    except (CanonicalError, WireError):
+        return False

@@ -13,7 +13,7 @@ from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.pending_changes import change_outcome
-from wire.intents.intent import GOVERNANCE_TYPES, Intent
+from wire.intents.intent import GOVERNANCE_TYPES, ROLE_CHANGE, Intent
 from wire.policy.address_book import AddressBook
 from wire.policy.attachments import MissingAttachmentError
 from wire.signing.conflict_keys import conflict_keys, is_replaced
@@ -28,10 +28,14 @@ _MAX_NAMES = 5
 
 def list_warnings(store: NodeStore, intent: Intent, book: AddressBook) -> list[str]:
     """Return the warnings about a request. `book` is the address book of its vault policy."""
-    if intent.type in GOVERNANCE_TYPES:
-        return [*_warn_of_conflicting_changes(store, intent), *_warn_of_lifted_freezes(store, intent)]
     if intent.sign is None:
-        return []
+        warnings = [*_warn_of_unconfirmed_sets(store, intent), *_warn_of_history(store, intent)]
+        if intent.type in GOVERNANCE_TYPES:
+            warnings += [
+                *_warn_of_conflicting_changes(store, intent),
+                *_warn_of_lifted_freezes(store, intent),
+            ]
+        return warnings
     # This uses the system clock, so that a request can be displayed even while that clock is behind (R15).
     now, warnings = clock(), find_double_payments(store, intent)
     requester, signed = load_requester(store, intent), store.signed_requests.get(intent.digest().hex())
@@ -119,6 +123,52 @@ def _find_changed_names(intent: Intent, old: AddressBook, new: AddressBook) -> l
     return sorted(names) or [f'"{text}"' for text in texts]
 
 
+def _warn_of_unconfirmed_sets(store: NodeStore, intent: Intent) -> Iterator[str]:
+    """Yield a warning for each share set of the request that former holders may have invented."""
+    link, named = intent.history, [intent.target.named_set] * (intent.type == ROLE_CHANGE)
+    # In a proved history, the source has to prove itself.
+    named += link.sets if link else [intent.source.named_set] if intent.source else []
+    for share_set in named:
+        if store.anchors.group_of(share_set.certificate_hash, intent.vault_id) != share_set.group_id:
+            yield (
+                f"UNCONFIRMED GROUP: this node cannot confirm that group {share_set.group_id} got its shares"
+                " from holders of the key. Former holders could have invented it. Ask a holder who took part"
+                " in its creation."
+            )
+    if intent.remaining_recovery and not store.anchors.group_of(intent.remaining_recovery, intent.vault_id):
+        yield "UNCONFIRMED GROUP: this node cannot confirm that another Recovery group remains."
+
+
+def _warn_of_history(store: NodeStore, intent: Intent) -> Iterator[str]:
+    """Yield a warning if the request switches the vault to a proved history, or settles a conflict in it."""
+    link, anchors = intent.history, store.anchors
+    if link is not None and link.sets:
+        named = [each.group_id for each in link.sets]
+        known = (
+            each
+            for each in anchors.groups(intent.vault_id)
+            if not anchors.is_out_of_use(intent.vault_id, each)
+        )
+        omitted = ", ".join(sorted(set(known) - set(named)))
+        yield (
+            "SWITCHES TO A PROVED HISTORY: from now on, every change of this vault needs proofs of key"
+            " shares, and nodes of version 0.5.0 or later. This cannot be undone. The live groups are"
+            f" {', '.join(named)}."
+            + (
+                f" This node also knows {omitted}: check that these were deleted or erased."
+                if omitted
+                else ""
+            )
+        )
+    if link is not None and link.settles:
+        overruled = ", ".join(each.hex()[:16] for each in link.settles[:8])
+        yield (
+            f"SETTLES A CONFLICT: the vault continues from change {link.after.hex()[:16]}, with the policy"
+            f" and the groups of this request, and ends the dispute about {overruled}. `changes list` shows"
+            " the sides. Agree on this with the holders of all sides first."
+        )
+
+
 def _warn_of_conflicting_changes(store: NodeStore, intent: Intent) -> Iterator[str]:
     """Yield a warning if this node has approved a change from the same state to another state.
 
@@ -126,12 +176,16 @@ def _warn_of_conflicting_changes(store: NodeStore, intent: Intent) -> Iterator[s
     """
     anchor = store.anchors.unauthenticated(intent.vault_id)
     for other, _ in decision_facts.load_approved_changes(store, intent, intent.type):
-        is_settled = other.original_main and anchor is not None and other.not_before <= anchor.main_since
+        is_settled = (
+            bool(other.original_main) and anchor is not None and other.not_before <= anchor.main_since
+        )
+        if intent.history is not None and other.history is not None:
+            is_settled = other.history.after != intent.history.after
         if not is_settled and change_outcome(other) != change_outcome(intent):
             yield (
                 f"CONFLICTING CHANGE: you also approved {other.type} request {other.request_id}, which has"
-                " another outcome. If enough holders approved both, a compromised coordinator can split the"
-                " nodes between them for good. Ask the other holders whether they approved that request."
+                " another outcome. If enough holders approved both, a compromised coordinator can deliver"
+                " each to different nodes. Ask the other holders whether they approved that request."
             )
             return
 

@@ -6,15 +6,17 @@ from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.governance_changes import VaultChanges
 from signers.checks.intent_checks import check_policy_is_current
 from signers.checks.roster import TrustedPeers
+from signers.checks.vouching import Vouching
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import AnchorStore, NewestSet
+from signers.store.tables.anchors import AnchorStore, NewestSet, is_later, moves_main
 from signers.store.tables.shares import ACTIVATED, FINAL
 from signers.store.tables.waiting_keys import import_name
 from wire.holders.manifest import Manifest
-from wire.intents.intent import ERASE, GroupReference, Intent, RetiredSets
+from wire.intents.intent import ERASE, ROLE_CHANGE, GroupReference, Intent, NamedSet, RetiredSets
+from wire.trust_anchor import TrustAnchor
 
 
 def check_no_key_yet(store: NodeStore, data_key: DataKey, intent: Intent) -> None:
@@ -63,7 +65,9 @@ def verify_share_sets(
     check_policy_is_current(intent, anchor.policy_hash)
     certificate = verifier.verify(source.certificate_hash, "source_not_certified")
     certificate_chain.check_source(source, source_manifest, certificate)
-    anchors.trust(certificate, vault_id, data_key, group_id=source.group_id)
+    # The holder is warned of a set that stays unfiled (`signers/checks/request_warnings.py`).
+    vouching = Vouching(store, data_key, anchor)
+    vouching.file(certificate, source.group_id)
     target, target_certificate = intent.target, None
     if target.certificate_hash:
         target_certificate = verifier.verify(target.certificate_hash, "target_not_certified")
@@ -72,19 +76,57 @@ def verify_share_sets(
     certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source")
     if peers.own.node_id in source_manifest.node_ids:
         shown = VaultChanges(store, peers, verifier, documents.decrees)
-        former_main_group.check_kept_for_signing(anchors, anchor, source, shown)
+        former_main_group.check_kept_for_signing(store, anchor, source, shown)
     target_epoch = target_certificate.statement.context.epoch if target_certificate else 0
     certificate_chain.check_newest(
         anchors, vault_id, target, target_epoch, "target", retired_too=intent.type == ERASE
     )
     type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
+    if intent.type == ROLE_CHANGE or moves_main(intent, anchor):
+        _check_can_become_main(intent, anchor)
+    if intent.type == ROLE_CHANGE and target_certificate is not None:
+        is_filed = vouching.file(target_certificate, target.group_id)
+        if intent.history is not None and not is_filed:
+            raise RefusalError(
+                "target_not_certified", "no entry shows that the promoted group has these shares"
+            )
+    for named in intent.history.sets if intent.history else ():
+        _check_named_set(anchors, vault_id, named, verifier, vouching)
     erase_checks.check_not_erased(store, intent)
     if intent.type == ERASE:
         erase_checks.check_not_promoted(store, intent, anchor)
+        erase_checks.check_erases_own_line(store, intent, verifier)
         erase_checks.check_remaining_recovery(store, intent, verifier)
     for retired in intent.retires:
         _check_retired_is_newest(anchors, retired, verifier)
     return certificate
+
+
+def _check_can_become_main(intent: Intent, anchor: TrustAnchor) -> None:
+    """Refuse a change of the Main group that the nodes, or a restored coordinator, would not apply (R16)."""
+    if intent.target.role == "recovery":
+        raise RefusalError("wrong_role", "a Recovery group cannot be promoted: use a Recovery request")
+    if intent.history is None and not is_later(intent, anchor):
+        raise RefusalError(
+            "backdated", "the request is not dated after the last change of the Main group: create a new one"
+        )
+
+
+def _check_named_set(
+    anchors: AnchorStore, vault_id: str, named: NamedSet, verifier: CertificateVerifier, vouching: Vouching
+) -> None:
+    """Refuse a switch to a proved history that names another set of a group than this node knows."""
+    certificate = verifier.verify(named.certificate_hash, "target_not_certified")
+    group_id, known = named.group_id, anchors.group_of(named.certificate_hash, vault_id)
+    is_live = certificate.statement.context.epoch == named.epoch and known in ("", group_id)
+    # Without its roster, only a known set of the group can show that the certificate belongs to the group.
+    if is_live and anchors.newest(group_id) is not None:
+        vouching.file(certificate, group_id)
+        is_live = anchors.newest(group_id) == NewestSet(named.epoch, named.certificate_hash)
+    if not is_live or anchors.is_retired(vault_id, group_id, named.epoch):
+        raise RefusalError(
+            "target_mismatch", f"the request does not name the live share set of group {group_id}"
+        )
 
 
 def _check_retired_is_newest(

@@ -12,6 +12,7 @@ from signers.checks import freeze_checks, intent_checks, pending_restrictions, v
 from signers.checks.checked_request import Attempt, CheckedRequest, Verdict
 from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, BY_STRICTNESS, ON_NODE, ON_NODE_ONLY, LocalRule
 from signers.checks.node_snapshot import NodeSnapshot
+from signers.checks.proved_history import check_link
 from signers.checks.request_warnings import RESTORED
 from signers.checks.rule_refusals import NOT_NOW
 from signers.checks.vote_counting import Exclusions
@@ -44,6 +45,7 @@ def decide(request: CheckedRequest, known: NodeSnapshot) -> Verdict:
     intent = request.intent
     check_not_ended(known.final_state, known.exclusions, known.card.node_id)
     intent_checks.check_time(intent, known.now)
+    check_link(intent, known.history)
     if intent.source is not None:
         intent_checks.check_policy_is_current(intent, known.policy_hash)
         if known.source_retired:

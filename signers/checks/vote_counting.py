@@ -60,6 +60,14 @@ def parse_decisions_leniently(presented: Iterable[Json]) -> PresentedDecisions:
     return _parse(well_formed)
 
 
+def list_approvals(own: NodeApproval | None, presented: Iterable[Json]) -> tuple[Json, ...]:
+    """Return one approval of each kind for each holder, from this node's own and from verified decisions."""
+    decisions = parse_decisions(presented)
+    by_node = {each.node_id: each for each in (*decisions.by_node, own) if each and each.decision == APPROVE}
+    by_passkey = {each.node_id: each for each in decisions.by_passkey if each.decision == APPROVE}
+    return tuple(each.to_json() for each in (*by_node.values(), *by_passkey.values()))
+
+
 def check_approval(
     decision: NodeApproval, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
 ) -> None:

@@ -8,9 +8,9 @@ from signers.checks import freeze_checks
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
 from signers.workflow import governance_status, request_status
-from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
+from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 
-_CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY)
+_CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY, KEY_GEN_FROM_KEY_GROUP, RESHARE)
 
 
 @click.group()
@@ -35,6 +35,9 @@ def list_changes(context: CliContext) -> None:
             click.echo(f"vault {anchor.vault_id}")
             click.echo(f"  policy {anchor.policy_hash.hex()[:16]}, Main group {anchor.main_group_id}")
             click.echo(f"    {governance_status.vault_status(store, anchor)}")
+            click.echo(f"  {governance_status.history_status(store, anchor.vault_id)}")
+            for side in governance_status.list_sides(store, anchor.vault_id):
+                click.echo(f"    {sanitize(side)}")
             for freeze in store.freezes.active(anchor.vault_id):
                 click.echo(f"  FROZEN: {freeze_checks.describe_freeze(freeze)}")
             for change in store.pending_changes.of_vault(anchor.vault_id):
@@ -79,9 +82,9 @@ def lift_change(context: CliContext, request: str, yes: bool) -> None:
 def accept_change(context: CliContext, request: str, yes: bool) -> None:
     """Follow a change that the other holders' nodes have applied.
 
-    Your node ignores a change that needs a withdrawn approval. It also ignores a RoleChange or a Recovery if
-    you approved an Erase of the new Main group. It then refuses later requests. Ask the other holders first,
-    and compare the digest with them.
+    Your node ignores a change that needs a withdrawn approval, or for which only former holders vouch. It
+    also ignores a RoleChange or a Recovery if you approved an Erase of the new Main group. It then refuses
+    later requests. Ask the other holders first, and compare the digest with them.
     """
     text = "".join(request.split()).lower()
     with context.unlock_node() as node:
@@ -91,12 +94,12 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
                 "unknown_request", f"{request} does not identify a request: give the whole digest"
             )
         (digest,) = digests
-        if digest in node.store.history.digests():
+        if node.store.history.has(digest):
             raise NodeError("already_applied", f"this node has already applied request {request}")
         if (record := node.store.requests.get(digest)) is not None:
             if not record.intent or Intent.parse(record.intent.encode()).type not in _CHANGE_TYPES:
                 raise NodeError(
-                    "not_a_change", f"request {record.request_id} is no PolicyChange, RoleChange or Recovery"
+                    "not_a_change", f"request {record.request_id} changes no policy and no holders"
                 )
             click.echo(request_status.full_description(node.store, record))
         else:

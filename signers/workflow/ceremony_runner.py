@@ -12,23 +12,24 @@ certificate, or for another attempt, before which the node abandons the set (R26
 import time
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 
 from mpc.certificate import Certificate
 from mpc.curves import SCALAR_SIZE
 from mpc.dealing import Dealing
-from mpc.dealing_messages import ROUND_DEAL, ROUND_HELLO
+from mpc.dealing_messages import ROUND_DEAL, ROUND_HELLO, ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
 from mpc.keyshare import KeyShare
 from mpc.protocol import Step
 from mpc.session import SessionContext
 from signers.checks import CheckedRequest
+from signers.checks.vote_counting import list_approvals
 from signers.coordinator.responses import EndedCeremony, PeerAbort, RoundMessages, StartOrder
 from signers.errors import NodeError, RefusalError, SessionAbort, sanitize
 from signers.session_channel import check_no_equivocation
 from signers.store.engine.database import STORAGE_FAILED
 from signers.store.tables import share_set_rules
 from signers.store.tables.group_ids import check_group_vault
-from signers.store.tables.held_keys import expected_keys, open_share
 from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, RUNNING, SessionRecord
 from signers.store.tables.share_set_rules import ACTIVATED, PREPARED
 from signers.store.tables.shares import ShareRecord, share_associated_data
@@ -38,11 +39,13 @@ from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.ecdsa_setup import PENDING_PAIRS
 from signers.workflow.fault_evidence import store_envelope_evidence, store_protocol_evidence
 from signers.workflow.hello_round import HelloRound
-from signers.workflow.share_lifecycle import ShareLifecycle, find_certified_share
+from signers.workflow.share_lifecycle import ShareLifecycle
 from wire.ceremonies.abort import Abort
 from wire.ceremonies.envelope import Envelope
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.history.proofs import find_unproved_dealer, prove_dealing
+from wire.intents.intent import ExpectedKey
 
 DEADLINE_MS = 10 * 60 * 1000  # R15
 _MAX_TEXT = 500
@@ -108,7 +111,11 @@ class CeremonyRunner(NodePart):
                     compute_us=_micros_since(start_ns),
                 )
             )
-            self._store.history.save(start.documents.as_history(), proved=False)
+            # The node has counted its own approval, whether or not the coordinator presented it.
+            own = self._store.requests.own_decision(start.documents.digest, self._identity.node_id)
+            decisions = list_approvals(own, start.documents.decisions)
+            documents = replace(start.documents.as_history(), decisions=decisions)
+            self._store.history.save(documents, proved=False)
             self._ceremonies.queue(start.session_id, ceremony, step)
         ceremony.machine = machine
         self._ceremonies.remember(start.session_id, ceremony)
@@ -124,18 +131,9 @@ class CeremonyRunner(NodePart):
         )
 
     def _own_share(self, ceremony: LiveCeremony) -> KeyShare | None:
-        """Decrypt the share that this node deals, or return None if it deals no share. Raises RefusalError
-        no_share.
-        """
-        source = ceremony.intent.source
-        if source is None or not ceremony.deals:
-            return None
-        record = find_certified_share(self._store, source.group_id, source.certificate_hash)
-        if record is None:
-            raise RefusalError(
-                "no_share", "this node was chosen as a dealer, but has no share of the source share set"
-            )
-        return open_share(record, self._identity.node_id, self._data_key)
+        """Decrypt the share that this node deals, or return None if it deals none. Raises RefusalError."""
+        deals_share = ceremony.intent.source is not None and ceremony.deals
+        return self._checks.open_source_share(ceremony.intent) if deals_share else None
 
     def _imported_keys(self, ceremony: LiveCeremony) -> tuple[bytes, ...]:
         """Decrypt the private keys that this node imports, one per curve.
@@ -230,13 +228,20 @@ class CeremonyRunner(NodePart):
             return False
         start_ns = time.perf_counter_ns()
         machine = self._ceremonies.load_machine(record, ceremony)
+        is_proved = ceremony.intent.history is not None and ceremony.source is not None
+        if is_proved and record.round == ROUND_DEAL and (share := self._own_share(ceremony)):
+            machine.prove = partial(prove_dealing, share)
         try:
             step = machine.receive({sender: envelope.body for sender, envelope in envelopes.items()})
         except ProtocolAbort as error:
             store_protocol_evidence(self._store, record, error, envelopes)
             raise
+        finally:
+            machine.prove = None
         if record.round == ROUND_HELLO:
             self._hello.check(ceremony, machine)
+        if is_proved and record.round == ROUND_PREPARED:
+            _check_dealer_proofs(ceremony, machine)
         pending = self._check_and_seal_share(record, ceremony, step)
         pairs = b""
         if pending is not None and step.pairs is not None:
@@ -319,7 +324,7 @@ class CeremonyRunner(NodePart):
             return None
         if share.statement.context != ceremony.context or share.index != ceremony.index:
             raise SessionAbort("bad_result", "the resulting share does not belong to this session")
-        if ceremony.intent.expected and expected_keys(share.statement) != ceremony.intent.expected:
+        if ceremony.intent.expected and ExpectedKey.of(share.statement) != ceremony.intent.expected:
             raise SessionAbort("key_mismatch", "the new shares belong to a different root key or chain code")
         share.verify()
         draft = ShareRecord.for_ceremony(ceremony.context, record.vault_id, target.group_id, PREPARED)
@@ -452,6 +457,14 @@ class CeremonyRunner(NodePart):
         # A node that is bound continues, however late the messages arrive.
         if self._store.now() - record.started_at > DEADLINE_MS and not self._ceremonies.stage(record):
             raise _deadline_error()
+
+
+def _check_dealer_proofs(ceremony: LiveCeremony, machine: Dealing) -> None:
+    """Check the proofs before `activated`, so that whoever can adopt a set can also prove it (R38)."""
+    assert ceremony.source is not None  # noqa: S101 - only a reshare has dealer proofs
+    assert machine.statement is not None  # noqa: S101 - all have prepared
+    if dealer := find_unproved_dealer(ceremony.source.statement, machine.statement, machine.dealer_proofs):
+        raise SessionAbort("bad_share_proof", "a dealer's proof of its share is missing or invalid", dealer)
 
 
 def _deadline_error() -> SessionAbort:

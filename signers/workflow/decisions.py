@@ -34,6 +34,7 @@ from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.introduction_exchange import IntroductionExchange
 from signers.workflow.request_capacity import RequestCapacity
 from signers.workflow.request_description import describe_request
+from wire.history.proofs import needs_vote_proof, prove_vote
 from wire.holders.manifest import Manifest
 from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
 from wire.policy.vault_policy import list_attachment_hashes
@@ -187,7 +188,7 @@ class RequestDecisions(NodePart):
         # The coordinator gets back the lost requests that this node can prove
         # (`signers/workflow/restore_upload.py`).
         may_run_again = not record.is_compacted and (
-            record.state in MAY_REOPEN or record.digest in self._store.history.digests()
+            record.state in MAY_REOPEN or self._store.history.has(record.digest)
         )
         with self._store.database.transaction():
             self._store.requests.open_again(record.digest)
@@ -222,6 +223,7 @@ class RequestDecisions(NodePart):
             store.introductions,
             store.pending_changes,
             store.attachments,
+            store.history,
         )
         inputs = (policy, store.setting(PASSWORD_STATE), *(table.revision() for table in tables))
         changed, self._last_inputs = inputs != self._last_inputs, inputs
@@ -344,6 +346,9 @@ class RequestDecisions(NodePart):
             # A slow clock must not make an approval older than the request.
             time=max(self._store.now(), checked.intent.not_before),
         ).signed_by(self._identity.sign)
+        if needs_vote_proof(checked.intent, approval.node_id):
+            share = self._checks.open_source_share(checked.intent)
+            approval = replace(approval, proof=prove_vote(share, checked.digest))
         with self._store.database.transaction():
             self._store.requests.add_decision(approval, origin)
             self._store.approved_payments.add(checked.intent, approval.time)

@@ -4,10 +4,13 @@ They never repeat what the coordinator reports about a request. Everything comes
 verified.
 """
 
+from signers.checks.history_effects import describe_conflict
+from signers.checks.proved_history import parse_entry
 from signers.checks.request_warnings import is_restored
 from signers.errors import format_utc
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.requests import RequestRecord
+from wire.history.state import Side, compute_state
 from wire.intents.intent import GOVERNANCE_TYPES, POLICY_CHANGE, Intent
 from wire.trust_anchor import TrustAnchor
 
@@ -44,6 +47,38 @@ def vault_status(store: NodeStore, anchor: TrustAnchor) -> str:
     else:
         return "in force: every signing quorum includes a node that enforces it"
     return f"enforced by this node, but other nodes may still sign without it: {gaps}"
+
+
+def history_status(store: NodeStore, vault_id: str) -> str:
+    """Return a text that says whether the vault's history is proved, and whether it has a conflict."""
+    status = store.history.status(vault_id)
+    if status is None:
+        return (
+            "no proved history: former holders can deceive a node that has missed their replacement. Upgrade"
+            " the nodes, and switch the vault to a proved history on its page in the console"
+        )
+    if status.conflict:
+        return f"CONFLICT: {describe_conflict(status)}"
+    return f"proved history, latest change {status.tip[:16]}"
+
+
+def list_sides(store: NodeStore, vault_id: str) -> list[str]:
+    """Return a line for each side of the vault's conflict. This verifies nothing: it is for display."""
+    status = store.history.status(vault_id)
+    stored = store.history.get(list(store.history.entries(vault_id))) if status and status.conflict else []
+    state = compute_state(map(parse_entry, stored))
+    return [_describe_side(side) for side in state.sides] if state else []
+
+
+def _describe_side(side: Side) -> str:
+    governance, last = side.governance, side.chain[-1].intent
+    rivals = "".join(
+        f", disputed set {key.hex()[:16]} of group {group}" for key, group in side.rivals.items()
+    )
+    return (
+        f"side {side.tip.hex()[:16]} ({last.type} request {last.request_id}): policy"
+        f" {governance.policy_hash.hex()[:16]}, Main group {governance.main_group_id}{rivals}"
+    )
 
 
 def is_governance_change(record: RequestRecord) -> bool:

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Iterable
+from dataclasses import replace
 
 from signers.coordinator.responses import ShownErasure
 from signers.errors import RefusalError, refuse_on_error, sanitize
@@ -9,6 +10,7 @@ from signers.workflow import event_notices
 from signers.workflow.ceremony_runner import CeremonyRunner
 from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.signing_sessions import SigningSessions
+from wire.intents.intent import Intent
 
 log = logging.getLogger("quorate.node")
 
@@ -29,11 +31,18 @@ class EraseHandler(NodePart):
 
     def _handle_one(self, shown: ShownErasure) -> bool:
         digest = shown.documents.digest
-        if self._store.history.get([digest]):
-            return False
+        # An entry that the node has downloaded ends the group's authority, but erases nothing.
+        if self._store.history.has(digest):
+            group_id = Intent.parse(shown.documents.intent.encode()).target.group_id
+            if not self._store.shares.epoch_of(group_id):
+                return False
         try:
             with refuse_on_error():
                 checked = self._checks.check_erasure(shown)
+                intent, documents = checked.intent, shown.as_history()
+                if intent.history is not None and checked.source is not None:
+                    entry = replace(documents, named=(checked.source.encode(),))
+                    self._checks.add_erasure(intent, entry)
         except RefusalError as refusal:
             if self._logged != (digest, refusal.code):
                 self._logged = digest, refusal.code
@@ -41,7 +50,8 @@ class EraseHandler(NodePart):
                 log.warning("event=erase_refused code=%s detail=%s", refusal.code, sanitize(refusal.message))
             return False
         with self._store.database.transaction():
-            self._store.history.save(shown.as_history(), proved=True)
+            if intent.history is None:
+                self._store.history.save(documents, proved=True)
             retired = self._runner.lifecycle.retire_group(checked.intent, checked.policy)
             if retired:
                 event_notices.notify_group_erased(self._store, checked.intent, checked.policy)

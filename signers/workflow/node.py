@@ -102,7 +102,9 @@ class SignerNode:
         self.notifier = HolderNotifier(context, self.decisions)
         self.erase_handler = EraseHandler(context, self.runner, self.signing)
         self.attachment_fetcher = AttachmentFetcher(store)
-        self.policy_sync = PolicySync(context, self.erase_handler, self.attachment_fetcher)
+        self.policy_sync = PolicySync(
+            context, self.runner.lifecycle, self.erase_handler, self.attachment_fetcher
+        )
         self.updates = UpdateHandler(
             context,
             runner=self.runner,
@@ -385,6 +387,7 @@ class SignerNode:
         """Send the next notification, enforce deadlines, and erase the shares that are due."""
         event_notices.check_expired_changes(self.store)
         self.notifier.send_next(policy)
+        self.runner.lifecycle.adopt_known()
         self.runner.enforce_deadlines()
         self.signing.enforce_deadlines()
         self.runner.lifecycle.erase_due(self.signing.forget_share)

@@ -14,6 +14,7 @@ from itertools import islice
 from signers.checks import policy_enforcement
 from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.policy_enforcement import KnownSet
+from signers.checks.vouching import Vouching
 from signers.coordinator.responses import ShownGroup
 from signers.coordinator.transport import CoordinatorTransport
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
@@ -24,6 +25,8 @@ from signers.store.tables.sessions import SessionRecord
 from signers.workflow.attachment_fetch import AttachmentFetcher
 from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.group_erasure import EraseHandler
+from signers.workflow.history_sync import HistorySync
+from signers.workflow.share_lifecycle import ShareLifecycle
 from wire.holders.manifest import Manifest
 from wire.policy.policy_statement import KnownGroup, SignedPolicyStatement
 from wire.trust_anchor import TrustAnchor
@@ -40,9 +43,15 @@ class PolicySync(NodePart):
     """The queue of vaults whose policy statement one unlocked node has to exchange."""
 
     def __init__(
-        self, node: NodeContext, erase_handler: EraseHandler, attachment_fetcher: AttachmentFetcher
+        self,
+        node: NodeContext,
+        lifecycle: ShareLifecycle,
+        erase_handler: EraseHandler,
+        attachment_fetcher: AttachmentFetcher,
     ) -> None:
         super().__init__(node)
+        self._lifecycle = lifecycle
+        self._history_sync = HistorySync(node, attachment_fetcher)
         self._erase_handler = erase_handler
         self._attachment_fetcher = attachment_fetcher
         self._due: dict[str, None] = {}
@@ -117,12 +126,19 @@ class PolicySync(NodePart):
         response = transport.policies(sent)
         # An Erase is verified against the policy of its time.
         self._erase_handler.handle(response.erasures)
-        verifier = self._checks.update_history(anchor, response.certificates, response.decrees)
+        self._lifecycle.adopt_known(response.certificates)
+        # The download comes last, because an older change is easier to verify before newer sets are known. It
+        # also runs after a refused change, which a downloaded entry may confirm.
+        try:
+            verifier = self._checks.update_history(anchor, response.certificates, response.decrees)
+        finally:
+            has_more = self._history_sync.download(transport, vault_id, response.history)
+            self._lifecycle.adopt_known()
         self._attachment_fetcher.fetch_for_changes(transport, response.decrees)
-        rosters = [self._verify_roster(anchor, verifier, group) for group in response.groups]
+        rosters = [self._verify_roster(self._anchor(vault_id), verifier, group) for group in response.groups]
         current = self._sign_statement(self._anchor(vault_id))
         self._unsettled = self._unsettled - {vault_id} | ({vault_id} if current.open_ceremony else set())
-        if current == sent:
+        if current == sent and not has_more:
             gaps = policy_enforcement.find_enforcement_gaps(
                 current, self._known_sets(vault_id), rosters, response.statements
             )
@@ -151,7 +167,7 @@ class PolicySync(NodePart):
     def _verify_roster(
         self, anchor: TrustAnchor, verifier: CertificateVerifier, shown: ShownGroup
     ) -> Manifest:
-        """Parse a roster, verify it against its certificate, and store the certificate as trusted."""
+        """Parse a roster, verify it against its certificate, and file its set if it is vouched for."""
         manifest = Manifest.parse(shown.manifest.encode())
         certificate = verifier.verify(shown.certificate_hash, "source_not_certified")
         if (certificate.statement.context.manifest_hash, anchor.vault_id) != (
@@ -161,14 +177,11 @@ class PolicySync(NodePart):
             raise RefusalError(
                 "source_mismatch", "a roster from the coordinator does not match its certificate"
             )
-        self._store.anchors.trust(certificate, anchor.vault_id, self._data_key, group_id=manifest.group_id)
+        Vouching(self._store, self._data_key, anchor).file(certificate, manifest.group_id)
         return manifest
 
     def _anchor(self, vault_id: str) -> TrustAnchor:
-        record = self._store.anchors.get(vault_id, self._data_key)
-        if record is None:
-            raise RefusalError("no_anchor", f"this node has no trust anchor for vault {vault_id}")
-        return record.anchor
+        return self._store.anchors.require(vault_id, self._data_key).anchor
 
     def _sign_statement(self, anchor: TrustAnchor) -> SignedPolicyStatement:
         """Return this node's signed statement of the policy, Main group and share sets that it enforces."""

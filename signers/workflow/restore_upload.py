@@ -17,18 +17,18 @@ from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
 from signers.store.store import NodeStore
 from signers.workflow.outbox import CARD_DELIVERED, MAX_CALL_BYTES
-from wire.node_api.node_api_limits import MAX_HISTORIC_REQUESTS
+from wire.node_api.node_api_limits import MAX_DIGESTS, MAX_HISTORIC_REQUESTS
 from wire.policy.vault_policy import list_attachment_hashes
 
 log = logging.getLogger("quorate.node")
 
 _PAUSE_S = 60.0
-# The coordinator compares this many digests at once. An old dump lacks the newest requests, so the first page
-# without a gap ends the search.
-_PAGE = 100
 # These refusals mean that this node knows a later state than the one on which the request is based.
 _OUTDATED_REFUSALS = (
     "unknown_policy",
+    "unknown_history",
+    "unproved_request",
+    "history_conflict",
     "source_superseded",
     "target_superseded",
     "source_retired",
@@ -103,13 +103,9 @@ class RestoreUploader:
 
     def _find_missing(self, transport: CoordinatorTransport) -> list[str]:
         """Return the digests of the past requests that the coordinator lacks, oldest first."""
-        digests, missing = self._store.history.digests(), list[str]()
-        for start in range(0, len(digests), _PAGE):
-            page_missing = transport.history(digests[start : start + _PAGE], [])
-            missing += page_missing
-            if not page_missing:
-                break
-        return missing[::-1]
+        digests = self._store.history.digests()[::-1]
+        pages = (digests[start : start + MAX_DIGESTS] for start in range(0, len(digests), MAX_DIGESTS))
+        return [digest for page in pages for digest in transport.history(page, [])]
 
     def _upload(self, transport: CoordinatorTransport, missing: list[str]) -> list[str]:
         """Upload past requests in batches, and return the digests that are still missing, in order."""
@@ -159,11 +155,17 @@ def _encoded_size(text: str) -> int:
 
 def _estimate_size(documents: UploadedRequest) -> int:
     """Return a generous estimate of the bytes that a past request takes in an upload."""
-    texts = (documents.intent, documents.manifest, documents.source_manifest)
+    texts = (
+        documents.intent,
+        documents.manifest,
+        documents.source_manifest,
+        documents.policy,
+        documents.new_policy,
+    )
     attached = sum(map(_encoded_size, documents.attachments))
     return (
         sum(map(len, texts))
         + attached
-        + 2 * len(documents.certificate)
+        + 2 * sum(map(len, (documents.certificate, *documents.named, *documents.proofs)))
         + 4096 * (1 + len(documents.decisions))
     )

@@ -1,27 +1,29 @@
 """The life cycle of share sets: adoption, abandonment, retirement, erasure and quarantine (R25, R26, R30)."""
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import replace
 
 from mpc.certificate import Certificate
 from mpc.dealing import FINISHED as FINISHED_ROUND
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
 from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
-from signers.errors import NodeError, SessionAbort
-from signers.store.store import NodeStore
+from signers.checks.decision_facts import advise_acceptance, has_consent
+from signers.checks.vouching import Vouching
+from signers.errors import NodeError, RefusalError, SessionAbort
 from signers.store.tables import share_set_rules
-from signers.store.tables.anchors import parse_certificate
-from signers.store.tables.held_keys import expected_keys
 from signers.store.tables.requests import REFUSED, SUCCEEDED
 from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, FINISHED, SessionRecord
-from signers.store.tables.shares import Quarantine, ShareRecord, share_associated_data
+from signers.store.tables.shares import Quarantine, share_associated_data
 from signers.store.tables.waiting_keys import import_name
 from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony
 from signers.workflow.context import NodeContext, NodePart
 from wire.ceremonies.ceremony_handshake import ShareSetNote
 from wire.ceremonies.share_set_statement import ABANDONED, ERASED, SignedSetStatement
-from wire.intents.intent import Intent
+from wire.intents.intent import ExpectedKey, Intent
 from wire.policy.vault_policy import VaultPolicy
+from wire.trust_anchor import TrustAnchor
 
 _INSTRUCTION = (
     "Create a Recovery, Reshare or Refresh request in which this node only receives a share. If someone"
@@ -70,10 +72,56 @@ class ShareLifecycle(NodePart):
         certificate.verify()
         if certificate.statement.context != ceremony.context:
             raise SessionAbort("foreign_certificate", "the certificate belongs to another session")
+        intent = ceremony.intent
+        proofs = (
+            self._ceremonies.load_machine(record, ceremony).dealer_proofs
+            if intent.history and ceremony.source
+            else ()
+        )
         if ceremony.receives:
+            self._distrust_earlier_claims(intent)
             self._adopt_share(record, ceremony, certificate)
         self._close_others(record, ceremony)
-        self._record_success(ceremony.intent, certificate)
+        self._record_success(intent, certificate)
+        if intent.history is not None:
+            named = (ceremony.source.encode(),) if ceremony.source else ()
+            for documents in self._store.history.get([record.digest]):
+                entry = replace(documents, certificate=certificate.encode(), named=named, proofs=proofs)
+                # Only a node whose store was rolled back lacks the proofs. It gets the entry from the others.
+                with suppress(RefusalError):
+                    self._checks.history.add(self._anchor(intent), [entry])
+        # The entry may have arrived before the share was adopted.
+        if self._store.history.status(intent.vault_id) is not None:
+            self._checks.history.enforce(self._anchor(intent))
+
+    def adopt_known(self, offered: Iterable[bytes] = ()) -> None:
+        """Adopt the certificates of open sessions that are among `offered`, or in the stored history."""
+        sessions = {each.session_id: each for each in self._store.sessions.active()}
+        stored = self._store.history.get([each.digest for each in sessions.values()])
+        for certificate in parse_certificates(
+            (*offered, *(each.certificate for each in stored)) if sessions else ()
+        ):
+            if record := sessions.pop(certificate.statement.context.session_id().hex(), None):
+                with suppress(MPCError, SessionAbort):
+                    self.adopt_and_finish(record, certificate)
+
+    def _anchor(self, intent: Intent) -> TrustAnchor:
+        return self._store.anchors.require(intent.vault_id, self._data_key).anchor
+
+    def _distrust_earlier_claims(self, intent: Intent) -> None:
+        """Before the first share, unfile the groups that were shown while the node knew no holders (R40)."""
+        store, vault_id = self._store, intent.vault_id
+        if (
+            intent.source is None
+            or intent.history
+            or any(each.certificate for each in store.shares.of_vault(vault_id))
+        ):
+            return
+        kept = ("", intent.source.group_id, intent.target.group_id, self._anchor(intent).main_group_id)
+        others = [
+            set_hash for set_hash, group_id in store.anchors.certified_sets(vault_id) if group_id not in kept
+        ]
+        store.anchors.unfile(others, vault_id, self._data_key)
 
     def _adopt_share(self, record: SessionRecord, ceremony: LiveCeremony, certificate: Certificate) -> None:
         """Check that the certificate matches the share that this node prepared, and mark it as final."""
@@ -122,9 +170,13 @@ class ShareLifecycle(NodePart):
         """
         digest = certificate.statement.context.digest.hex()
         now = self._store.now()
-        self._store.anchors.apply_final_certificate(intent, certificate, self._data_key, now)
+        is_proved = intent.history is not None or self._store.history.status(intent.vault_id) is not None
+        retired = self._store.anchors.apply_final_certificate(
+            intent, certificate, self._data_key, now, is_proved=is_proved
+        )
         self._store.requests.set_result(digest, SUCCEEDED)
-        self._store.history.mark_certified(digest, certificate.encode())
+        if intent.history is None:
+            self._store.history.mark_certified(digest, certificate.encode())
         # The private keys that this node imported are now shared, so they are erased.
         if intent.importer and self._store.private_keys.erase(import_name(intent.vault_id, intent.expected)):
             self._store.scrub_later()
@@ -138,7 +190,7 @@ class ShareLifecycle(NodePart):
             intent.target.group_id,
             context.epoch,
             context.session_id().hex(),
-            intent.retires,
+            retired,
         )
         self._store.shares.retire(obsolete, now + policy.erase_grace)
 
@@ -277,17 +329,23 @@ class ShareLifecycle(NodePart):
 
         Return None if no anchor has these keys. `verifiers` caches one verifier for each vault id.
         """
+        refusal = None
         for candidate_id in self._store.anchors.vaults_with_key(certificate.statement.curves[0].root_key):
             record = self._store.anchors.get(candidate_id, self._data_key)
-            if record is not None and record.anchor.root_keys == expected_keys(certificate.statement):
+            if record is not None and record.anchor.root_keys == ExpectedKey.of(certificate.statement):
                 vault_id = record.anchor.vault_id
                 if vault_id not in verifiers:
                     verifiers[vault_id] = CertificateVerifier(
                         self._store.anchors, self._data_key, record.anchor, offered
                     )
-                with self._store.database.transaction():
-                    verifiers[vault_id].verify(certificate.hash(), "unproved_certificate")
-                return vault_id
+                try:
+                    with self._store.database.transaction():
+                        verifiers[vault_id].verify(certificate.hash(), "unproved_certificate")
+                    return vault_id
+                except RefusalError as error:
+                    refusal = error  # Another vault may have the same keys.
+        if refusal is not None:
+            raise refusal
         return None
 
     def _has_held_share(self, session_id: str) -> bool:
@@ -332,7 +390,16 @@ class ShareLifecycle(NodePart):
         certified = (context.role, context.epoch, context.threshold, context.receivers, context.manifest_hash)
         named = (target.role, target.epoch, target.threshold, target.participants, target.manifest_hash)
         source = intent.source.certificate_hash if intent.source else b""
-        return intent if (certified, context.previous_certificate_hash) == (named, source) else None
+        if (certified, context.previous_certificate_hash) != (named, source):
+            return None
+        # In a proved vault, only an entry retires shares.
+        if intent.history is not None or self._store.history.status(intent.vault_id) is not None:
+            return None
+        vouching = Vouching(self._store, self._data_key, self._anchor(intent))
+        if has_consent(self._store, intent) or vouching.is_vouched(certificate, target.group_id):
+            return intent
+        message = f"as far as this node knows, only former holders vouch for it. {advise_acceptance(intent)}"
+        raise RefusalError("unconfirmed_set", message)
 
     # Rollback detection
 
@@ -375,13 +442,3 @@ class ShareLifecycle(NodePart):
         if is_new:
             self._store.log(code, f"vault {vault_id}: {message}")
         return is_new
-
-
-def find_certified_share(store: NodeStore, group_id: str, certificate_hash: bytes) -> ShareRecord | None:
-    """Return this node's share of the set with this certificate hash, or None if it has none or has erased
-    it.
-    """
-    for record in store.shares.final_of_group(group_id):
-        if parse_certificate(record.certificate).hash() == certificate_hash:
-            return record
-    return None

@@ -30,13 +30,12 @@ from signers.session_channel import Equivocation, SessionChannel, participant_ke
 from signers.store.engine.cache import RevisionCache
 from signers.store.identity import NodeIdentity
 from signers.store.tables.evidence import EQUIVOCATION
-from signers.store.tables.held_keys import open_share
+from signers.store.tables.held_keys import find_certified_share, open_share
 from signers.store.tables.requests import SUCCEEDED
 from signers.store.tables.undelivered import MESSAGE, OutboxItem
 from signers.workflow.ceremony_runner import DEADLINE_MS
 from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.ecdsa_setup import PairwiseSetup
-from signers.workflow.share_lifecycle import find_certified_share
 from wire.ceremonies.ceremony_context import early_signer_sets, signing_context
 from wire.ceremonies.envelope import Envelope
 from wire.codec.fields import WireError
@@ -311,13 +310,13 @@ class SigningSessions(NodePart):
         set_key = source.group_id, source.certificate_hash
 
         def find_session_id() -> str:
-            record = find_certified_share(self._store, *set_key)
+            record = find_certified_share(self._store.shares, *set_key)
             return record.session_id if record else ""
 
         share_session_id = self._share_session_ids.get(set_key, find_session_id)
         opened = self._shares.get(share_session_id)
         if opened is None or (context.paired and opened[1] is None):
-            record = find_certified_share(self._store, *set_key)
+            record = find_certified_share(self._store.shares, *set_key)
             if record is None:
                 raise RefusalError(
                     "no_share", "this node was chosen as a signer, but has no share of the source share set"

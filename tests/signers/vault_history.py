@@ -24,7 +24,6 @@ from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSec
 from signers.store.engine.opening import open_database
 from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore
-from signers.store.tables.held_keys import expected_keys
 from signers.store.tables.pins import Pin
 from signers.store.tables.requests import ASK, OPERATOR, RequestRecord
 from signers.workflow.node import SignerNode
@@ -334,7 +333,7 @@ class VaultHistory:
             description="For the tests",
             operators_needed=2,
             source=dealing.reference() if dealing else None,
-            expected=expected_keys(dealing.certificate.statement) if dealing else (),
+            expected=ExpectedKey.of(dealing.certificate.statement) if dealing else (),
             eligible=dealing.manifest.node_ids if dealing else (),
             **fields,
         )

@@ -6,7 +6,7 @@ docs/reference/vault-history.md explains the rules, and tests/model/ checks them
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from wire.intents.intent import (
@@ -16,6 +16,7 @@ from wire.intents.intent import (
     POLICY_CHANGE,
     RECOVERY,
     REFRESH,
+    RETIRED,
     ROLE_CHANGE,
     HistoryLink,
     Intent,
@@ -60,7 +61,8 @@ class Side:
 
     `sets` has each group's live set, also if the group is in `retired`. `rivals` has the hashes of the sets
     that are in dispute, and `obsolete` those of the sets whose shares must be erased. `erased` has the Erase
-    entries that count. `settled` says whether a conflict was ever settled on this side.
+    entries that count. `settled` says whether a conflict was ever settled on this side. `overtaken` pairs
+    each governance entry that is in doubt with the entry that replaced its deciders or erased its group.
     """
 
     chain: tuple[Entry, ...]
@@ -70,7 +72,7 @@ class Side:
     obsolete: frozenset[bytes]
     erased: tuple[Entry, ...]
     settled: bool
-    overtaken_by: tuple[Entry, ...] = ()
+    overtaken: tuple[tuple[Entry, Entry], ...] = ()
 
     @property
     def tip(self) -> bytes:
@@ -119,19 +121,39 @@ class VaultState:
 
 def apply(before: Governance, intent: Intent) -> Governance | None:
     """Return the governance after a request, or None if the request does not start from `before`."""
-    main, source, target = before.main_group_id, intent.source, intent.target.group_id
+    main, source = before.main_group_id, intent.source
     if source is None or intent.policy_hash != before.policy_hash:
         return None
-    if intent.type == POLICY_CHANGE:
-        return replace(before, policy_hash=intent.new_policy_hash) if source.group_id == main else None
     if intent.type == RECOVERY:
         is_entitled = source.role == "recovery" and [each.group_id for each in intent.retires] == [main]
+    elif intent.type == ROLE_CHANGE:
+        is_entitled = (
+            source.role == "recovery" or source.group_id == main
+        ) and intent.target.group_id != main
     else:
-        is_entitled = intent.type == ROLE_CHANGE and (source.role == "recovery" or source.group_id == main)
-    if not is_entitled or target == main:
-        return before if is_entitled and intent.type == RECOVERY else None
+        is_entitled = intent.type == POLICY_CHANGE and source.group_id == main
+    return apply_unchecked(before, intent) if is_entitled else None
+
+
+def apply_unchecked(before: Governance, intent: Intent) -> Governance:
+    """Return the governance after a PolicyChange, RoleChange or Recovery that the caller has accepted."""
+    main, target = before.main_group_id, intent.target.group_id
+    if intent.type == POLICY_CHANGE:
+        return replace(before, policy_hash=intent.new_policy_hash)
+    if target == main:
+        return before
     former = {group: outcome for group, outcome in before.former_mains.items() if group != target}
-    return Governance(before.policy_hash, target, intent.not_before, former | {main: intent.fate_of_main})
+    former[main] = intent.original_main or RETIRED
+    return Governance(before.policy_hash, target, intent.not_before, former)
+
+
+def list_chain(entries: Mapping[bytes, Entry], tip: bytes) -> list[Entry]:
+    """Return the governance entries from the root to `tip`, or none if `tip` is not among the entries."""
+    chain = []
+    while entry := entries.get(tip):
+        chain.append(entry)
+        tip = entry.link.after
+    return chain[::-1]
 
 
 def compute_state(entries: Iterable[Entry]) -> VaultState | None:
@@ -140,27 +162,26 @@ def compute_state(entries: Iterable[Entry]) -> VaultState | None:
     governing = [each for each in counted.values() if each.intent.extends_chain]
     named = {digest for each in governing for digest in (each.link.after, *each.link.settles)}
     tips = [compute_side(counted, digest) for digest in sorted({each.digest for each in governing} - named)]
-    conflict = {side.tip for side in tips if len(tips) > 1 or side.overtaken_by}
+    conflict = {side.tip for side in tips if len(tips) > 1 or side.overtaken}
     sides = {side.tip: side for side in tips}
     for side in tips:
-        conflict |= {*side.rivals, *(each.digest for each in side.overtaken_by if each.intent.type == ERASE)}
-        # The holders who have overtaken the tip may also continue without it.
-        if side.overtaken_by and (parent := side.chain[-1].link.after):
-            sides[parent] = compute_side(counted, parent)
+        conflict |= side.rivals.keys()
+        for entry, by in side.overtaken:
+            conflict |= {entry.digest, by.digest} if by.intent.type == ERASE else {entry.digest}
+            # The holders who have overtaken an entry may also continue without it.
+            if entry.link.after and entry.link.after not in sides:
+                sides[entry.link.after] = compute_side(counted, entry.link.after)
     return VaultState(counted, tuple(sides.values()), frozenset(conflict)) if tips else None
 
 
 def compute_side(entries: Mapping[bytes, Entry], tip: bytes, settles: Collection[bytes] = ()) -> Side:
     """Return the state at a governance entry. `settles` is what a settlement after it would overrule."""
-    chain = [entries[tip]]
-    while chain[-1].link.after:
-        chain.append(entries[chain[-1].link.after])
-    settlements = [set(each) for each in (settles, *(entry.link.settles for entry in chain)) if each]
-    chain.reverse()
+    chain = list_chain(entries, tip)
+    settlements = [set(each) for each in (settles, *(entry.link.settles for entry in chain[::-1])) if each]
     governance = _start(chain[0].intent)
     for entry in chain[1:]:
         governance = apply(governance, entry.intent) or governance
-    dealt, rivals = _find_dealt_sets(entries.values(), settlements)
+    dealt, rivals, dropped = _find_dealt_sets(entries.values(), settlements)
     sets = {each.group_id: each for each in chain[0].link.sets}
     # The sets are in the order of their epochs, so the last one of each group stays.
     for entry in dealt.values():
@@ -170,14 +191,16 @@ def compute_side(entries: Mapping[bytes, Entry], tip: bytes, settles: Collection
     erased = tuple(
         entry
         for digest, entry in entries.items()
-        if entry.intent.type == ERASE and not any(digest in each for each in settlements)
+        if entry.intent.type == ERASE
+        and entry.intent.target.certificate_hash not in dropped
+        and not any(digest in each for each in settlements)
     )
     # A Recovery into a new group retires the old Main group only on its own side.
     retiring = [each.intent.target.certificate_hash for each in replaced]
     retiring += [each.certificate_hash for entry in chain for each in entry.intent.retires]
     obsolete = _with_ancestors(retiring, dealt)
     side = Side(tuple(chain), governance, sets, rivals, obsolete, erased, bool(settlements))
-    return replace(side, overtaken_by=_find_overtaking(side, dealt.values()))
+    return replace(side, overtaken=tuple(_find_overtaken(side, entries, dealt.values())))
 
 
 def _start(root: Intent) -> Governance:
@@ -204,11 +227,11 @@ def _find_counted(entries: Iterable[Entry]) -> dict[bytes, Entry]:
 
 def _find_dealt_sets(
     entries: Iterable[Entry], settlements: Iterable[set[bytes]]
-) -> tuple[dict[bytes, Entry], dict[bytes, str]]:
+) -> tuple[dict[bytes, Entry], dict[bytes, str], set[bytes]]:
     """Return the entries of the sets that are not dropped, by hash and in the order of their epochs.
 
-    Also return the group of each set that has a rival. `settlements` is newest first. A set counts whichever
-    side it was dealt on, because its holders have erased their older shares.
+    Also return the group of each set that has a rival, and the dropped sets. `settlements` is newest first. A
+    set counts whichever side it was dealt on, because its holders have erased their older shares.
     """
     by_epoch = defaultdict[tuple[int, str], dict[bytes, Entry]](dict)
     for entry in entries:
@@ -224,7 +247,7 @@ def _find_dealt_sets(
         dropped |= sets.keys() - left
         dealt |= {key: sets[key] for key in sorted(left)}
         rivals |= dict.fromkeys(left if len(left) > 1 else (), group_id)
-    return dealt, rivals
+    return dealt, rivals, dropped
 
 
 def _with_ancestors(hashes: Iterable[bytes], dealt: Mapping[bytes, Entry]) -> frozenset[bytes]:
@@ -237,14 +260,27 @@ def _with_ancestors(hashes: Iterable[bytes], dealt: Mapping[bytes, Entry]) -> fr
     return frozenset(found)
 
 
-def _find_overtaking(side: Side, dealings: Iterable[Entry]) -> tuple[Entry, ...]:
-    """Return the entries that erased the Main group, or took the tip's deciders' place without knowing it."""
-    source, found = side.chain[-1].intent.source, []
-    for entry in (*side.erased, *dealings):
-        intent, target = entry.intent, entry.intent.target
-        is_concurrent = side.tip not in (entry.link.after, entry.digest) and intent.type != REFRESH
-        if intent.type == ERASE and target.group_id == side.governance.main_group_id:
-            found.append(entry)
-        elif source and is_concurrent and target.group_id == source.group_id:
-            found += [entry] * (intent.type == ERASE or target.epoch > source.epoch)
-    return tuple(found)
+def _find_overtaken(
+    side: Side, entries: Mapping[bytes, Entry], dealings: Iterable[Entry]
+) -> Iterator[tuple[Entry, Entry]]:
+    """Yield each unsettled governance entry whose deciders were replaced or erased by an entry that did not
+    know of it, with that entry. An Erase of the Main group overtakes the entry that made the group Main.
+    """
+    chain, main = side.chain, side.governance.main_group_id
+    positions = {entry.digest: position for position, entry in enumerate(chain)}
+    settled = {
+        each for entry in chain if entry.link.settles for each in (entry.link.after, *entry.link.settles)
+    }
+    for other in (*side.erased, *(each for each in dealings if each.intent.type != REFRESH)):
+        target, is_erase, seen = other.intent.target, other.intent.type == ERASE, other.link.after
+        if is_erase and target.group_id == main:
+            moves = (each for each in chain[::-1] if each.intent.type != POLICY_CHANGE)
+            yield next((each for each in moves if each.intent.target.group_id == main), chain[-1]), other
+        while seen and seen not in positions:
+            seen = entries[seen].link.after
+        for entry in chain[positions.get(seen, 0) + 1 :]:
+            source = entry.intent.source
+            if source is None or source.group_id != target.group_id or entry.digest in settled:
+                continue
+            if is_erase or target.epoch > source.epoch:
+                yield entry, other

@@ -262,11 +262,6 @@ class Intent(Record):
         return self.type in (*KEY_CREATION_TYPES, *GOVERNANCE_TYPES, RECOVERY)
 
     @property
-    def fate_of_main(self) -> str:
-        """Return what becomes of the old Main group if this request replaces it."""
-        return self.original_main or RETIRED
-
-    @property
     def makes_shares(self) -> bool:
         return self.type in SHARING_TYPES
 

@@ -63,5 +63,3 @@ def rotating_window(items: Sequence[T], limit: int, now: int) -> list[T]:
         return list(items)
     start = now // _WINDOW_MS * limit % len(items)
     return [*items[start:], *items[:start]][:limit]
-
-

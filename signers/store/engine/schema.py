@@ -317,6 +317,16 @@ _FACTS = (
     "ALTER TABLE slots ADD COLUMN kind TEXT NOT NULL DEFAULT 'payment'",
 )
 _VAULT_NAMES = "CREATE TABLE vault_names (vault_id TEXT PRIMARY KEY, name TEXT NOT NULL)"
+# See history.py. `number` is the order in which a vault's requests were stored.
+_PROVED_HISTORY = (
+    "ALTER TABLE history ADD COLUMN number BIGINT NOT NULL DEFAULT 0",
+    "ALTER TABLE history ADD COLUMN mac BLOB",
+    "CREATE INDEX history_by_number ON history (vault_id, number)",
+    "CREATE INDEX history_by_state ON history (vault_id, proved)",
+    """CREATE TABLE history_status (
+        vault_id TEXT PRIMARY KEY, tip TEXT NOT NULL, applied TEXT NOT NULL, conflict TEXT NOT NULL,
+        usable TEXT NOT NULL)""",
+)
 STEPS = (
     SchemaStep("0.1.0", _INITIAL_SCHEMA, only_adds=True),
     SchemaStep("0.2.0", (_HISTORY,), only_adds=True),
@@ -342,6 +352,7 @@ STEPS = (
     SchemaStep("0.4.0", _FACTS, only_adds=True),
     SchemaStep("0.4.0", (_IS_COMPLETE,), only_adds=True),
     SchemaStep("0.4.0", (_VAULT_NAMES,), only_adds=True),
+    SchemaStep("0.5.0", _PROVED_HISTORY, only_adds=True),
 )
 
 # This records the applied steps. `only_adds` (1 or 0) is stored for software that does not know the step.

@@ -7,7 +7,6 @@ it changes only through what the certificate chain proves, or what the holders n
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import lru_cache
-from typing import Any
 
 from mpc.certificate import Certificate
 from signers.errors import NodeError, RefusalError
@@ -17,11 +16,11 @@ from signers.store.engine.encryption import DataKey
 from signers.store.engine.rows import Table, insert, upsert
 from signers.store.tables.freezes import Freezes
 from signers.store.tables.group_ids import check_group_vault
-from signers.store.tables.held_keys import expected_keys
 from signers.store.tables.pending_changes import PendingChanges
 from signers.store.tables.pins import OperatorNote
 from wire.codec.record import Record, Time
-from wire.intents.intent import RECOVERY, RETIRED, Intent, RetiredSets
+from wire.history.state import Governance, apply_unchecked
+from wire.intents.intent import POLICY_CHANGE, RECOVERY, RETIRED, ExpectedKey, Intent, RetiredSets
 from wire.trust_anchor import TrustAnchor
 
 _COLUMNS = "vault_id, anchor, checked_how, pinned_by, pinned_at"
@@ -124,43 +123,59 @@ class AnchorStore(Table):
         self._add(AnchorRecord(anchor, checked_how, pinned_by, pinned_at), data_key)
 
     def apply_final_certificate(
-        self, intent: Intent, certificate: Certificate, data_key: DataKey, now: int
-    ) -> None:
+        self,
+        intent: Intent,
+        certificate: Certificate,
+        data_key: DataKey,
+        now: int,
+        *,
+        is_proved: bool = False,
+    ) -> tuple[RetiredSets, ...]:
         """Update the vault's records after a request has created its share set, in the caller's transaction.
 
         This trusts the verified final `certificate`, creates the anchor of a new vault, retires old sets,
-        revokes replaced nodes, and changes the Main group after a Recovery. `now` is in Unix milliseconds.
+        revokes replaced nodes, and changes the Main group after a Recovery. If the vault `is_proved`, only
+        its entries change other groups. `now` is in Unix milliseconds. Return the sets that are now retired.
         Raises RefusalError anchor_tampered.
         """
-        vault_id = intent.vault_id
+        vault_id, group_id = intent.vault_id, intent.target.group_id
         if intent.source is None and self.get(vault_id, data_key) is None:
             self._add(AnchorRecord(first_anchor(intent, certificate), _MADE_HERE, "", now), data_key)
-        self.trust(certificate, vault_id, data_key, group_id=intent.target.group_id)
-        self.retire(vault_id, intent.retires)
+        self.trust(certificate, vault_id, data_key, group_id=group_id)
         for replacement in intent.replaces:
             self.revoke(vault_id, replacement.old)
         record = self.get(vault_id, data_key)
-        # A certificate that arrives late must not undo a later change of the Main group.
-        if record is not None and moves_main(intent, record.anchor) and is_later(intent, record.anchor):
-            self.move_main(intent, data_key)
+        if record is not None and not is_proved and replaces_main(intent, record.anchor):
+            self.apply_change(intent, data_key)
+        # A Recovery that comes too late to install its group must not retire another one.
+        anchor = None if is_proved else self.unauthenticated(vault_id)
+        is_main = anchor is not None and anchor.main_group_id == group_id
+        retired = tuple(each for each in intent.retires if is_main or each.group_id == group_id)
+        self.retire(vault_id, retired)
+        return retired
 
-    def change_policy(self, intent: Intent, data_key: DataKey) -> None:
-        """Apply a verified PolicyChange to the anchor, and lift its freezes (R12)."""
+    def apply_change(self, intent: Intent, data_key: DataKey) -> None:
+        """Apply a verified PolicyChange, RoleChange or Recovery that has no share proofs (R12, R16)."""
         with self._database.transaction():
-            Freezes(self._database).lift(intent)
+            anchor = self.require(intent.vault_id, data_key).anchor
+            before = Governance(anchor.policy_hash, anchor.main_group_id, anchor.main_since)
+            self.set_governance(intent.vault_id, apply_unchecked(before, intent), data_key)
             PendingChanges(self._database).clear_verified(intent)
-            self._update_anchor(intent, data_key, policy_hash=intent.new_policy_hash)
+            if intent.type == POLICY_CHANGE:
+                Freezes(self._database).lift(intent)
 
-    def move_main(self, intent: Intent, data_key: DataKey) -> None:
-        """Make the target group of a verified RoleChange or Recovery the Main group in the anchor (R16)."""
-        with self._database.transaction():
-            record = self.get(intent.vault_id, data_key)
-            if record is not None and intent.original_main:
-                self.record_former_main(intent.vault_id, record.anchor.main_group_id, intent.original_main)
-            PendingChanges(self._database).clear_verified(intent)
-            self._update_anchor(
-                intent, data_key, main_group_id=intent.target.group_id, main_since=intent.not_before
-            )
+    def set_governance(self, vault_id: str, governance: Governance, data_key: DataKey) -> None:
+        """Write a vault's policy and Main group into its anchor, in the caller's transaction."""
+        record = self.require(vault_id, data_key)
+        for group_id, outcome in governance.former_mains.items():
+            self.record_former_main(vault_id, group_id, outcome)
+        anchor = replace(
+            record.anchor,
+            policy_hash=governance.policy_hash,
+            main_group_id=governance.main_group_id,
+            main_since=governance.main_since,
+        )
+        self._write(replace(record, anchor=anchor), data_key)
 
     def record_former_main(self, vault_id: str, group_id: str, outcome: str) -> None:
         """Record what a RoleChange did to the old Main group. `outcome` is RETIRED or CONVERTED."""
@@ -179,11 +194,11 @@ class AnchorStore(Table):
         sql = "SELECT 1 FROM settings WHERE name = ? AND value = ?"
         return bool(self._rows(sql, _KEPT_GROUP_PREFIX + group_id, vault_id))
 
-    def _update_anchor(self, intent: Intent, data_key: DataKey, **changes: Any) -> None:
-        record = self.get(intent.vault_id, data_key)
-        if record is None:
-            raise NodeError("no_anchor", f"this node has no trust anchor for vault {intent.vault_id}")
-        self._write(replace(record, anchor=replace(record.anchor, **changes)), data_key)
+    def require(self, vault_id: str, data_key: DataKey) -> AnchorRecord:
+        """Return the anchor of a vault as `get` does. Raises RefusalError no_anchor if there is none."""
+        if (record := self.get(vault_id, data_key)) is None:
+            raise RefusalError("no_anchor", f"this node has no trust anchor for vault {vault_id}")
+        return record
 
     def _add(self, record: AnchorRecord, data_key: DataKey) -> None:
         with self._database.transaction():
@@ -215,6 +230,20 @@ class AnchorStore(Table):
                 check_group_vault(self._database, vault_id, group_id)
             self.store_certificate(certificate, vault_id, group_id, data_key)
 
+    def make_newest(self, certificate: Certificate, vault_id: str, group_id: str, data_key: DataKey) -> None:
+        """File a set as the newest of its group and as not retired. Raises as `trust` does."""
+        epoch = certificate.statement.context.epoch
+        self.trust(certificate, vault_id, data_key, group_id=group_id)
+        sql = "SELECT hash FROM certificates WHERE group_id = ? AND epoch >= ? AND hash <> ?"
+        self.unfile(self._column(sql, group_id, epoch, certificate.hash()), vault_id, data_key)
+        sql = "DELETE FROM retired WHERE vault_id = ? AND group_id = ? AND epoch >= ?"
+        self._execute(sql, vault_id, group_id, epoch)
+
+    def unfile(self, hashes: Iterable[bytes], vault_id: str, data_key: DataKey) -> None:
+        """Forget to which group these certificates belong, which ends their authority."""
+        for certificate in filter(None, (self.certificate(each, data_key) for each in hashes)):
+            self.store_certificate(certificate, vault_id, "", data_key)
+
     def store_certificate(
         self, certificate: Certificate, vault_id: str, group_id: str, data_key: DataKey
     ) -> None:
@@ -231,19 +260,20 @@ class AnchorStore(Table):
         upsert(self._database, "certificates", "hash", row)
         self.changed.add(vault_id)
 
-    def certificate(self, certificate_hash: bytes, data_key: DataKey) -> Certificate | None:
-        """Return a trusted certificate after verifying its MAC, or None.
+    def certificate(
+        self, certificate_hash: bytes, data_key: DataKey, vault_id: str = ""
+    ) -> Certificate | None:
+        """Return a trusted certificate after verifying its MAC, or None. `vault_id` limits it to one vault.
 
         Raises RefusalError anchor_tampered.
         """
         row = self._load_certificate_row(certificate_hash, data_key)
-        return parse_certificate(row[2]) if row else None
+        return parse_certificate(row[2]) if row and vault_id in ("", row[0]) else None
 
-    def group_of(self, certificate_hash: bytes) -> str:
-        """Return the id of the group whose share set a certificate describes, or "" if its roster was not
-        seen.
-        """
-        return self._value("SELECT group_id FROM certificates WHERE hash = ?", certificate_hash, default="")
+    def group_of(self, certificate_hash: bytes, vault_id: str = "") -> str:
+        """Return the id of the group under which a certificate is filed, or "" if it is not."""
+        rows = self._rows("SELECT group_id, vault_id FROM certificates WHERE hash = ?", certificate_hash)
+        return str(rows[0][0]) if rows and vault_id in ("", rows[0][1]) else ""
 
     def newest(self, group_id: str) -> NewestSet | None:
         """Return the latest certified share set that this node knows of a group, or None."""
@@ -373,6 +403,12 @@ def moves_main(intent: Intent, anchor: TrustAnchor) -> bool:
     return intent.type == RECOVERY and intent.target.group_id != anchor.main_group_id
 
 
+def replaces_main(intent: Intent, anchor: TrustAnchor) -> bool:
+    """Return whether the intent is a Recovery into another group that starts from the anchor's Main group."""
+    retired = [each.group_id for each in intent.retires]
+    return moves_main(intent, anchor) and is_later(intent, anchor) and retired == [anchor.main_group_id]
+
+
 def is_later(intent: Intent, anchor: TrustAnchor) -> bool:
     """Return whether the intent was requested after the last change of the Main group in the anchor (R16)."""
     return intent.not_before > anchor.main_since
@@ -386,7 +422,7 @@ def first_anchor(intent: Intent, certificate: Certificate) -> TrustAnchor:
         organisation_id=intent.organisation_id,
         vault_id=intent.vault_id,
         certificate_hash=certificate.hash(),
-        root_keys=expected_keys(certificate.statement),
+        root_keys=ExpectedKey.of(certificate.statement),
         policy_hash=intent.policy_hash,
         main_group_id=intent.target.group_id,
         main_since=intent.not_before,

@@ -2,13 +2,13 @@
 
 from dataclasses import dataclass
 
-from mpc.certificate import Certificate, Statement
+from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
 from signers.errors import NodeError
 from signers.store.engine.encryption import DataKey
-from signers.store.tables.shares import ShareRecord, share_associated_data
-from wire.intents.intent import ExpectedKey
+from signers.store.tables.anchors import parse_certificate
+from signers.store.tables.shares import ShareRecord, ShareStore, share_associated_data
 
 
 @dataclass(frozen=True)
@@ -51,9 +51,12 @@ def root_keys(certificate: Certificate) -> tuple[HeldRootKey, ...]:
     )
 
 
-def expected_keys(statement: Statement) -> tuple[ExpectedKey, ...]:
-    """Return the root keys of a certificate's statement in the form that intents and trust anchors use."""
-    return tuple(ExpectedKey(result.curve, result.root_key, result.chain_code) for result in statement.curves)
+def find_certified_share(shares: ShareStore, group_id: str, certificate_hash: bytes) -> ShareRecord | None:
+    """Return this node's share of the set with this certificate hash, or None if it has none or erased it."""
+    held = shares.final_of_group(group_id)
+    return next(
+        (each for each in held if parse_certificate(each.certificate).hash() == certificate_hash), None
+    )
 
 
 def open_share(

@@ -196,14 +196,20 @@ class ShareStore(Table):
                 sql = "UPDATE share_sets SET erase_at = ? WHERE session_id = ? AND erase_at = 0"
                 self._execute(sql, erase_at, share_set.session_id)
 
+    def cancel_erasure(self, session_id: str) -> None:
+        with self._changing_epoch(session_id):
+            self._execute("UPDATE share_sets SET erase_at = 0 WHERE session_id = ?", session_id)
+
     def cap_grace_period(self, latest: int) -> None:
         """Reschedule every erasure that is due after `latest` for that time, in Unix milliseconds."""
         self._execute("UPDATE share_sets SET erase_at = ? WHERE erase_at > ?", latest, latest)
 
     def due_for_erasure(self, now: int) -> list[ShareRecord]:
-        """Return the sets whose scheduled time of erasure has come."""
+        """Return the sets whose time of erasure has come, except in vaults that have a conflict (R39)."""
         states = PREPARED, ACTIVATED, FINAL, ABANDONED
-        return self._where("state IN (?, ?, ?, ?) AND erase_at > 0 AND erase_at <= ?", *states, now)
+        condition = """state IN (?, ?, ?, ?) AND erase_at > 0 AND erase_at <= ? AND NOT EXISTS
+            (SELECT 1 FROM history_status WHERE vault_id = share_sets.vault_id AND conflict <> '')"""
+        return self._where(condition, *states, now)
 
     def erase(self, session_id: str) -> None:
         """Wipe a share and its pairwise secrets. The certificate stays.

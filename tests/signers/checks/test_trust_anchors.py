@@ -11,7 +11,6 @@ import pytest
 
 from signers.checks.certificate_chain import CertificateVerifier, check_newest, check_source
 from signers.errors import NodeError, RefusalError
-from signers.store.tables.held_keys import expected_keys
 from tests.refusals import refusal_code
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory
 from wire.codec.canonical_json import CanonicalError
@@ -225,7 +224,7 @@ def test_r6_a_certificate_chain_of_another_vault_is_refused(vault: VaultHistory,
             == "source_not_certified"
         )
         # An anchor whose keys are not its certificate's leads nowhere.
-        lie = replace(anchor, root_keys=expected_keys(foreign.certificate.statement))
+        lie = replace(anchor, root_keys=ExpectedKey.of(foreign.certificate.statement))
         proofs = CertificateVerifier(x.store.anchors, x.data_key, lie, vault.certificates)
         assert (
             refusal_code(RefusalError, lambda: proofs.verify(anchor.certificate_hash, "no_proof"))

@@ -7,10 +7,10 @@ from embit import bip32
 
 from mpc.certificate import Certificate
 from mpc.keyshare import KeyShare
-from signers.store.tables.held_keys import expected_keys
 from signers.store.tables.shares import share_associated_data
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.world import DEMO_POLICY, World
+from wire.intents.intent import ExpectedKey
 
 
 @pytest.mark.many
@@ -45,7 +45,7 @@ def test_each_node_remembers_the_anchor(tmp_path: Path) -> None:
         assert anchor.certificate_hash == certificate.hash()
         assert anchor.policy_hash == request.policy.hash()
         assert anchor.main_group_id == request.intent.target.group_id
-        assert anchor.root_keys == expected_keys(certificate.statement)
+        assert anchor.root_keys == ExpectedKey.of(certificate.statement)
 
 
 def test_the_demo_policy_approves_by_itself(tmp_path: Path) -> None:

@@ -1,0 +1,102 @@
+"""The effects of a vault's proved state on a node's tables: its anchor, share sets, freezes and erasures."""
+
+from contextlib import suppress
+
+from signers.errors import RefusalError
+from signers.store.engine.encryption import DataKey
+from signers.store.store import NodeStore
+from signers.store.tables.anchors import holders_of, parse_certificate
+from signers.store.tables.history import HistoryStatus
+from signers.store.tables.notice_queue import EVENT, HolderNotice
+from wire.history.state import Side, VaultState, list_chain
+from wire.intents.intent import CONVERTED, GOVERNANCE_TYPES, POLICY_CHANGE, NamedSet
+
+
+def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) -> None:
+    """Write one side of the state into the tables, in the caller's transaction.
+
+    During a conflict this lifts and erases nothing, so the node can still change sides.
+    """
+    anchors, vault_id = store.anchors, side.chain[0].intent.vault_id
+    before = store.history.status(vault_id) or HistoryStatus(vault_id, "", "", "", "")
+    for live in side.sets.values():
+        # R36: the node does not use a group whose id it knows from another vault.
+        with suppress(RefusalError):
+            _file_set(store, data_key, state, vault_id, live)
+    anchors.set_governance(vault_id, side.governance, data_key)
+    for group_id in side.retired:
+        anchors.retire_group(vault_id, group_id)
+    for group_id in {each.group_id for each in side.chain[0].link.sets} - side.retired:
+        anchors.record_former_main(vault_id, group_id, CONVERTED)
+    for node_id in state.revoked:
+        anchors.revoke(vault_id, node_id)
+    if state.exported:
+        anchors.mark_exported(vault_id, store.now())
+    usable = frozenset.intersection(*(each.usable for each in state.sides))
+    status = HistoryStatus(
+        vault_id,
+        tip=side.tip.hex(),
+        applied=before.applied if state.conflict else side.tip.hex(),
+        conflict=" ".join(sorted(each.hex() for each in state.conflict)),
+        usable=" ".join(sorted(f"{policy.hex()}:{share_set.hex()}" for policy, share_set in usable)),
+    )
+    store.history.set_status(status)
+    if not state.conflict:
+        _end_restrictions(store, state, side, bytes.fromhex(before.applied))
+        _schedule_erasures(store, data_key, side, vault_id)
+    elif status.conflict != before.conflict:
+        text = f"Vault {store.vault_names.label(vault_id)}: {describe_conflict(status)}."
+        store.notices.add(HolderNotice(f"{EVENT} conflict {max(state.conflict).hex()}", text, store.now()))
+        store.log("history_conflict", text)
+
+
+def describe_conflict(status: HistoryStatus) -> str:
+    hashes = ", ".join(each[:16] for each in status.conflict.split()[:8])
+    return (
+        f"holders have approved changes that contradict each other ({hashes}), so the coordinator may be"
+        " compromised. This node erases no share, and signs only what every side allows, until a"
+        " PolicyChange, RoleChange or Recovery request settles the conflict"
+    )
+
+
+def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, vault_id: str, live: NamedSet) -> None:
+    """Make a live set the newest of its group, whatever this node believed without proofs."""
+    # A ceremony from before the switch may have ended after it. Its holders have no other shares (R26).
+    proved = {entry.set_hash for entry in state.entries.values()}
+    for share in store.shares.final_of_group(live.group_id):
+        own = parse_certificate(share.certificate).hash()
+        if share.epoch >= live.epoch and own not in proved and own != live.certificate_hash:
+            return
+    if certificate := store.anchors.certificate(live.certificate_hash, data_key):
+        store.anchors.make_newest(certificate, vault_id, live.group_id, data_key)
+
+
+def _end_restrictions(store: NodeStore, state: VaultState, side: Side, applied: bytes) -> None:
+    """Lift the freezes and the pending restrictions that the entries after `applied` have ended."""
+    done = {each.digest for each in list_chain(state.entries, applied)}
+    for entry in (each for each in side.chain if each.digest not in done):
+        if entry.intent.type == POLICY_CHANGE:
+            store.freezes.lift(entry.intent)
+        if entry.intent.type in GOVERNANCE_TYPES:
+            store.pending_changes.clear_verified(entry.intent)
+        for overruled in entry.link.settles:
+            store.pending_changes.lift(overruled.hex())
+
+
+def _schedule_erasures(store: NodeStore, data_key: DataKey, side: Side, vault_id: str) -> None:
+    """Schedule the erasure of this node's obsolete shares, and keep those that a settlement saved (R26)."""
+    policy, own_id = side.chain[-1].policy, store.card().node_id
+    held = {
+        parse_certificate(each.certificate).hash(): each for each in store.shares.final_of_vault(vault_id)
+    }
+    for set_hash, share in held.items():
+        live = side.sets.get(share.group_id)
+        if set_hash in side.obsolete and policy is not None:
+            successor = live and store.anchors.certificate(live.certificate_hash, data_key)
+            # A node that was restored from an old backup may have one of the last shares that are left (R30).
+            if not (successor and own_id in holders_of(successor) and successor.hash() not in held):
+                store.shares.retire([share], store.now() + policy.erase_grace)
+        elif (
+            side.settled and live and live.certificate_hash == set_hash and share.group_id not in side.retired
+        ):
+            store.shares.cancel_erasure(share.session_id)

@@ -1,0 +1,205 @@
+"""A node's proved histories: which entries it stores, and which requests they let it vote on (R38, R39).
+
+The entries are the only source of a proved vault's state. `signers/checks/history_effects.py` writes that
+state into the tables that all other checks read.
+"""
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from mpc.certificate import Certificate
+from signers.checks import history_effects
+from signers.checks.approvals import load_exclusions
+from signers.checks.decision_facts import advise_acceptance, has_consent, is_accepted
+from signers.checks.vote_counting import count_votes
+from signers.checks.vouching import was_erased
+from signers.coordinator.responses import HistoryDocuments
+from signers.errors import RefusalError
+from signers.store.engine.encryption import DataKey
+from signers.store.store import NodeStore
+from signers.store.tables.history import HistoryStatus
+from wire.codec.fields import FieldReader, WireError
+from wire.history.entry import CompletedRequest, verify_completed
+from wire.history.state import Entry, VaultState, compute_side, compute_state
+from wire.intents import erase_proof
+from wire.intents.intent import ERASE, GOVERNANCE_TYPES, REFRESH, Intent
+from wire.policy.vault_policy import VaultPolicy
+from wire.trust_anchor import TrustAnchor
+
+UNKNOWN_HISTORY, UNPROVED_REQUEST, CONFLICT = "unknown_history", "unproved_request", "history_conflict"
+_MAX_CACHED_VAULTS = 16
+
+
+def check_link(intent: Intent, status: HistoryStatus | None) -> None:
+    """Refuse a request that does not follow from the vault's proved history, or that a conflict stops."""
+    link = intent.history
+    if intent.source is None or (status is None and not (link and link.after)):
+        return
+    if intent.sign is None and link is None:
+        raise RefusalError(
+            UNPROVED_REQUEST, "the vault has a proved history, but the request would not be part of it"
+        )
+    if status is not None and status.conflict and not (link and link.settles):
+        used = f"{intent.policy_hash.hex()}:{intent.source.certificate_hash.hex()}"
+        if intent.sign is None or used not in status.usable.split():
+            raise RefusalError(CONFLICT, history_effects.describe_conflict(status))
+    if link is not None and (status is None or link.after.hex() != status.tip):
+        raise RefusalError(
+            UNKNOWN_HISTORY, "the request does not follow the latest change of the vault that this node knows"
+        )
+
+
+def verify_for_vault(documents: HistoryDocuments, anchor: TrustAnchor) -> CompletedRequest:
+    """Verify a completed request of this vault. Raises RefusalError bad_decree, or CanonicalError."""
+    try:
+        completed = verify_completed(FieldReader(documents.to_json(), "entry"))
+    except WireError as error:
+        raise RefusalError("bad_decree", str(error)) from None
+    intent, certificate = completed.intent, completed.certificate
+    if intent.source is None:
+        has_key = certificate is not None and certificate.hash() == anchor.certificate_hash
+    else:
+        has_key = intent.expected == anchor.root_keys
+    if not has_key or (intent.organisation_id, intent.vault_id) != (anchor.organisation_id, anchor.vault_id):
+        raise RefusalError("bad_decree", f"request {intent.request_id} belongs to another vault or key")
+    return completed
+
+
+class ProvedHistory:
+    """The proved histories of one unlocked node."""
+
+    def __init__(self, store: NodeStore, data_key: DataKey) -> None:
+        self._store, self._data_key = store, data_key
+        self._loaded: dict[str, dict[str, Entry]] = {}
+
+    def add(self, anchor: TrustAnchor, offered: Iterable[HistoryDocuments]) -> None:
+        """Store the new entries, and enforce the state that follows.
+
+        Raises RefusalError bad_decree for an invalid entry, or one that waits for the holder's acceptance.
+        The other entries are stored even then.
+        """
+        store, refusals, new = self._store, list[RefusalError](), list[CompletedRequest]()
+        for documents in offered:
+            try:
+                new += [] if store.history.has(documents.digest) else [verify_for_vault(documents, anchor)]
+            except RefusalError as refusal:
+                refusals.append(refusal)
+        if new:
+            with store.database.exclusive_transaction():
+                refusals += self._store_entries(anchor, new)
+        if refusals:
+            raise RefusalError("bad_decree", refusals[0].message)
+
+    def _store_entries(self, anchor: TrustAnchor, new: list[CompletedRequest]) -> list[RefusalError]:
+        store, refusals = self._store, []
+        # A person has approved each of these later entries, on a node that had applied the earlier one.
+        known = (*self._load(anchor).values(), *(each.entry for each in new))
+        confirmed = {each.link.after for each in known if each.intent.type != REFRESH}
+        for completed in new:
+            intent = completed.intent
+            # A withheld Erase must not end a Recovery group long afterwards, when it may be needed.
+            if intent.type == ERASE and store.now() >= erase_proof.valid_until(intent):
+                continue
+            try:
+                self._check_needs_no_consent(anchor, completed, is_confirmed=intent.digest() in confirmed)
+            except RefusalError as refusal:
+                refusals.append(RefusalError(refusal.code, f"{refusal.message}. {advise_acceptance(intent)}"))
+                continue
+            documents = HistoryDocuments.from_json(completed.to_json(), "entry")
+            store.history.save(documents, proved=True)
+            store.history.set_mac(documents.digest, self._compute_mac(documents))
+            for certificate in filter(None, (completed.certificate, *completed.named.values())):
+                store.anchors.trust(certificate, anchor.vault_id, self._data_key)
+        self.enforce(anchor)
+        return refusals
+
+    def _check_needs_no_consent(
+        self, anchor: TrustAnchor, completed: CompletedRequest, *, is_confirmed: bool
+    ) -> None:
+        """Refuse a valid entry that only this node's holder may let in."""
+        store, intent = self._store, completed.intent
+        if intent.source is None or not intent.extends_chain or is_accepted(store, intent):
+            return
+        # No entry records an Erase from before the switch, so no conflict would show it.
+        is_recovery = intent.source.role == "recovery" and not has_consent(store, intent)
+        if is_recovery and was_erased(store, anchor.vault_id, intent.source.group_id):
+            raise RefusalError("bad_decree", "a Recovery group that was to be erased has decided the change")
+        if intent.type in GOVERNANCE_TYPES and not is_confirmed:
+            exclusions = load_exclusions(store, intent)  # R6, R13
+            count_votes(intent, completed.manifest, completed.policy, completed.approvers, exclusions)
+        # A switch that was withheld must not undo the changes that were made without it in the meantime.
+        is_switch = not completed.entry.link.after and store.history.status(anchor.vault_id) is None
+        starts_here = (intent.policy_hash, intent.target.group_id) == (
+            anchor.policy_hash,
+            anchor.main_group_id,
+        )
+        if is_switch and not starts_here and store.shares.final_of_vault(anchor.vault_id):
+            raise RefusalError(
+                "bad_decree", "the switch to a proved history starts from another policy or Main group"
+            )
+
+    def enforce(self, anchor: TrustAnchor) -> None:
+        """Write the state of the stored entries into the node's tables, in the caller's transaction."""
+        state, status = self.compute(anchor), self._store.history.status(anchor.vault_id)
+        if state is not None:
+            same = (side for side in state.sides if status and side.tip.hex() == status.tip)
+            history_effects.enforce(self._store, self._data_key, state, next(same, state.sides[0]))
+
+    def compute(self, anchor: TrustAnchor) -> VaultState | None:
+        return compute_state(self._load(anchor).values())
+
+    def follow_settlement(self, anchor: TrustAnchor, intent: Intent) -> None:
+        """Check that a request would settle the vault's conflict, and show its side to the other checks.
+
+        That side allows nothing more, because `check_link` goes on refusing what another side forbids.
+        """
+        link, state = Entry(intent).link, self.compute(anchor)
+        if state is None or intent.source is None or link.after not in {side.tip for side in state.sides}:
+            raise RefusalError(UNKNOWN_HISTORY, "the request does not follow a side that this node knows")
+        # A receiver has no authority, and may know too little of the history to see the conflict.
+        if self._store.card().node_id in intent.eligible and not state.conflict.issuperset(link.settles):
+            raise RefusalError(UNKNOWN_HISTORY, "the request settles a conflict that this node does not know")
+        # The new set of a Recovery does not exist yet, so the digest stands in for its hash.
+        settlement = Entry(intent, intent.digest() if intent.makes_shares else b"")
+        after = compute_state([*state.entries.values(), settlement])
+        if after is None or after.conflict:
+            raise RefusalError(CONFLICT, "the request would not settle all of the vault's conflict")
+        if link.approvals < (needed := state.approvals_to_settle(intent.type, intent.source.participants)):
+            raise RefusalError(
+                CONFLICT, f"a side of the conflict demands {needed} approvals for this request"
+            )
+        if state.conflict:
+            side = compute_side(state.entries, link.after, link.settles)
+            with self._store.database.exclusive_transaction():
+                history_effects.enforce(self._store, self._data_key, self.compute(anchor) or state, side)
+
+    def _load(self, anchor: TrustAnchor) -> dict[str, Entry]:
+        """Return the vault's stored entries by digest. A row without a valid MAC is verified again."""
+        history, cached = self._store.history, self._loaded.pop(anchor.vault_id, {})
+        if len(self._loaded) >= _MAX_CACHED_VAULTS:
+            del self._loaded[next(iter(self._loaded))]
+        entries = self._loaded[anchor.vault_id] = {}
+        for digest, mac in history.entries(anchor.vault_id).items():
+            if digest not in cached:
+                (documents,) = history.get([digest])
+                if mac != (expected := self._compute_mac(documents)):
+                    with suppress(RefusalError):
+                        cached[digest] = verify_for_vault(documents, anchor).entry
+                        history.set_mac(digest, expected)
+                else:
+                    cached[digest] = parse_entry(documents)
+            entries |= {digest: cached[digest]} if digest in cached else {}
+        return entries
+
+    def _compute_mac(self, documents: HistoryDocuments) -> bytes:
+        texts = (documents.intent, documents.new_policy or documents.policy)
+        return self._data_key.mac(
+            "quorate/entry/v1", *(each.encode() for each in texts), documents.certificate
+        )
+
+
+def parse_entry(documents: HistoryDocuments) -> Entry:
+    """Return the facts of a stored entry, without verifying it."""
+    intent = Intent.parse(documents.intent.encode())
+    set_hash = Certificate.parse(documents.certificate).hash() if intent.makes_shares else b""
+    return Entry(intent, set_hash, VaultPolicy.parse((documents.new_policy or documents.policy).encode()))

@@ -1,0 +1,159 @@
+"""Who must vouch for a share set that has no share proofs, before a node gives it any authority (R40).
+
+A certificate needs only the identity keys of t holders of an earlier set, and former holders keep those. So
+a link from a set that this node knows to be replaced counts only if today's holders have signed it too. A
+node that does not know of the replacement cannot tell: only a proved history protects that node.
+"""
+
+from itertools import pairwise
+
+from mpc.certificate import Certificate
+from signers.store.engine.encryption import DataKey
+from signers.store.store import NodeStore
+from signers.store.tables.anchors import holders_of
+from signers.store.tables.facts import Fact
+from signers.store.tables.sessions import ACTIVE_STATES
+from wire.intents.intent import Intent
+from wire.trust_anchor import TrustAnchor
+
+
+def record_erased_group(store: NodeStore, erase: Intent) -> None:
+    """Record that an Erase outside a proved history makes a group's holders former holders."""
+    if erase.history is None:
+        subject = f"erased group {erase.vault_id} {erase.target.group_id}"
+        store.facts.add(Fact(subject, erase.digest().hex(), erase.request_id, erase.not_before))
+
+
+def was_erased(store: NodeStore, vault_id: str, group_id: str) -> bool:
+    return bool(store.facts.about(f"erased group {vault_id} {group_id}"))
+
+
+class Vouching:
+    """The check of one vault's certificates, which must already be verified back to the trust anchor.
+
+    A set is filed if the node has stored it with its group id. Only filed sets supersede others.
+    """
+
+    def __init__(self, store: NodeStore, data_key: DataKey, anchor: TrustAnchor) -> None:
+        self._store, self._data_key, self._anchor = store, data_key, anchor
+
+    def file(self, certificate: Certificate, group_id: str) -> bool:
+        """File a set under its group if it is vouched for, and return whether it is filed.
+
+        Raises RefusalError group_in_other_vault.
+        """
+        anchors, vault_id = self._store.anchors, self._anchor.vault_id
+        if anchors.group_of(certificate.hash(), vault_id) == group_id:
+            return True
+        # A participant files its set when it adopts it, because only then can it prove the set to others.
+        session = self._store.sessions.get(certificate.statement.context.session_id().hex())
+        if (session and session.state in ACTIVE_STATES) or self._store.history.status(vault_id):
+            return False
+        if is_vouched := self.is_vouched(certificate, group_id):
+            anchors.trust(certificate, vault_id, self._data_key, group_id=group_id)
+        return is_vouched
+
+    def is_vouched(self, certificate: Certificate, group_id: str) -> bool:
+        """Return whether current holders vouch that this is a share set of the group."""
+        path = self._find_path(certificate)
+        if not path or self._has_ended(group_id):
+            return False
+        base_group, newest = self._group_of(path[0]), self._store.anchors.newest_certificate(group_id)
+        if len(path) == 1 and base_group:
+            return base_group == group_id
+        # Only a successor supersedes a set. The coordinator chooses group ids, and may use one twice.
+        if newest is not None and _epoch(certificate) >= _epoch(newest):
+            is_in_place = path[0] == newest and all(_is_in_place(*link) for link in pairwise(path))
+            is_recovered = group_id == self._anchor.main_group_id and _epoch(certificate) > _epoch(newest)
+            if not is_in_place and not (is_recovered and any(_is_recovery(*link) for link in pairwise(path))):
+                return False
+        return self._are_links_vouched(path, base_group)
+
+    def _are_links_vouched(self, path: list[Certificate], base_group: str) -> bool:
+        anchors, main = self._store.anchors, self._load_newest(self._anchor.main_group_id)
+        is_current = base_group and path[0] == self._load_newest(base_group)
+        successors = {} if is_current else self._map_successors()
+        revoked, own_id = anchors.revoked(self._anchor.vault_id), self._store.card().node_id
+        # `current` is the set that has taken the place of the link's source, if any.
+        current, is_signing_group = (self._load_newest(base_group) or main) if base_group else None, False
+        for source, dealt in pairwise(path):
+            current = successors.get(source.hash(), current)
+            context = dealt.statement.context
+            signers = {each.node_id for each in context.participants}
+            if dealt.hash() not in successors and own_id not in signers:
+                vouchers = signers & holders_of(current or source).keys() - revoked
+                is_stale = current is not None and current != source and len(vouchers) < _threshold(current)
+                if is_stale or (is_signing_group and context.role == "recovery"):
+                    return False
+            if _is_recovery(source, dealt):
+                current = main if main is not None and 1 < context.epoch <= _epoch(main) else None
+            elif context.epoch == 1 or current == source:
+                current = None
+            is_signing_group = context.role == "signing" if context.epoch == 1 else is_signing_group
+        return True
+
+    def _find_path(self, certificate: Certificate) -> list[Certificate]:
+        """Return the chain to `certificate` from a filed set or the vault's first set, or [] if none is."""
+        path = [certificate]
+        while not self._group_of(path[-1]) and path[-1].hash() != self._anchor.certificate_hash:
+            if (previous := self._load_source(path[-1])) is None:
+                return []
+            path.append(previous)
+        return path[::-1]
+
+    def _map_successors(self) -> dict[bytes, Certificate]:
+        """Return, for each ancestor of a group's newest set, the set whose holders have taken its place."""
+        anchors, main = self._store.anchors, self._load_newest(self._anchor.main_group_id)
+        successors: dict[bytes, Certificate] = {}
+        for group_id in anchors.groups(self._anchor.vault_id):
+            dealt = anchors.newest_certificate(group_id)
+            current = self._load_newest(group_id) or main or dealt
+            while dealt is not None and current is not None and dealt.hash() not in successors:
+                successors[dealt.hash()], source = current, self._load_source(dealt)
+                if source is not None and not _is_in_place(source, dealt):
+                    # Apart from a Recovery group, only the Main group deals to another group.
+                    own_group = self._load_newest(self._group_of(source))
+                    is_recovery = source.statement.context.role == "recovery"
+                    current = own_group or (None if is_recovery and not self._group_of(source) else main)
+                    current = current or source
+                dealt = source
+        return successors
+
+    def _load_newest(self, group_id: str) -> Certificate | None:
+        """Return a group's newest filed set, or None if it has none or is no longer in use."""
+        if not group_id or self._has_ended(group_id):
+            return None
+        anchors = self._store.anchors
+        return (
+            None
+            if anchors.is_out_of_use(self._anchor.vault_id, group_id)
+            else anchors.newest_certificate(group_id)
+        )
+
+    def _has_ended(self, group_id: str) -> bool:
+        return group_id != self._anchor.main_group_id and was_erased(
+            self._store, self._anchor.vault_id, group_id
+        )
+
+    def _group_of(self, certificate: Certificate) -> str:
+        return self._store.anchors.group_of(certificate.hash(), self._anchor.vault_id)
+
+    def _load_source(self, certificate: Certificate) -> Certificate | None:
+        previous = certificate.statement.context.previous_certificate_hash
+        return self._store.anchors.certificate(previous, self._data_key)
+
+
+def _epoch(certificate: Certificate) -> int:
+    return certificate.statement.context.epoch
+
+
+def _threshold(certificate: Certificate) -> int:
+    return certificate.statement.context.threshold
+
+
+def _is_recovery(source: Certificate, dealt: Certificate) -> bool:
+    return (source.statement.context.role, dealt.statement.context.role) == ("recovery", "main")
+
+
+def _is_in_place(source: Certificate, dealt: Certificate) -> bool:
+    return _epoch(dealt) == _epoch(source) + 1 and not _is_recovery(source, dealt)
