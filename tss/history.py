@@ -79,7 +79,8 @@ def load_disputed(vault_id: uuid.UUID) -> list[dict[str, Any]]:
     state = load_state(vault_id)
     if state is None or not state.conflict:
         return []
-    digests = {each.digest.hex() for side in state.sides for each in (*side.chain, *side.overtaken_by)}
+    digests = {each.digest.hex() for side in state.sides for each in side.chain}
+    digests |= {by.digest.hex() for side in state.sides for _, by in side.overtaken}
     sets = [each.hex() for each in state.conflict]
     rows = HistoryEntry.objects.filter(Q(digest__in=digests) | Q(set_hash__in=sets), vault=vault_id)
     return list(map(json.loads, rows.order_by("pk").values_list("content", flat=True)))

@@ -23,7 +23,7 @@ def build_entry(
     intent = parse_intent(request.intent)
     if intent.history is None:
         return None
-    named = (intent.source, *intent.history.sets) if intent.source else ()
+    named = (intent.source.named_set, *intent.history.sets) if intent.source else ()
     hashes = dict.fromkeys(each.certificate_hash.hex() for each in named)
     content = {
         **proofs.serialize_documents(request),

@@ -9,7 +9,13 @@ from django.utils import timezone
 
 from foundation.audit.sequencer import current_rows
 from foundation.events.models import OutboxEvent
-from tests.tss.simulation import SimulatedCoordinator, SimulatedSigner, reload_request, submit_decision
+from tests.tss.simulation import (
+    SimulatedCoordinator,
+    SimulatedSigner,
+    reload_request,
+    submit_decision,
+    unproved_first_keys,
+)
 from tests.tss.voting.refused_decisions import decision_refusal
 from tss import job_queue
 from tss.errors import ItemRefused
@@ -172,7 +178,8 @@ def test_decision_dated_before_the_request_or_in_the_future_is_refused(
 def test_decision_with_one_minute_of_clock_skew_is_accepted(
     coordinator: SimulatedCoordinator, shift: int
 ) -> None:
-    request = coordinator.request()
+    with unproved_first_keys():
+        request = coordinator.request()
     alice = coordinator.signers[0]
     value = alice.decision(request, time=milliseconds(request.created_at) + shift)
     submit_decision(node=alice.row, value=value)
