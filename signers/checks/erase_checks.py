@@ -13,6 +13,7 @@ from signers.errors import RefusalError, format_utc
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.requests import NEVER
+from signers.store.tables.shares import ACTIVATED
 from wire.intents import erase_proof
 from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
 from wire.trust_anchor import TrustAnchor
@@ -85,7 +86,11 @@ def check_not_erased(store: NodeStore, intent: Intent) -> None:
 
 def check_erases_own_line(store: NodeStore, intent: Intent, verifier: CertificateVerifier) -> None:
     """Refuse to erase a share that only has the id of the erased group, which the coordinator can reuse."""
-    for share in store.shares.final_of_group(intent.target.group_id):
+    held = store.shares.final_of_group(intent.target.group_id)
+    # The first share of a group may be that of a Recovery whose last round the coordinator withholds.
+    if not held and any(each.state == ACTIVATED for each in store.shares.of_group(intent.target.group_id)):
+        raise RefusalError("may_be_main", "this node is still waiting for the certificate of its share")
+    for share in held:
         named = verifier.verify(intent.target.certificate_hash, "target_not_certified")
         while not share.erase_at and (context := named.statement.context).epoch > share.epoch:
             named = verifier.verify(context.previous_certificate_hash, "target_not_certified")

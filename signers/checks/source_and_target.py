@@ -84,11 +84,12 @@ def verify_share_sets(
     type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
     if intent.type == ROLE_CHANGE or moves_main(intent, anchor):
         _check_can_become_main(intent, anchor)
-    if intent.type == ROLE_CHANGE and target_certificate is not None:
+    if intent.type in (ROLE_CHANGE, ERASE) and target_certificate is not None:
         is_filed = vouching.file(target_certificate, target.group_id)
+        # This also keeps a replaced Main group from erasing a successor that nobody has adopted yet.
         if intent.history is not None and not is_filed:
             raise RefusalError(
-                "target_not_certified", "no entry shows that the promoted group has these shares"
+                "target_not_certified", "no entry shows that the target group has these shares"
             )
     for named in intent.history.sets if intent.history else ():
         _check_named_set(anchors, vault_id, named, verifier, vouching)

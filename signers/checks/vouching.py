@@ -12,6 +12,7 @@ from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of
 from signers.store.tables.facts import Fact
+from signers.store.tables.group_ids import check_group_vault
 from signers.store.tables.sessions import ACTIVE_STATES
 from wire.intents.intent import Intent
 from wire.trust_anchor import TrustAnchor
@@ -45,6 +46,7 @@ class Vouching:
         anchors, vault_id = self._store.anchors, self._anchor.vault_id
         if anchors.group_of(certificate.hash(), vault_id) == group_id:
             return True
+        check_group_vault(self._store.database, vault_id, group_id)
         # A participant files its set when it adopts it, because only then can it prove the set to others.
         session = self._store.sessions.get(certificate.statement.context.session_id().hex())
         if (session and session.state in ACTIVE_STATES) or self._store.history.status(vault_id):

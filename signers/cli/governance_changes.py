@@ -35,7 +35,7 @@ def list_changes(context: CliContext) -> None:
             click.echo(f"vault {anchor.vault_id}")
             click.echo(f"  policy {anchor.policy_hash.hex()[:16]}, Main group {anchor.main_group_id}")
             click.echo(f"    {governance_status.vault_status(store, anchor)}")
-            click.echo(f"  {governance_status.history_status(store, anchor.vault_id)}")
+            click.echo(f"  history: {governance_status.history_status(store, anchor.vault_id)}")
             for side in governance_status.list_sides(store, anchor.vault_id):
                 click.echo(f"    {sanitize(side)}")
             for freeze in store.freezes.active(anchor.vault_id):

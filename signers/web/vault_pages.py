@@ -53,6 +53,8 @@ class VaultPages:
             "name": store.vault_names.get(anchor.vault_id),
             "fingerprint": anchor.vault_fingerprint_hash(),
             "policy_status": governance_status.vault_status(store, anchor),
+            "history_status": governance_status.history_status(store, anchor.vault_id),
+            "sides": governance_status.list_sides(store, anchor.vault_id),
             "freezes": [describe_freeze(freeze) for freeze in store.freezes.active(anchor.vault_id)],
             "pending_changes": [
                 (change.parsed_intent.type, change.request_id, change.digest)

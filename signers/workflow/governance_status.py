@@ -54,12 +54,12 @@ def history_status(store: NodeStore, vault_id: str) -> str:
     status = store.history.status(vault_id)
     if status is None:
         return (
-            "no proved history: former holders can deceive a node that has missed their replacement. Upgrade"
+            "not proved, so former holders can deceive a node that has missed their replacement. Upgrade"
             " the nodes, and switch the vault to a proved history on its page in the console"
         )
     if status.conflict:
         return f"CONFLICT: {describe_conflict(status)}"
-    return f"proved history, latest change {status.tip[:16]}"
+    return f"proved, and its latest change is {status.tip[:16]}"
 
 
 def list_sides(store: NodeStore, vault_id: str) -> list[str]:

@@ -12,6 +12,7 @@ from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
 from wire.intents.intent import (
     CURVES,
+    ERASE,
     KEY_GEN,
     KEY_GEN_FROM_KEY_GROUP,
     POLICY_CHANGE,
@@ -23,6 +24,7 @@ from wire.intents.intent import (
     SIGN,
     ExpectedKey,
     GroupReference,
+    HistoryLink,
     Intent,
     IntentRequester,
     NodeReplacement,
@@ -120,9 +122,15 @@ class RequestBuilder:
         retires = self._in_place(self._group(old_main))["retires"]
         return self._from(RECOVERY, source, manifest, retires=retires, **changes)
 
-    def role_change(self, group_id: str, source: str = GROUP, original_main: str = "retired") -> Request:
+    def erase(self, group_id: str, source: str = GROUP, **changes: Any) -> Request:
+        group = self._group(group_id)
+        return self._from(ERASE, source, group.manifest, **self._in_place(group), **changes)
+
+    def role_change(
+        self, group_id: str, source: str = GROUP, original_main: str = "retired", **changes: Any
+    ) -> Request:
         manifest = self._group(group_id).manifest
-        return self._from(ROLE_CHANGE, source, manifest, original_main=original_main)
+        return self._from(ROLE_CHANGE, source, manifest, original_main=original_main, **changes)
 
     def policy_change(self, group_id: str = GROUP, **changes: Any) -> Request:
         new = replace(self.policy, predecessor=self.policy.hash(), **changes)
@@ -162,6 +170,8 @@ class RequestBuilder:
             ),
             "eligible": source.manifest.node_ids,
         }
+        if (tip := self._world.mailbox.tip) and type != SIGN:
+            fields["history"] = HistoryLink(tip)
         intent = _intent(type, manifest, self.policy, **{**fields, **changes})
         return self._world.mailbox.add(Request(intent, manifest, self.policy, source.manifest))
 

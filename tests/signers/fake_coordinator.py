@@ -13,10 +13,21 @@ from typing import Any
 from mpc import schemes
 from mpc.certificate import Certificate
 from mpc.dealing import certificate_of
-from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_PREPARED, Prepared, parse_prepared
+from mpc.dealing_messages import (
+    ROUND_ACTIVATED,
+    ROUND_PREPARED,
+    Prepared,
+    collect_dealer_proofs,
+    parse_prepared,
+)
 from mpc.session import SessionContext
 from mpc.signing import SCHEMES, Signature, SigningContext
-from signers.coordinator.responses import NodeSyncResponse, PolicySyncResponse, RequestDocuments
+from signers.coordinator.responses import (
+    HistoryDocuments,
+    NodeSyncResponse,
+    PolicySyncResponse,
+    RequestDocuments,
+)
 from tests.signers.pairing_relay import PairingRelay
 from wire.ceremonies.abort import Abort
 from wire.ceremonies.ceremony_context import choose_dealers, dealing_source, session_context, signing_context
@@ -25,7 +36,7 @@ from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import canonical_bytes, parse_json
 from wire.holders.introduction import SignedIntroduction
 from wire.holders.manifest import Manifest
-from wire.intents.intent import POLICY_CHANGE, RECOVERY, REFRESH, ROLE_CHANGE, Intent
+from wire.intents.intent import ERASE, POLICY_CHANGE, RECOVERY, REFRESH, ROLE_CHANGE, Intent
 from wire.node_api.setup_report import SetupReport
 from wire.policy.policy_statement import SignedPolicyStatement
 from wire.policy.required_approvals import all_voters, required_votes
@@ -202,6 +213,9 @@ class Mailbox:
         # All final certificates, oldest first, and the governance changes that later documents contain.
         self.certificates: list[bytes] = []
         self.decrees: list[dict[str, Any]] = []
+        # The completed requests that nodes can fetch, by digest, and the latest governance entry among them.
+        self.entries: dict[str, dict[str, Any]] = {}
+        self.tip = b""
         self.statements: list[SignedSetStatement] = []
         self.evidence: list[dict[str, str]] = []
         self.introductions: list[SignedIntroduction] = []
@@ -228,8 +242,10 @@ class Mailbox:
         willing = [node_id for node_id in request.approved if node_id not in without]
         dealers = choose_dealers(request.intent, willing)
         context: SessionContext | SigningContext
-        if request.intent.sign:
-            context = signing_context(request.intent, request.manifest, attempt, dealers)
+        if not request.intent.makes_shares:
+            context = signing_context(
+                request.intent, request.source_manifest or request.manifest, attempt, dealers
+            )
         else:
             rosters = request.manifest, request.source_manifest
             context = session_context(request.intent, *rosters, attempt, dealers)
@@ -331,7 +347,9 @@ class Mailbox:
         bodies = ceremony.transcript()
         certificate = None
         if isinstance(ceremony.context, SigningContext):
-            statement = self.groups[request.manifest.group_id].certificate.statement
+            statement = self.groups[
+                (request.source_manifest or request.manifest).group_id
+            ].certificate.statement
             ceremony.signatures = schemes.combine(ceremony.context, statement, bodies)
         else:
             source = request.intent.source
@@ -358,10 +376,32 @@ class Mailbox:
             self.former += [group] if group and intent.type != REFRESH else []
             members = set(manifest.node_ids) | (group.members if group else set())
             self.groups[manifest.group_id] = Group(manifest, certificate, members)
-        if moves_main or intent.type in (ROLE_CHANGE, POLICY_CHANGE):
+        if intent.history is not None:
+            self.entries[request.digest] = self.entry_of(request)
+            if intent.extends_chain:
+                self.decrees.append(self.entries[request.digest])
+                self.tip = intent.digest()
+        elif moves_main or intent.type in (ROLE_CHANGE, POLICY_CHANGE):
             change = {**request.texts(), "decisions": request.shown_decisions()}
             change["certificate"] = b64encode(certificate.encode()).decode() if certificate else ""
             self.decrees.append(change)
+
+    def entry_of(self, request: Request) -> dict[str, Any]:
+        """Return a request as completed, with whatever approvals and proofs it has."""
+        intent, final, proofs = request.intent, b"", ()
+        for ceremony in request.ceremonies:
+            if ceremony.certificate:
+                final = ceremony.certificate
+                if intent.source and intent.history:
+                    proofs = collect_dealer_proofs(ceremony.dealing, ceremony.transcript()[ROUND_PREPARED])
+            elif intent.type == ERASE:
+                final = b"".join(each.signature for each in ceremony.signatures)
+        named = self.certificates
+        if intent.history is not None:
+            references = (intent.source, *intent.history.sets) if intent.source else ()
+            named = [self._certificate(each.certificate_hash).encode() for each in references]
+        texts = {**request.texts(), "decisions": tuple(request.shown_decisions())}
+        return HistoryDocuments(**texts, certificate=final, named=tuple(named), proofs=proofs).to_json()
 
     def _state(self, statement: SignedSetStatement) -> None:
         ceremony = self._ceremony(statement.session_id.hex())
@@ -395,9 +435,14 @@ class Mailbox:
         last = self.decrees[-1] if self.decrees else {}
         old = Manifest.parse(last["source_manifest"].encode()) if last.get("new_policy") else None
         group = self.groups.get(old.group_id) if old else None
-        if group is None or (old.threshold, old.node_ids) == (
-            group.manifest.threshold,
-            group.manifest.node_ids,
+        if (
+            group is None
+            or self.tip
+            or (old.threshold, old.node_ids)
+            == (
+                group.manifest.threshold,
+                group.manifest.node_ids,
+            )
         ):
             return list(self.decrees)
         digest, certificate = group.certificate.statement.context.digest, group.certificate.encode()
@@ -436,6 +481,7 @@ class Mailbox:
             ],
             "statements": [each.to_json() for each in self.policy_statements.values()],
         }
+        news |= {"history": list(self.entries)} if self.entries else {}
         if self.tamper_policies is not None:
             self.tamper_policies(statement.node_id, news)
         return PolicySyncResponse.from_json(news)
@@ -549,6 +595,10 @@ class MailboxTransport:
 
     def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
         return self._mailbox.policies(statement)
+
+    def fetch_entries(self, vault_id, digests):
+        entries = self._mailbox.entries
+        return [HistoryDocuments.from_json(entries[each], "entry") for each in digests if each in entries]
 
     def fetch_vault_origin(self, vault_id):
         return self._mailbox.pairing.origin

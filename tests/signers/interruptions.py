@@ -36,7 +36,11 @@ def withhold(world: World, round: int, *names: str) -> None:
             answer["messages"] = [each for each in answer["messages"] if each["round"] != round]
             answer["ended"], answer["certificates"], answer["closed"] = [], [], []
 
-    world.mailbox.tamper = tamper
+    def hide_new_set(node_id: str, news: Answers) -> None:
+        if node_id in ids and world.mailbox.tamper is tamper:
+            news.update(certificates=[], groups=[])
+
+    world.mailbox.tamper, world.mailbox.tamper_policies = tamper, hide_new_set
 
 
 def all_activated(world: World) -> Request:

@@ -192,12 +192,12 @@ class World:
         assert request.state == SUCCEEDED, (request.ceremony.reason, request.refusals)
         return request
 
-    def keygen(self, names: Sequence[str] | None = None, threshold: int = 2) -> Request:
+    def keygen(self, names: Sequence[str] | None = None, threshold: int = 2, **changes: Any) -> Request:
         """Generate the Main group's key on these nodes, or on all. The others pin the first holder's anchor
         (R6).
         """
         names = names or self.names
-        request = self.run(self.open_request(manifest=self.manifest(names, threshold)))
+        request = self.run(self.open_request(manifest=self.manifest(names, threshold), **changes))
         anchor = self.nodes[names[0]].anchor(VAULT)
         for name in self.names:
             if name not in names:

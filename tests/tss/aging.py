@@ -141,7 +141,7 @@ def _store_history(node: SignerNode, notes: list[tuple[TssRequest, Certificate |
             _store_request(node, request)
             intent = Intent.parse(request.intent.encode())
             if certificate is None:
-                store.anchors.change_policy(intent, key)
+                store.anchors.apply_change(intent, key)
                 continue
             context = certificate.statement.context
             record = ShareRecord.for_ceremony(context, intent.vault_id, intent.target.group_id, ERASED)

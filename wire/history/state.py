@@ -164,13 +164,16 @@ def compute_state(entries: Iterable[Entry]) -> VaultState | None:
     tips = [compute_side(counted, digest) for digest in sorted({each.digest for each in governing} - named)]
     conflict = {side.tip for side in tips if len(tips) > 1 or side.overtaken}
     sides = {side.tip: side for side in tips}
-    for side in tips:
+    todo = list(tips)
+    while todo:
+        side = todo.pop()
         conflict |= side.rivals.keys()
         for entry, by in side.overtaken:
             conflict |= {entry.digest, by.digest} if by.intent.type == ERASE else {entry.digest}
             # The holders who have overtaken an entry may also continue without it.
-            if entry.link.after and entry.link.after not in sides:
-                sides[entry.link.after] = compute_side(counted, entry.link.after)
+            if (parent := entry.link.after) and parent not in sides:
+                sides[parent] = compute_side(counted, parent)
+                todo.append(sides[parent])
     return VaultState(counted, tuple(sides.values()), frozenset(conflict)) if tips else None
 
 

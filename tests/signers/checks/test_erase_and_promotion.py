@@ -49,7 +49,8 @@ def test_a_promotion_is_accepted_only_if_it_is_later_than_an_approved_erase_of_i
         == "may_be_erased"
     )
     assert vault.judge("a", promotion.but(not_before=approved_at + 1)).voter
-    assert vault.judge("a", vault.change_role("recovery-1")).voter
+    vault.run(vault.share_to("signing-2", "xy", 2), "ab")
+    assert vault.judge("a", vault.change_role("signing-2")).voter
 
 
 def test_an_approver_of_a_promotion_refuses_an_earlier_erase_even_after_withdrawing(

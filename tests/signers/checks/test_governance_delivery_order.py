@@ -15,7 +15,7 @@ from tests.signers.checks.governance_steps import (
 )
 from tests.signers.holder_actions import change_policy as withdrawable_change
 from tests.signers.node_records import stored_record
-from tests.signers.vault_history import MAIN, SIGNING, VAULT, VaultHistory
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT, VaultHistory
 
 pytestmark = pytest.mark.slow
 
@@ -32,6 +32,12 @@ def run(vault: VaultHistory, proposal, dealers: str, told: str = "d"):
     member = vault.members[told]
     member.store.anchors.trust(certificate, VAULT, member.data_key, group_id=proposal.manifest.group_id)
     return vault.decree(proposal, certificate.encode())
+
+
+def show_group(vault: VaultHistory, group_id: str, name: str) -> None:
+    """Let a node learn of a group while the group's dealers are still the holders."""
+    member = vault.members[name]
+    member.store.anchors.trust(vault.sets[group_id].certificate, VAULT, member.data_key, group_id=group_id)
 
 
 def deliver(vault: VaultHistory, *changes, to: str = "d") -> None:
@@ -115,6 +121,7 @@ def test_a_change_is_accepted_after_the_main_group_has_moved(vault: VaultHistory
 def test_a_promotion_is_accepted_if_a_group_has_other_holders_and_its_new_role(
     vault: VaultHistory, group: str, holders: str, role: str, accepted: bool
 ) -> None:
+    show_group(vault, SIGNING, "f")
     promotion = vault.decree(vault.decide(vault.change_role(SIGNING, old_main="signing"), *"abde"))
     reshare = vault.reshare(holders, 2, group).with_manifest(vault.manifest(group, holders, 2, role, 2))
     run(vault, reshare, "de" if group == SIGNING else "ab", told="f")
@@ -232,6 +239,7 @@ def test_a_change_of_another_vault_is_refused_and_one_without_an_anchor_is_ignor
 
 
 def test_a_recovery_into_a_new_group_confirms_a_change_and_replaces_the_old_sets(vault: VaultHistory) -> None:
+    show_group(vault, SPARE, "d")
     change = change_policy(vault)
     run(vault, vault.reshare("abc", 3), "ab")
     recovery = vault.recover_into("main-2", "xy", 2)

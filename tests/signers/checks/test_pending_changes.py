@@ -279,7 +279,8 @@ def run_without_last_round(world: World, request: Request, names: str) -> None:
             answer["certificates"], answer["ended"] = [], []
 
     world.mailbox.tamper = hide
-    world.mailbox.tamper_policies = lambda node_id, news: node_id in ids and news.update(groups=before)
+    known = {"groups": before, "certificates": []}
+    world.mailbox.tamper_policies = lambda node_id, news: node_id in ids and news.update(known)
     world.approve(request)
     for _ in range(8):
         world.sync()

@@ -259,7 +259,7 @@ def test_a_later_main_group_settles_only_conflicting_role_changes(lone, store, t
     asked = intent(type)
     pin_anchor(lone, replace(anchor(), main_since=asked.not_before + age))
     decision_facts.record_approval(store, replace(asked, **other), OPERATOR, now_ms())
-    assert ["CONFLICTING CHANGE" in each for each in warnings(store, asked)] == [True] * conflicts
+    assert sum("CONFLICTING CHANGE" in each for each in warnings(store, asked)) == conflicts
 
 
 def test_a_policy_change_warns_of_known_and_of_unknown_freezes_separately(store) -> None:

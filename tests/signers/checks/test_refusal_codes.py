@@ -413,7 +413,7 @@ def test_r13_a_finally_closed_request_is_refused_if_it_is_presented_again(world:
     assert shown_again("Failed") == ("ask", "", 1)
     history.save(shown.as_history(), proved=True)
     assert shown_again("Succeeded") == ("ask", "", 1)
-    history.save(shown.as_history(), proved=False)
+    node.store.database.execute("DELETE FROM history")
     assert shown_again("Expired") == ("refused", "already_ended", 0)
     # Nor do other rules or pins begin it anew, as they do with what is open.
     node.store.pins.remove(world.node_id("b"))

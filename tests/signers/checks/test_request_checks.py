@@ -253,7 +253,7 @@ def test_r16_a_recovery_group_s_role_change_keeps_only_the_main_group_of_its_tim
     shown = SimpleNamespace(verify_past_main_changes=lambda _: changes)
     known, source = replace(anchor(), main_group_id="z", main_since=9), intent("Sign").source
     source = replace(source, group_id="a", role=role)
-    assert check_result(former_main_group.check_kept_for_signing, store.anchors, known, source, shown) == code
+    assert check_result(former_main_group.check_kept_for_signing, store, known, source, shown) == code
 
 
 # Freezes

@@ -11,7 +11,7 @@ from signers.store.tables.shares import Quarantine
 from tests.chains.evm_builders import ETH, PAYEE, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.builders import vault_policy
-from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.fake_coordinator import FAILED, SUCCEEDED
 from tests.signers.holder_actions import freeze, write_policies
 from tests.signers.node_records import logged_codes, stored_record
 from tests.signers.sign_requests import text_to_sign
@@ -157,8 +157,14 @@ def test_a_node_sends_no_share_if_a_check_fails_after_the_session_started(keyed:
 
 
 @pytest.mark.slow
-def test_requests_with_high_ids_do_not_push_a_running_ceremony_out_of_the_history(
-    keyed: World, monkeypatch
-) -> None:
-    monkeypatch.setattr("signers.store.tables.history.MAX_HISTORY_PER_VAULT", 1)
-    keyed.run(keyed.ask.refresh(request_id="0"))
+def test_a_completed_request_stays_in_the_history_and_an_ended_attempt_does_not(keyed: World) -> None:
+    completed = keyed.run(keyed.ask.refresh(request_id="0"))
+    for request_id in ("98", "99"):
+        started = keyed.ask.refresh(request_id=request_id)
+        keyed.approve(started)
+        keyed.sync("a")
+        started.ceremony.state = FAILED
+        keyed.sync("a", "a")
+    rows = keyed.store("a").database.rows("SELECT request_id FROM history ORDER BY number")
+    assert [request_id for (request_id,) in rows][1:] == ["0", "99"]
+    assert keyed.store("a").history.digests()[0] == completed.digest
