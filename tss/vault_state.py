@@ -19,7 +19,7 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 
 MAIN_CHANGING_TYPES = (RequestType.ROLE_CHANGE, RequestType.RECOVERY)
-_GOVERNANCE_TYPES = (RequestType.POLICY_CHANGE, *MAIN_CHANGING_TYPES)
+GOVERNING_TYPES = (RequestType.POLICY_CHANGE, *MAIN_CHANGING_TYPES)
 
 
 @dataclass(frozen=True)
@@ -80,7 +80,7 @@ def select_governance_changes(vault: Any) -> "QuerySet[TssRequest]":
     """Select the successful requests that may have changed the vault's policy or Main group."""
     # SQLite uses the partial index `decree_by_vault` only if these values are literals and not parameters.
     *types, succeeded = (
-        Func(template=f"'{each}'", output_field=CharField()) for each in (*_GOVERNANCE_TYPES, State.SUCCEEDED)
+        Func(template=f"'{each}'", output_field=CharField()) for each in (*GOVERNING_TYPES, State.SUCCEEDED)
     )
     return TssRequest.objects.filter(vault=vault, type__in=types, state=succeeded)
 

@@ -18,6 +18,7 @@ from quorate.dashboard.payments import (
 )
 from quorate.dashboard.requests import request_actions, sign_forms
 from quorate.dashboard.vaults import (
+    history_forms,
     key_import_export,
     policy_form,
     replace_node,
@@ -65,6 +66,8 @@ urlpatterns = [
     path(f"{_VAULT}bitcoins/", bitcoin_form.pay_bitcoin, name="bitcoins"),
     path(f"{_VAULT}text/", sign_forms.sign_message, name="message"),
     path(f"{_VAULT}unfreeze/", unfreeze_form.unfreeze, name="unfreeze"),
+    path(f"{_VAULT}history/prove/", history_forms.prove_history, name="prove_history"),
+    path(f"{_VAULT}history/settle/", history_forms.settle_conflict, name="settle_conflict"),
     path(f"{_VAULT}rename/", vault_forms.rename, name="rename"),
     path(f"{_VAULT}key/", vault_forms.first_key, name="first_key"),
     path(f"{_VAULT}import/", key_import_export.import_key, name="import"),

@@ -4,20 +4,19 @@ from tss import history
 from tss.builders.draft import Draft
 from tss.builders.params import RequestParams
 from tss.models import RequestType, ShareSet
+from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.errors import wrong_state
 from vaults.representation import list_nodes_to_upgrade, reads_history
 from wire.history.state import VaultState
-from wire.intents.intent import GOVERNANCE_TYPES, MAX_NAMED_SETS, PROVED_HISTORY_SINCE, HistoryLink
-
-_SETTLING_TYPES = (*GOVERNANCE_TYPES, RequestType.RECOVERY)
+from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, HistoryLink
 
 
 def check_history_allows(params: RequestParams) -> None:
     """Raise ServiceError 2029 if the state of the vault's history rules out the request."""
     if params.prove_history and params.vault.history_tip:
         raise wrong_state("The vault's history is already proved.", "prove_history")
-    if params.vault.history_conflict and params.type not in (*_SETTLING_TYPES, RequestType.SIGN):
+    if params.vault.history_conflict and params.type not in (*GOVERNING_TYPES, RequestType.SIGN):
         raise wrong_state(
             "The vault's history has a conflict, because its holders have approved changes that contradict "
             f"each other. Nodes refuse a request of type {params.type} until the conflict is settled. To "
@@ -51,7 +50,7 @@ def count_approvals_to_settle(params: RequestParams, holders: int) -> int:
 
 def _load_conflict(params: RequestParams) -> VaultState | None:
     """Return the vault's state if it has a conflict that the request would settle."""
-    is_settlement = params.vault.history_conflict and params.type in _SETTLING_TYPES
+    is_settlement = params.vault.history_conflict and params.type in GOVERNING_TYPES
     return history.load_state(params.vault.pk) if is_settlement else None
 
 

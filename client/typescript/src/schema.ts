@@ -575,6 +575,7 @@ export type NewRequest = {
       suffix?: boolean | null;
     }> | null;
   } | null;
+  prove_history?: boolean | null;
   original_main?: "retired" | "signing" | null;
   sign?: Batch | Payloads | null;
   export?: Recipient | null;
@@ -732,6 +733,13 @@ export type Notice = {
   code: string;
   message: string;
   node_ids: Array<string>;
+};
+
+export type OutdatedNode = {
+  name: string;
+  /** The version that the node last reported; empty if it has reported none */
+  software: string;
+  tss_node_id: string;
 };
 
 export type Page_KeyShareHolderGroup_ = {
@@ -1491,6 +1499,8 @@ export type Vault = {
   created_timestamp: number;
   /** When the private keys were first exported */
   exported_timestamp: number | null;
+  /** Absent in webhook events and in a new vault */
+  history?: VaultHistory;
   name: string;
   project_id: string | null;
   root_pubkeys: Array<RootPubkey>;
@@ -1503,6 +1513,15 @@ export type Vault = {
 export type VaultBackups = {
   groups: Array<GroupBackups>;
   recoverable: boolean;
+};
+
+export type VaultHistory = {
+  /** Whether the coordinator knows changes that contradict each other */
+  conflict: boolean;
+  /** The nodes that must be upgraded before the history can be proved */
+  nodes_to_upgrade: Array<OutdatedNode>;
+  /** Whether every change of the vault needs proofs of key shares */
+  proved: boolean;
 };
 
 export type VaultName = {

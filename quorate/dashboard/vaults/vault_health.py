@@ -38,6 +38,7 @@ NO_KEY = Health(
 )
 EXPORTED = Health("bad", "Key exported", "Whoever has the private key can pay without any approval.")
 FROZEN = Health("bad", "Frozen", "Nothing can be signed until the Main group lifts the freeze.")
+CONFLICT = Health("bad", "Conflict", "Payments may be refused until the holders settle the conflict.")
 OFFLINE = Health("bad", "Cannot sign now", "Too few key holders are online to sign a payment.", *_HOLDERS_TAB)
 REPLACING = Health("warn", "Holder being replaced", "The vault can sign in the meantime.", *_HOLDERS_TAB)
 NO_BACKUPS = Health(
@@ -77,6 +78,8 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     def assess_one(vault: Vault) -> Health:
         if vault.pk in frozen:
             return FROZEN
+        if vault.history_conflict:
+            return CONFLICT
         if not vault.root_keys.all():
             return NO_KEY
         if exported_at(vault):

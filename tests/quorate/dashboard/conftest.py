@@ -11,11 +11,11 @@ from foundation.audit import throttle
 from foundation.runtime import task_queue
 from quorate.dashboard import tasks
 from tests.services.smtp import provide_smtp
-from tests.tss.conftest import coordinator_for, keyed, recovery_group
+from tests.tss.conftest import coordinator_for, keyed, recovery_group, unproved
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SimulatedCoordinator
 
-__all__ = ["keyed", "recovery_group"]
+__all__ = ["keyed", "recovery_group", "unproved"]
 
 
 @pytest.fixture(autouse=True)

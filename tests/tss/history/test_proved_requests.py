@@ -1,0 +1,281 @@
+"""Requests of a proved vault: their links, their share proofs, and the entries that they leave."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from tests.tss.history.sides import (
+    BATCH,
+    allow,
+    change_policy,
+    has_conflict,
+    recover_into_new_group,
+    report_version,
+    stored_entries,
+    tip_of,
+)
+from tests.tss.key_transfers import export_params, import_params
+from tests.tss.request_helpers import (
+    active_set_hash,
+    apply_change,
+    from_main,
+    intent,
+    overwrite_policy,
+    replace_holder,
+    request_error,
+)
+from tests.tss.simulation import SYSTEM, drive_ceremony, reload_request, unproved_first_keys
+from tests.tss.voting.refused_decisions import decision_refusal
+from tests.vaults.conftest import enrol
+from tss import freezes, history, services
+from tss.models import Approval, Ceremony, HistoryEntry, TssRequest
+from tss.services.scheduled_refresh import request_due_refreshes
+from vaults import upgrades
+from vaults.models import Group, Node, Organisation, Vault
+from wire.history import proofs
+from wire.intents.intent import HistoryLink
+
+
+def stall(keyed, ceremony):
+    """Let all prepare their shares, and time out. Return the participant whose last message is missing."""
+    keyed.play(ceremony, rounds=2)
+    *others, last = keyed.participants(ceremony)
+    for signer in others:
+        signer.receive(ceremony)
+    past = timezone.now() - timedelta(seconds=1)
+    Ceremony.objects.filter(pk=ceremony.pk).update(deadline=past)
+    drive_ceremony(ceremony)
+    assert Ceremony.objects.get(pk=ceremony.pk).state == "stalled"
+    return last
+
+
+def test_a_first_key_is_the_root_of_a_proved_history(coordinator):
+    request = coordinator.succeeded()
+    assert (intent(request).history, intent(request).min_software) == (HistoryLink(), "0.5.0")
+    assert [each.digest for each in stored_entries()] == [tip_of(coordinator)] == [request.digest]
+
+
+def test_an_imported_key_is_a_root_too(coordinator):
+    overwrite_policy(coordinator, **allow("Import"))
+    request = coordinator.succeeded(**import_params(coordinator.signers[0]))
+    assert tip_of(coordinator) == request.digest
+
+
+def test_a_first_key_is_unproved_during_the_upgrade(coordinator):
+    with unproved_first_keys():
+        assert intent(coordinator.succeeded()).history is None
+    assert intent(coordinator.succeeded(type="Refresh")).history is None
+    assert (tip_of(coordinator), stored_entries()) == ("", [])
+
+
+def test_a_first_key_is_unproved_while_a_node_that_may_join_is_older(coordinator):
+    report_version("0.4.0", *coordinator.join("Dora"))
+    assert intent(coordinator.request()).history is None
+
+
+@pytest.mark.parametrize("is_enabled", [True, False])
+def test_an_older_service_signer_matters_only_if_it_may_join(coordinator, is_enabled):
+    enrol("service", None)
+    Node.objects.filter(kind="Cobo").update(software="0.4.0")
+    Organisation.objects.update(service_signer_enabled=is_enabled)
+    assert (intent(coordinator.request()).history is None) == is_enabled
+
+
+def test_only_governance_entries_move_the_tip_and_a_sign_has_no_link(keyed):
+    root = tip_of(keyed)
+    refresh = keyed.succeeded(type="Refresh")
+    assert (intent(refresh).history, tip_of(keyed)) == (HistoryLink(bytes.fromhex(root)), root)
+    change = change_policy(keyed, erase_grace=1000)
+    assert [each.digest for each in stored_entries()] == [root, refresh.digest, change.digest]
+    assert (tip_of(keyed), has_conflict(keyed)) == (change.digest, False)
+    [side] = history.load_state(keyed.vault.pk).sides
+    assert side.sets[str(keyed.group.id)].certificate_hash == active_set_hash(keyed.group)
+    sign = intent(keyed.request(type="Sign", batch=BATCH))
+    assert (sign.history, sign.min_software) == (None, "0.1.0")
+
+
+def test_an_erase_and_an_export_leave_entries(keyed, signing_group):
+    tip = change_policy(keyed, **allow("Erase", "Export", export_approvals=2)).digest
+    for params in ({"group": signing_group, "type": "Erase"}, export_params(keyed)):
+        ceremony = keyed.started(**params)
+        keyed.sign(ceremony)
+        drive_ceremony(ceremony)
+        assert reload_request(ceremony.request).state == "Succeeded"
+        assert stored_entries()[-1].digest == ceremony.request.digest
+    state = history.load_state(keyed.vault.pk)
+    assert (state.exported, state.sides[0].retired, tip_of(keyed)) == (True, {str(signing_group.id)}, tip)
+
+
+def test_an_older_node_cannot_join_a_proved_vault(keyed):
+    dora, erin = keyed.join("Dora", "Erin")
+    report_version("0.4.0", dora)
+    group = keyed.new_group(type="SigningGroup", signers=[dora, erin])
+    error = request_error(keyed, group=group, **from_main(keyed))
+    assert error.code == 2029
+    assert "0.5.0 or newer. Upgrade the nodes of these holders: Dora (0.4.0). Older nodes" in error.message
+
+
+def test_a_proved_vault_only_signs_while_a_rollback_is_prepared(keyed):
+    upgrades.reopen(SYSTEM, "0.4.0")
+    assert "upgrade finish" in request_error(keyed, type="Refresh").message
+    keyed.request(type="Sign", batch=BATCH)
+
+
+def test_a_freeze_that_only_nodes_know_can_be_lifted_in_a_proved_vault(keyed, monkeypatch):
+    monkeypatch.setattr(freezes, "is_reported_by_nodes", lambda vault: True)
+    change = intent(change_policy(keyed))
+    assert change.history.after
+    assert not change.names_freezes
+
+
+def test_a_recovery_ends_the_open_requests_that_name_the_old_tip(keyed, recovery_group, signing_group):
+    refresh, sign = (
+        keyed.request(signing_group, type="Refresh"),
+        keyed.request(signing_group, type="Sign", batch=BATCH),
+    )
+    replace_holder(keyed, keyed.signers[1], *keyed.join("Dave"))
+    recovery = keyed.succeeded(type="Recovery", source_group_id=str(recovery_group.id))
+    assert tip_of(keyed) == recovery.digest
+    assert [reload_request(each).state for each in (refresh, sign)] == ["Unsatisfiable", "AwaitingApproval"]
+
+
+@pytest.mark.parametrize("kind", ["none", "another holder's", "another request's"])
+def test_an_approval_without_its_share_proof_is_refused(keyed, kind):
+    request, (a, b, _) = keyed.request(type="PolicyChange", policy={"erase_grace": 1000}), keyed.signers
+    held = active_set_hash(keyed.group)
+    proof = {
+        "none": b"",
+        "another holder's": proofs.prove_vote(b.shares[held], bytes.fromhex(request.digest)),
+        "another request's": proofs.prove_vote(a.shares[held], bytes(32)),
+    }[kind]
+    assert decision_refusal(a, a.decision(request, proof=proof)) == "bad_share_proof"
+    assert not request.approvals.exists()
+    a.decide(request, "reject")
+    assert reload_request(request).state == "Rejected"
+
+
+def test_an_approval_that_would_not_count_in_the_entry_is_refused(keyed):
+    request, a = keyed.request(type="Refresh"), keyed.signers[0]
+    assert decision_refusal(a, a.decision(request, time=intent(request).not_before - 1)) == "bad_time"
+
+
+def test_a_change_without_a_valid_entry_has_no_effect(keyed):
+    request = keyed.approved(type="PolicyChange", policy={"erase_grace": 1000})
+    for row in Approval.objects.filter(request=request):
+        Approval.objects.filter(pk=row.pk).update(signed=row.signed | {"proof": "00"})
+    keyed.start_job(request)
+    assert reload_request(request).state == "Unsatisfiable"
+    assert "(missing_approval)" in reload_request(request).state_reason
+    assert (Vault.objects.get().policy, HistoryEntry.objects.count()) == (request.policy, 1)
+
+
+@pytest.mark.parametrize("prove", [None, lambda statement: bytes(64)], ids=["missing", "invalid"])
+def test_a_dealer_without_a_share_proof_is_blamed_and_left_out(keyed, prove):
+    group = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
+    request = keyed.request(group, **from_main(keyed))
+    for signer in keyed.voters(request):
+        signer.decide(request)
+    ceremony = keyed.start(request)
+    keyed.play(ceremony, rounds=1)
+    cheat = keyed.signer(ceremony.dealers[0])
+    cheat.machine.prove = prove
+    for signer in keyed.participants(ceremony):
+        signer.receive(ceremony)
+    honest = next(each for each in keyed.participants(ceremony) if each is not cheat)
+    honest.abort(ceremony, 3, code="bad_share_proof", message="no proof", blamed=cheat.place(ceremony))
+    ceremony.refresh_from_db()
+    # No honest node has activated its share, so the ceremony has not stalled.
+    assert (ceremony.state, ceremony.blamed_node_ids, ceremony.proven) == ("failed", [cheat.node_id], True)
+    assert "(bad_share_proof)" in ceremony.reason
+    retry = keyed.start(request)
+    assert cheat.node_id not in retry.dealers
+    assert keyed.finish(retry).state == "Succeeded"
+
+
+def test_a_set_that_was_activated_without_proofs_is_not_published(keyed):
+    ceremony, held = keyed.started(type="Refresh"), active_set_hash(keyed.group)
+    keyed.play(ceremony, rounds=0)
+    for signer in keyed.signers:
+        signer.machine.prove = None
+    for signer in keyed.signers * 4:
+        signer.receive(ceremony)
+    drive_ceremony(ceremony)
+    request = reload_request(ceremony.request)
+    assert (request.state, active_set_hash(keyed.group)) == ("Failed", held)
+    assert "(bad_share_proof)" in request.state_reason
+
+
+@pytest.mark.parametrize("in_place", [True, False])
+def test_a_recovery_that_completes_after_a_policy_change_is_published_with_a_conflict(
+    keyed, recovery_group, in_place
+):
+    if in_place:
+        replace_holder(keyed, keyed.signers[1], *keyed.join("Dave"))
+    params = recover_into_new_group(keyed, recovery_group) | ({"group": keyed.group} if in_place else {})
+    ceremony = keyed.started(**params)
+    late = stall(keyed, ceremony)
+    change = change_policy(keyed, erase_grace=1000)
+    late.receive(ceremony)
+    drive_ceremony(ceremony)
+    assert (reload_request(ceremony.request).state, has_conflict(keyed)) == ("Succeeded", True)
+    assert tip_of(keyed) == (change if in_place else ceremony.request).digest
+    [side] = (each for each in history.load_state(keyed.vault.pk).sides if each.tip.hex() == tip_of(keyed))
+    assert side.chain[-1].policy.encode().decode() == Vault.objects.get().policy
+    assert side.governance.main_group_id == str(params["group"].id)
+    for signer in keyed.participants(ceremony):
+        if signer.certificate is None:
+            signer.receive(ceremony)
+    assert apply_change(keyed, params["group"], type="PolicyChange", policy={}).state == "Succeeded"
+    assert not has_conflict(keyed)
+
+
+def test_an_unproved_recovery_cannot_move_the_main_group_after_the_switch(keyed, recovery_group, unproved):
+    ceremony = keyed.started(**recover_into_new_group(keyed, recovery_group))
+    late = stall(keyed, ceremony)
+    assert apply_change(keyed, type="PolicyChange", prove_history=True).state == "Succeeded"
+    late.receive(ceremony)
+    drive_ceremony(ceremony)
+    assert Group.objects.get(type="MainGroup", status="Valid") == keyed.group
+
+
+def test_no_refresh_starves_an_open_recovery(keyed, recovery_group, signing_group, either_history):
+    recovery = keyed.request(**recover_into_new_group(keyed, recovery_group))
+    for group in (keyed.group, recovery_group):
+        error = request_error(keyed, group=group, type="Refresh")
+        assert (error.code, recovery.id in error.message) == (2029, True)
+    due = {"refresh_every": timedelta(days=1), "next_refresh_at": timezone.now()}
+    Group.objects.update(**due)
+    request_due_refreshes()
+    assert TssRequest.objects.get(type="Refresh").target_group == signing_group
+    services.cancel_request(actor=SYSTEM, request=recovery)
+    Group.objects.update(**due)
+    request_due_refreshes()
+    assert TssRequest.objects.filter(type="Refresh").count() == 3
+
+
+def test_a_change_of_main_is_dated_after_the_last_one_whatever_the_clock_says(
+    keyed, recovery_group, signing_group, unproved
+):
+    key_gen = TssRequest.objects.get(type="KeyGen")
+    ahead = replace(intent(key_gen), not_before=intent(key_gen).not_before + 86_400_000)
+    TssRequest.objects.filter(pk=key_gen.pk).update(intent=ahead.encode().decode())
+    promotion = {"group": signing_group, "type": "RoleChange", "original_main": "retired"}
+    for params in (promotion, recover_into_new_group(keyed, recovery_group)):
+        request = keyed.request(**params)
+        assert intent(request).not_before == ahead.not_before + 1
+        assert (
+            intent(request).expires - intent(request).not_before == ahead.expires - intent(key_gen).not_before
+        )
+        assert round(request.expires_at.timestamp() * 1000) == intent(request).expires
+
+
+def test_a_promotion_that_is_older_than_the_last_change_of_main_ends(
+    keyed, recovery_group, signing_group, unproved
+):
+    promotion = keyed.request(
+        signing_group, type="RoleChange", original_main="retired", source_group_id=str(recovery_group.id)
+    )
+    keyed.succeeded(**recover_into_new_group(keyed, recovery_group))
+    assert reload_request(promotion).state_reason.startswith("the vault's Main group has changed")

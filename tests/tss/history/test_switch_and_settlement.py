@@ -1,0 +1,181 @@
+"""The switch of an older vault to a proved history, and the settlement of a conflict."""
+
+import pytest
+from django.utils import timezone
+
+from tests.tss.history.sides import (
+    BATCH,
+    allow,
+    change_policy,
+    fork_policy,
+    has_conflict,
+    lost_changes,
+    recover_into_new_group,
+    report_version,
+    stored_entries,
+    tip_of,
+    upload,
+)
+from tests.tss.request_helpers import (
+    active_set_hash,
+    apply_change,
+    go_offline,
+    intent,
+    request_error,
+)
+from tests.tss.simulation import SYSTEM, drive_ceremony, reload_request
+from tss import proofs, services
+from tss.documents import parse_certificate, parse_intent
+from vaults import representation, upgrades
+from vaults.models import Node, Vault
+from vaults.services import HolderChoice
+from wire.intents.intent import HistoryLink
+
+SWITCH = {"type": "PolicyChange", "prove_history": True}
+
+
+def shown_history():
+    return representation.vault_with_signing_group(Vault.objects.get())["history"]
+
+
+def digests_in(request):
+    return [
+        parse_intent(each["intent"]).digest().hex() for each in proofs.build_documents(request)["decrees"]
+    ]
+
+
+def test_the_switch_names_every_live_set_and_needs_no_recovery_node(
+    keyed, recovery_group, signing_group, unproved
+):
+    report_version("0.3.0", *(each for each in keyed.others if each.name in ("Erin", "Frida")))
+    assert shown_history() == {"proved": False, "conflict": False, "nodes_to_upgrade": []}
+    waiting = keyed.request(signing_group, type="Refresh")
+    request = apply_change(keyed, **SWITCH)
+    live = {active_set_hash(each) for each in (keyed.group, recovery_group, signing_group)}
+    assert {each.certificate_hash for each in intent(request).history.sets} == live
+    shown = proofs.build_documents(request)["certificates"]
+    assert {parse_certificate(proofs.from_base64(each)).hash() for each in shown} == live
+    [entry] = stored_entries()
+    assert (set(entry.named), entry.intent.min_software, tip_of(keyed)) == (live, "0.5.0", request.digest)
+    assert shown_history()["proved"]
+    assert reload_request(waiting).state == "Unsatisfiable"
+    assert intent(keyed.succeeded(type="Refresh")).history == HistoryLink(bytes.fromhex(request.digest))
+
+
+@pytest.mark.parametrize("name", ["Holder B", "Dora"])
+def test_the_switch_names_the_nodes_to_upgrade(keyed, signing_group, unproved, name):
+    [old] = (each for each in (*keyed.signers, *keyed.others) if each.name == name)
+    report_version("0.4.0", old)
+    error = request_error(keyed, **SWITCH)
+    assert (error.code, error.field) == (2029, "prove_history")
+    assert error.message.endswith(f"these holders: {name} (0.4.0).")
+    assert shown_history()["nodes_to_upgrade"] == [
+        {"tss_node_id": old.node_id, "name": name, "software": "0.4.0"}
+    ]
+
+
+def test_the_switch_waits_for_the_end_of_the_upgrade(keyed, unproved):
+    upgrades.reopen(SYSTEM, "0.4.0")
+    assert "upgrade finish" in request_error(keyed, **SWITCH).message
+
+
+def test_only_a_policy_change_of_an_unproved_vault_can_be_the_switch(keyed):
+    errors = [request_error(keyed, **SWITCH | {"type": type}) for type in ("Refresh", "PolicyChange")]
+    assert [(each.code, each.field) for each in errors] == [(2006, "prove_history"), (2029, "prove_history")]
+
+
+def test_a_switch_that_names_an_outdated_set_ends_and_can_be_resubmitted(keyed, signing_group, unproved):
+    request = keyed.request(**SWITCH, policy={"erase_grace": 1000})
+    keyed.succeeded(signing_group, type="Refresh")
+    assert reload_request(request).state == "Unsatisfiable"
+    again = services.resubmit_request(actor=keyed.actor, request=reload_request(request))
+    assert active_set_hash(signing_group) in [each.certificate_hash for each in intent(again).history.sets]
+    assert again.new_policy == request.new_policy
+
+
+def test_a_conflict_stops_all_requests_but_signs_and_settlements(keyed, signing_group):
+    with lost_changes() as lost:
+        change_policy(keyed, erase_grace=1000)
+    change_policy(keyed, erase_grace=2000)
+    waiting = keyed.request(signing_group, type="Refresh")
+    upload(keyed, lost)
+    assert shown_history()["conflict"]
+    assert "conflict" in reload_request(waiting).state_reason
+    error = request_error(keyed, type="Refresh")
+    assert (error.code, "To settle it, create a PolicyChange" in error.message) == (2029, True)
+    keyed.request(signing_group, type="Sign", batch=BATCH)
+
+
+def test_a_settlement_overrules_the_other_tip_and_satisfies_its_policy(keyed):
+    root = tip_of(keyed)
+    lost, kept = fork_policy(keyed, required_approvals=3)
+    request = keyed.request(type="PolicyChange", policy={})
+    link = HistoryLink(bytes.fromhex(kept.digest), settles=(lost.intent.digest(),), approvals=3)
+    assert (intent(request).history, request.approvals_needed) == (link, 3)
+    assert digests_in(request) == [root, kept.digest, lost.digest]
+    keyed.start_job(keyed.approve(request))
+    assert (tip_of(keyed), has_conflict(keyed)) == (request.digest, False)
+    assert digests_in(keyed.request(type="Refresh")) == [root, kept.digest, request.digest]
+
+
+def test_a_recovery_that_settles_asks_enough_holders_even_if_they_are_offline(keyed, recovery_group):
+    fork_policy(keyed, required_approvals=3)
+    params = recover_into_new_group(keyed, recovery_group)
+    Node.objects.update(last_seen_at=timezone.now())
+    go_offline(keyed.signers[2].node_id)
+    request = keyed.request(**params)
+    assert (len(intent(request).eligible), intent(request).history.approvals) == (3, 3)
+    assert keyed.finish(keyed.start(keyed.approve(request))).state == "Succeeded"
+    assert not has_conflict(keyed)
+
+
+def test_a_settlement_drops_only_the_rival_of_the_database_s_set(keyed):
+    with lost_changes() as lost:
+        keyed.succeeded(type="Refresh")
+    kept = keyed.succeeded(type="Refresh")
+    upload(keyed, lost)
+    request = keyed.request(type="PolicyChange", policy={})
+    assert intent(request).history.settles == (lost[0].certificate.hash(),)
+    assert {kept.digest, lost[0].digest} < set(digests_in(request))
+    keyed.start_job(keyed.approve(request))
+    assert not has_conflict(keyed)
+
+
+def test_a_settlement_confirms_a_tip_whose_deciders_were_erased_and_lets_the_erase_stand(
+    keyed, recovery_group
+):
+    change_policy(keyed, **allow("Erase", "Recovery"))
+    with lost_changes() as lost:
+        ceremony = keyed.started(recovery_group, type="Erase")
+        keyed.sign(ceremony)
+        drive_ceremony(ceremony)
+    params = recover_into_new_group(keyed, recovery_group)
+    recovery = keyed.succeeded(**params)
+    upload(keyed, lost)
+    request = keyed.request(params["group"], type="PolicyChange", policy={})
+    assert intent(request).history.settles == (bytes.fromhex(recovery.digest),)
+    assert lost[0].digest in digests_in(request)
+    keyed.start_job(keyed.approve(request))
+    assert not has_conflict(keyed)
+
+
+def test_a_settlement_overrules_an_erase_of_the_main_group(keyed, signing_group):
+    change_policy(keyed, **allow("Erase", "RoleChange"))
+    with lost_changes() as lost:
+        ceremony = keyed.started(signing_group, type="Erase")
+        keyed.sign(ceremony)
+        drive_ceremony(ceremony)
+    apply_change(keyed, signing_group, type="RoleChange", original_main="retired")
+    upload(keyed, lost)
+    request = apply_change(keyed, signing_group, type="PolicyChange", policy={})
+    assert (intent(request).history.settles, has_conflict(keyed)) == ((lost[0].intent.digest(),), False)
+
+
+def test_new_holders_overrule_a_change_that_their_predecessors_withheld(keyed):
+    with lost_changes() as lost:
+        change_policy(keyed, erase_grace=1000)
+    holders = [HolderChoice(each.node_id) for each in (keyed.signers[0], *keyed.join("Dora"))]
+    keyed.succeeded(type="Reshare", holders=holders, threshold=2)
+    upload(keyed, lost)
+    request = apply_change(keyed, type="PolicyChange", policy={})
+    assert (intent(request).history.settles, has_conflict(keyed)) == ((lost[0].intent.digest(),), False)

@@ -1,0 +1,121 @@
+"""The switch, a sleeping holder and a settlement, with the real coordinator and real nodes."""
+
+from contextlib import contextmanager
+
+import pytest
+
+from tests.tss.history.sides import has_conflict, lost_changes, tip_of, upload
+from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.real_vaults import SIGN, coordinator, current_main_group
+from tests.tss.simulation import SYSTEM, run_job
+from tss import services
+from tss.job_queue import JobKind
+from tss.models import HistoryEntry
+from tss.sync.policy_updates import announce_governance_change
+from vaults.services import HolderChoice
+
+__all__ = ["coordinator"]
+
+
+@pytest.fixture
+def older(db, template, tmp_path):
+    """Like `coordinator`, but the vault's history is not proved."""
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", proved=False)
+    yield made
+    made.close()
+
+
+@contextmanager
+def asleep(coordinator, *names):
+    sleeping = {name: coordinator.nodes.pop(name) for name in names}
+    try:
+        yield
+    finally:
+        coordinator.nodes |= sleeping
+
+
+def join_vault(coordinator, *names):
+    anchor = coordinator.nodes["Alice"].anchor(str(coordinator.vault.id))
+    for name in names:
+        coordinator.join(name)
+        coordinator.nodes[name].pin_anchor(anchor, checked_how="test", pinned_by="tester")
+
+
+def sync_all(coordinator):
+    for node in [*coordinator.nodes.values()] * 3:
+        node.sync_once(0)
+
+
+def statuses(coordinator):
+    """Return the different tips and conflicts that the nodes know."""
+    rows = (node.store.history.status(str(coordinator.vault.id)) for node in coordinator.nodes.values())
+    return {(each.tip, bool(each.conflict)) if each else None for each in rows}
+
+
+def approve_by_hand(coordinator, request):
+    sync_all(coordinator)
+    for node in coordinator.nodes.values():
+        node.approve(node.store.requests.get(request.digest))
+    assert coordinator.run(request).state == "Succeeded", coordinator.logs()
+    sync_all(coordinator)
+
+
+def test_a_recovery_group_that_slept_through_the_switch_can_recover_the_vault(older):
+    join_vault(older, "Dora", "Erin", "Gina", "Hugo")
+    recovery = older.group("Dora", "Erin", type="RecoveryGroup")
+    older.succeed("KeyGenFromKeyGroup", recovery, source_group_id=str(current_main_group(older).id))
+    sync_all(older)
+    with asleep(older, "Dora", "Erin"):
+        switch = older.succeed("PolicyChange", prove_history=True)
+        older.succeed("Refresh", current_main_group(older))
+        older.succeed("Sign", batch=SIGN)
+    with asleep(older, "Gina", "Hugo"):
+        sync_all(older)
+        assert statuses(older) == {(switch.digest, False)}
+    with asleep(older, "Alice", "Bob", "Carol"):
+        older.succeed("Recovery", older.group("Gina", "Hugo"), source_group_id=str(recovery.id))
+        older.succeed("Sign", batch=SIGN)
+    sync_all(older)
+    assert statuses(older) == {(tip_of(older), False)}
+
+
+@pytest.mark.parametrize("fixture", ["coordinator", "older"])
+def test_a_holder_that_slept_through_its_removal_retires_its_share(request, fixture):
+    coordinator = request.getfixturevalue(fixture)
+    group, carol = current_main_group(coordinator), coordinator.nodes["Carol"]
+    with asleep(coordinator, "Carol"):
+        holders = [HolderChoice(node.identity.node_id) for node in coordinator.nodes.values()]
+        coordinator.succeed("Reshare", group, holders=holders, threshold=2)
+    sync_all(coordinator)
+    [share] = carol.store.shares.of_vault(str(coordinator.vault.id))
+    assert share.erase_at
+
+
+def test_a_new_holder_fetches_all_entries(coordinator):
+    main = current_main_group(coordinator)
+    coordinator.succeed("Refresh", main)
+    coordinator.succeed("PolicyChange", policy={"erase_grace": 1000})
+    join_vault(coordinator, "Dora")
+    group = coordinator.group("Alice", "Dora", type="SigningGroup")
+    coordinator.succeed("KeyGenFromKeyGroup", group, source_group_id=str(main.id))
+    sync_all(coordinator)
+    held = coordinator.nodes["Dora"].store.history.digests(str(coordinator.vault.id))
+    assert set(held) == set(HistoryEntry.objects.values_list("digest", flat=True))
+
+
+def test_the_main_group_settles_a_conflict_and_signs_again(coordinator):
+    withheld = coordinator.ask("PolicyChange", policy={"erase_grace": 1000})
+    sync_all(coordinator)
+    with lost_changes() as lost:
+        run_job(JobKind.START_CEREMONY, withheld.id)
+    withheld.refresh_from_db()
+    services.cancel_request(actor=SYSTEM, request=withheld)
+    coordinator.succeed("PolicyChange", policy={"erase_grace": 2000})
+    upload(coordinator, lost)
+    announce_governance_change(coordinator.vault.pk)
+    sync_all(coordinator)
+    assert {conflict for _, conflict in statuses(coordinator)} == {True}
+    settlement = coordinator.ask("PolicyChange", policy={})
+    approve_by_hand(coordinator, settlement)
+    assert (statuses(coordinator), has_conflict(coordinator)) == ({(settlement.digest, False)}, False)
+    coordinator.succeed("Sign", batch=SIGN)
