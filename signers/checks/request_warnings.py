@@ -129,13 +129,13 @@ def _warn_of_unconfirmed_sets(store: NodeStore, intent: Intent) -> Iterator[str]
     # In a proved history, the source has to prove itself.
     named += link.sets if link else [intent.source.named_set] if intent.source else []
     for share_set in named:
-        if store.anchors.group_of(share_set.certificate_hash, intent.vault_id) != share_set.group_id:
+        if store.anchors.is_unfiled(share_set.certificate_hash, intent.vault_id):
             yield (
                 f"UNCONFIRMED GROUP: this node cannot confirm that group {share_set.group_id} got its shares"
                 " from holders of the key. Former holders could have invented it. Ask a holder who took part"
                 " in its creation."
             )
-    if intent.remaining_recovery and not store.anchors.group_of(intent.remaining_recovery, intent.vault_id):
+    if intent.remaining_recovery and store.anchors.is_unfiled(intent.remaining_recovery, intent.vault_id):
         yield "UNCONFIRMED GROUP: this node cannot confirm that another Recovery group remains."
 
 

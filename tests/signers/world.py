@@ -107,7 +107,7 @@ class World:
         shutil.copytree(self.folder, folder)
         other = copy.copy(self)
         other.folder, other.mailbox, other.nodes = folder, self.mailbox.copied(), {}
-        other.ask = RequestBuilder(other)
+        other.ask, other.names = RequestBuilder(other), list(self.names)
         for name in self.names:
             other.reopen(name)
         return other

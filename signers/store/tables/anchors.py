@@ -275,6 +275,11 @@ class AnchorStore(Table):
         rows = self._rows("SELECT group_id, vault_id FROM certificates WHERE hash = ?", certificate_hash)
         return str(rows[0][0]) if rows and vault_id in ("", rows[0][1]) else ""
 
+    def is_unfiled(self, certificate_hash: bytes, vault_id: str) -> bool:
+        """Return whether a certificate is stored, but not under a group of this vault."""
+        sql = "SELECT 1 FROM certificates WHERE hash = ? AND (group_id = '' OR vault_id <> ?)"
+        return bool(self._rows(sql, certificate_hash, vault_id))
+
     def newest(self, group_id: str) -> NewestSet | None:
         """Return the latest certified share set that this node knows of a group, or None."""
         rows = self._rows(
