@@ -156,8 +156,9 @@ class ProvedHistory:
         link, state = Entry(intent).link, self.compute(anchor)
         if state is None or intent.source is None or link.after not in {side.tip for side in state.sides}:
             raise RefusalError(UNKNOWN_HISTORY, "the request does not follow a side that this node knows")
-        # A receiver has no authority, and may know too little of the history to see the conflict.
-        if self._store.card().node_id in intent.eligible and not state.conflict.issuperset(link.settles):
+        # A receiver of new shares has no authority, and may know too little to see the conflict.
+        is_receiver = intent.makes_shares and self._store.card().node_id not in intent.eligible
+        if not is_receiver and not state.conflict.issuperset(link.settles):
             raise RefusalError(UNKNOWN_HISTORY, "the request settles a conflict that this node does not know")
         # The new set of a Recovery does not exist yet, so the digest stands in for its hash.
         settlement = Entry(intent, intent.digest() if intent.makes_shares else b"")

@@ -72,9 +72,9 @@ class HistorySync(NodePart):
 
     def _learn_unproved(self, anchor: TrustAnchor, documents: HistoryDocuments) -> None:
         """Learn from a request that has no share proofs, as far as current holders vouch for it (R40)."""
+        chain, documents = (*documents.named, documents.certificate), replace(documents, named=())
         store, completed = self._store, verify_for_vault(documents, anchor)
         intent, certificate, group_id = completed.intent, completed.certificate, completed.manifest.group_id
-        chain, documents = (*documents.named, documents.certificate), replace(documents, named=())
         if intent.type == ERASE:
             vouching.record_erased_group(store, intent)
             return

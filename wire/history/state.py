@@ -59,10 +59,12 @@ class Governance:
 class Side:
     """The state that follows from one chain of governance entries, which is listed oldest first.
 
-    `sets` has each group's live set, also if the group is in `retired`. `rivals` has the hashes of the sets
-    that are in dispute, and `obsolete` those of the sets whose shares must be erased. `erased` has the Erase
-    entries that count. `settled` says whether a conflict was ever settled on this side. `overtaken` pairs
-    each governance entry that is in doubt with the entry that replaced its deciders or erased its group.
+    * `sets` has each group's live set, also if the group is in `retired`.
+    * `rivals` has the hashes of the sets that are in dispute, and `obsolete` those of the sets to erase.
+    * `erased` has the Erase entries that count.
+    * `overruled_mains` has the groups that a Recovery made Main on another side. They do not sign.
+    * `settled` says whether a conflict was ever settled on this side.
+    * `overtaken` pairs each governance entry that is in doubt with the entry that replaced its deciders.
     """
 
     chain: tuple[Entry, ...]
@@ -71,6 +73,7 @@ class Side:
     rivals: Mapping[bytes, str]
     obsolete: frozenset[bytes]
     erased: tuple[Entry, ...]
+    overruled_mains: frozenset[str]
     settled: bool
     overtaken: tuple[tuple[Entry, Entry], ...] = ()
 
@@ -87,7 +90,7 @@ class Side:
     @property
     def usable(self) -> frozenset[tuple[bytes, bytes]]:
         """Return the policy hash and the certificate hash of each set that can be used on this side."""
-        barred = self.retired | set(self.rivals.values())
+        barred = self.retired | self.overruled_mains | set(self.rivals.values())
         sets = (each for group, each in self.sets.items() if group not in barred)
         return frozenset((self.governance.policy_hash, each.certificate_hash) for each in sets)
 
@@ -170,10 +173,11 @@ def compute_state(entries: Iterable[Entry]) -> VaultState | None:
         conflict |= side.rivals.keys()
         for entry, by in side.overtaken:
             conflict |= {entry.digest, by.digest} if by.intent.type == ERASE else {entry.digest}
-            # The holders who have overtaken an entry may also continue without it.
-            if (parent := entry.link.after) and parent not in sides:
-                sides[parent] = compute_side(counted, parent)
-                todo.append(sides[parent])
+            # An overtaken entry decides nothing: the vault may continue without it, or with what it overruled.
+            for other in (entry.link.after, *entry.link.settles):
+                if other not in sides and other in counted and counted[other].intent.extends_chain:
+                    sides[other] = compute_side(counted, other)
+                    todo.append(sides[other])
     return VaultState(counted, tuple(sides.values()), frozenset(conflict)) if tips else None
 
 
@@ -202,7 +206,9 @@ def compute_side(entries: Mapping[bytes, Entry], tip: bytes, settles: Collection
     retiring = [each.intent.target.certificate_hash for each in replaced]
     retiring += [each.certificate_hash for entry in chain for each in entry.intent.retires]
     obsolete = _with_ancestors(retiring, dealt)
-    side = Side(tuple(chain), governance, sets, rivals, obsolete, erased, bool(settlements))
+    recovered = {each.intent.target.group_id for each in dealt.values() if each.intent.type == RECOVERY}
+    overruled = frozenset(recovered - {governance.main_group_id, *governance.former_mains})
+    side = Side(tuple(chain), governance, sets, rivals, obsolete, erased, overruled, bool(settlements))
     return replace(side, overtaken=tuple(_find_overtaken(side, entries, dealt.values())))
 
 

@@ -367,7 +367,7 @@ def test_r39_a_conflict_stops_a_pending_erasure_and_the_old_main_group_can_keep_
     complete(world, settlement(world, change.intent.digest(), recovery.intent.digest()), "ac")
     announce(world, "abcdx")
     assert [active_groups(world, name) for name in "abcd"] == [[GROUP]] * 4
-    assert code_after_sync(world, world.ask.sign(TEXT, "new"), "x") == "source_retired"
+    assert code_after_sync(world, world.ask.sign(TEXT, "new"), "x") == "source_not_main"
     assert world.run(world.ask.sign(TEXT)).state == SUCCEEDED
 
 
