@@ -71,8 +71,11 @@ class KeyedApi:
 
 @pytest.fixture
 def keyed_api(transactional_db: None) -> KeyedApi:
+    return api_for(cached_setup(SimulatedCoordinator.with_key))
+
+
+def api_for(coordinator: SimulatedCoordinator) -> KeyedApi:
     throttle.reset()
-    coordinator = cached_setup(SimulatedCoordinator.with_key)
     key = services.generate_api_key(
         actor=SYSTEM, organisation=coordinator.organisation, name="client", scopes=ALL_SCOPES
     )
@@ -644,3 +647,21 @@ def test_null_and_omitted_optional_fields_get_their_defaults(keyed_api: KeyedApi
 def test_a_sign_request_without_the_sign_field_is_refused(keyed_api: KeyedApi) -> None:
     reply = keyed_api.client.post(keyed_api.requests, {"type": "Sign"})
     assert (reply.status, reply.json["field"]) == (400, "sign")
+
+
+def test_a_vault_is_switched_to_a_proved_history(transactional_db: None) -> None:
+    coordinator = SimulatedCoordinator.with_key(proved=False)
+    api = api_for(coordinator)
+    path = f"/wallets/mpc/vaults/{coordinator.vault.id}"
+    assert api.client.get(path).json["history"] == {
+        "proved": False,
+        "conflict": False,
+        "nodes_to_upgrade": [],
+    }
+    for body in (
+        {"type": "Refresh", "prove_history": True},
+        {"type": "PolicyChange", "prove_history": "yes"},
+    ):
+        assert api.client.post(api.requests, body).json["field"] == "prove_history"
+    coordinator.start_job(coordinator.approve(api.row(api.ask(type="PolicyChange", prove_history=True))))
+    assert api.client.get(path).json["history"]["proved"]
