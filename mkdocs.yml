@@ -113,6 +113,7 @@ nav:
       - reference/vertex-api.md
       - reference/public-interface.md
       - reference/security.md
+      - reference/vault-history.md
       - reference/protocol.md
       - reference/glossary.md
   - Development:

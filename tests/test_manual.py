@@ -176,7 +176,7 @@ def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
         version: sum(parse_version(step.since) > parse_version(version) for step in STEPS)
         for version in RELEASES
     }
-    assert f"{later['0.4.0']} steps from 0.4.0" in page
+    assert f"{later['0.4.0']} step from 0.4.0" in page
     assert f"{later['0.3.0']} steps from 0.3.0" in page
     assert f"{later['0.2.0']} steps from 0.2.0, and {later['0.1.0']} from 0.1.0" in page
     assert all(step.only_adds for step in STEPS)
@@ -186,7 +186,7 @@ def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
 def test_every_security_rule_is_documented_and_cited_in_the_files_that_it_lists() -> None:
     rules = dict(re.findall(r"^\* \*\*(R\d+)\*\* (.*?)(?=^\* \*\*R|^#)", SECURITY, re.M | re.S))
     cited = {rule for _, text in sources(*PRODUCT, "tests") for rule in re.findall(r"\bR\d+\b", text)}
-    assert cited <= set(rules) == {f"R{number}" for number in range(1, 38)}
+    assert cited <= set(rules) == {f"R{number}" for number in range(1, 41)}
     # The stand-alone verifier knows nothing of the project's rules.
     files = [
         (rule, name)

@@ -381,6 +381,14 @@ INTENT_FIELDS = {
 }
 
 
+HISTORY = sparse_record(
+    {"after": hexadecimal(32, optional=True)},
+    sets=list_of(record(group_id=IDENTIFIER, epoch=integer(1), certificate_hash=hexadecimal(32)), limit=256),
+    settles=list_of(hexadecimal(32), limit=4096),
+    approvals=COUNT,
+)
+
+
 def intent_shape(value: Any, what: str) -> None:
     """Validate the fields of an intent, which depend on its type."""
     kind = value.get("type") if isinstance(value, dict) else None
@@ -389,6 +397,8 @@ def intent_shape(value: Any, what: str) -> None:
         members["remaining_recovery"] = hexadecimal(32)
     if kind == "PolicyChange" and value.get("lifts"):
         members["lifts"] = list_of(record(node_id=IDENTIFIER, time=integer()), limit=1024)
+    if kind not in (None, "Sign") and "history" in value:
+        members["history"] = HISTORY
     record(**INTENT_FIELDS, **members)(value, what)
 
 
@@ -489,14 +499,17 @@ def policy_shape(value: Any, what: str) -> None:
     record(**POLICY_FIELDS, **more)(value, what)
 
 
-APPROVAL = record(
-    v=VERSION,
-    digest=hexadecimal(32),
-    decision=one_of("approve", "reject", "withdraw"),
-    node_id=IDENTIFIER,
-    time=integer(),
-    reason=string(500),
-    signature=hexadecimal(64),
+APPROVAL = sparse_record(
+    {
+        "v": VERSION,
+        "digest": hexadecimal(32),
+        "decision": one_of("approve", "reject", "withdraw"),
+        "node_id": IDENTIFIER,
+        "time": integer(),
+        "reason": string(500),
+        "signature": hexadecimal(64),
+    },
+    proof=hex_text(65),
 )
 PASSKEY_APPROVAL = record(
     v=VERSION,
@@ -1515,12 +1528,32 @@ def required_votes(
         payloads = reader.readings(intent, allows_nodes_before(intent, [0, 3, 0]))
         before_0_4 = allows_nodes_before(intent, [0, 4, 0])
         needed = max(needed, reader.approvals_to_pay(policy, payloads, before_0_4=before_0_4))
+    needed = max(needed, intent.get("history", {}).get("approvals", 0))
     source = RequiredVote("source", intent["eligible"], needed)
     if intent["type"] in ("PolicyChange", "Sign", "Export", "Erase"):
         return [source]
     if intent["type"] == "RoleChange":
         return [source, RequiredVote("target", holders, intent["target"]["threshold"])]
     return [source, everyone]
+
+
+def check_share_proofs(approvals: Sequence[Any], intent: Mapping[str, Any], source: Certificate) -> int:
+    """Verify the share proofs that the approvals need, and return their number. Raises `Fault`."""
+    is_needed = "history" in intent and intent["type"] in ("PolicyChange", "RoleChange", "Export")
+    name, result = next(iter(source.keys.items()))
+    indices = {member.node_id: index for index, member in enumerate(source.members[: source.holders], 1)}
+    count = 0
+    for position, approval in enumerate(approvals):
+        what, index = f"approvals[{position}].proof", indices.get(approval["node_id"], 0)
+        if not (is_needed and index and approval["decision"] == "approve"):
+            require("proof" not in approval, what, "is not allowed in this decision")
+            continue
+        message = tagged_hash("quorate/vote-proof/v1", bytes.fromhex(approval["digest"]), b"approve")
+        bound, proof = tagged_hash("quorate/share-proof/v1", source.hash, message), approval.get("proof", "")
+        is_valid = is_key_proof(name, result.public_shares[index - 1], bound, bytes.fromhex(proof), index)
+        require(is_valid, what, "is missing, or is not a proof of the holder's key share")
+        count += 1
+    return count
 
 
 def check_approvals(
@@ -1765,6 +1798,10 @@ def check_request(
         "chain", f"{len(by_hash)} certificates, each signed by all its participants, starting from {start}"
     )
     check_sets_before(intent, target, source, by_hash)
+    if source is not None:
+        deciding = by_hash[bytes.fromhex(intent["source"]["certificate_hash"])]
+        if count := check_share_proofs(by_kind[0], intent, deciding):
+            report.add_passed("share proofs", f"{count} approvers have proved that they hold a key share")
     if kind == "Sign":
         check_sign_request(Checked(document, intent, policy, target, decisions, votes[0].needed), report)
     if kind == "Erase":
@@ -1835,10 +1872,13 @@ def check_erase(
     )
 
 
-def is_key_proof(name: str, root_key: bytes, bound: bytes, proof: bytes) -> bool:
-    """Return whether `proof`, a nonce point and a response, is a Schnorr proof for the root key."""
+def is_key_proof(name: str, root_key: bytes, bound: bytes, proof: bytes, index: int = 0) -> bool:
+    """Return whether `proof`, a nonce point and a response, is a Schnorr proof for the root key.
+
+    With a holder's `index`, `root_key` is that holder's public share.
+    """
     nonce, response = proof[: len(root_key)], proof[len(root_key) :]
-    fields = (bound, bytes(2), name.encode(), root_key, nonce)
+    fields = (bound, index.to_bytes(2, "big"), name.encode(), root_key, nonce)
     wide = b"".join(tagged_hash("quorate/pop/v1", half, *fields) for half in (b"\0", b"\1"))
     curve: Curve = SECP256K1 if name == "secp256k1" else ED25519
     if name == "secp256k1":

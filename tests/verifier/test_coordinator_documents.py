@@ -53,6 +53,21 @@ def test_r3_the_coordinators_documents_verify_for_every_request_in_a_vaults_hist
 
 
 @pytest.mark.django_db
+def test_r38_an_approval_of_a_policy_change_counts_only_with_its_share_proof() -> None:
+    coordinator = SimulatedCoordinator.make()
+    anchor = anchor_of(coordinator.succeeded())
+    change = coordinator.approved(type="PolicyChange", policy={"erase_grace": 1})
+    report, fault = verify(intent_response(change), anchor)
+    assert (fault, "share proofs" in dict(report.passed)) == (None, True)
+    document = json.loads(intent_response(change))
+    first, second = document["approvals"][:2]
+    first["proof"] = second["proof"]
+    assert "approvals[0].proof" in str(verify(json.dumps(document), anchor)[1])
+    del first["proof"]
+    assert "approvals[0].proof" in str(verify(json.dumps(document), anchor)[1])
+
+
+@pytest.mark.django_db
 def test_r3_a_request_that_waits_for_approvals_is_only_accepted_as_open() -> None:
     coordinator = SimulatedCoordinator.make()
     answer = intent_response(coordinator.request())

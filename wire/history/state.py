@@ -173,7 +173,7 @@ def compute_state(entries: Iterable[Entry]) -> VaultState | None:
         conflict |= side.rivals.keys()
         for entry, by in side.overtaken:
             conflict |= {entry.digest, by.digest} if by.intent.type == ERASE else {entry.digest}
-            # An overtaken entry decides nothing: the vault may continue without it, or with what it overruled.
+            # The vault may continue without an overtaken entry, or with what that entry overruled.
             for other in (entry.link.after, *entry.link.settles):
                 if other not in sides and other in counted and counted[other].intent.extends_chain:
                     sides[other] = compute_side(counted, other)

@@ -1,0 +1,214 @@
+"""A vault's state follows from the set of its entries alone (R39). tests/model/ replays many more cases."""
+
+from dataclasses import replace
+from hashlib import sha256
+from itertools import count, permutations
+
+import pytest
+
+from tests.wire.builders import intent, policy
+from wire.history.state import Entry, compute_side, compute_state
+from wire.intents.intent import HistoryLink, NamedSet, NodeReplacement, RetiredSets
+
+_NUMBERS = count()
+
+
+def new_hash() -> bytes:
+    return sha256(str(next(_NUMBERS)).encode()).digest()
+
+
+def reference(made: Entry, **changes):
+    return replace(made.intent.target, certificate_hash=made.set_hash, **changes)
+
+
+def make(type, after, source, target, *settles, **changes) -> Entry:
+    """Return an entry that follows `after`. Its date goes back in time, which must not matter."""
+    fields = {
+        "policy_hash": after.intent.new_policy_hash or after.intent.policy_hash,
+        "retires": (),
+        "replaces": (),
+    }
+    link = HistoryLink(after.digest, settles=settles)
+    made = replace(
+        intent(type),
+        **(fields | changes),
+        source=reference(source),
+        target=target,
+        history=link,
+        nonce=new_hash(),
+        not_before=10**6 - next(_NUMBERS),
+    )
+    return Entry(made, new_hash() if made.makes_shares else b"")
+
+
+def new_group(after, source, group_id, role, type="KeyGenFromKeyGroup", **changes) -> Entry:
+    target = replace(source.intent.target, group_id=group_id, role=role, epoch=1, certificate_hash=b"")
+    return make(type, after, source, target, **changes)
+
+
+def reshare(after, before, type="Reshare", **changes) -> Entry:
+    return make(type, after, before, reference(before, epoch=before.intent.target.epoch + 1), **changes)
+
+
+def change_policy(after, source, *settles) -> Entry:
+    return make("PolicyChange", after, source, reference(source), *settles, new_policy_hash=new_hash())
+
+
+def recover(after, source, old) -> Entry:
+    retired = RetiredSets(old.intent.target.group_id, old.intent.target.epoch, old.set_hash)
+    return new_group(after, source, "new", "main", "Recovery", retires=(retired,))
+
+
+def erase(after, source, target) -> Entry:
+    return make("Erase", after, source, reference(target))
+
+
+ROOT = Entry(replace(intent("KeyGen"), history=HistoryLink()), new_hash())
+MAIN = ROOT.intent.target.group_id
+SIGNING, SPARE = new_group(ROOT, ROOT, "signing", "signing"), new_group(ROOT, ROOT, "spare", "recovery")
+
+
+def state_of(*entries):
+    return compute_state([ROOT, SIGNING, SPARE, *entries])
+
+
+def only_side(*entries):
+    state = state_of(*entries)
+    assert not state.conflict
+    (side,) = state.sides
+    return side
+
+
+def tips(state) -> set[bytes]:
+    return {side.tip for side in state.sides}
+
+
+def test_there_is_no_state_without_a_root():
+    assert compute_state([SIGNING, Entry(intent("KeyGen"), new_hash())]) is None
+
+
+def test_r39_the_order_of_the_entries_does_not_matter():
+    first, second = change_policy(ROOT, ROOT), change_policy(ROOT, ROOT)
+    entries = [ROOT, first, second, reshare(first, ROOT), reshare(second, ROOT)]
+    states = [compute_state(each) for each in permutations(entries)]
+    assert all(state == states[0] for state in states)
+
+
+def test_an_entry_counts_only_when_its_chain_is_complete():
+    first = change_policy(ROOT, ROOT)
+    second, refresh = change_policy(first, ROOT), reshare(first, SIGNING, "Refresh")
+    assert only_side(second, refresh) == only_side()
+    side = only_side(first, second, refresh)
+    assert (side.governance.policy_hash, side.sets["signing"].epoch) == (second.intent.new_policy_hash, 2)
+
+
+@pytest.mark.parametrize(
+    "entry",
+    [
+        change_policy(ROOT, SIGNING),
+        make("PolicyChange", ROOT, ROOT, reference(ROOT), new_policy_hash=new_hash(), policy_hash=new_hash()),
+        recover(ROOT, SIGNING, ROOT),
+        recover(ROOT, SPARE, SIGNING),
+        make("RoleChange", ROOT, SIGNING, reference(SIGNING)),
+        make("RoleChange", ROOT, SPARE, reference(ROOT)),
+    ],
+)
+def test_an_entry_of_a_group_that_is_not_entitled_does_not_count(entry):
+    assert entry.digest not in state_of(entry).entries
+
+
+@pytest.mark.parametrize(("outcome", "retired"), [("retired", {MAIN}), ("signing", set())])
+def test_a_promotion_retires_or_keeps_the_old_main_group_and_erases_nothing(outcome, retired):
+    side = only_side(make("RoleChange", ROOT, ROOT, reference(SIGNING), original_main=outcome))
+    assert (side.governance.main_group_id, side.retired, side.obsolete) == ("signing", retired, set())
+
+
+def test_a_recovery_makes_the_retired_set_and_its_ancestors_obsolete():
+    refresh = reshare(ROOT, ROOT, "Refresh")
+    side = only_side(refresh, recover(ROOT, SPARE, refresh))
+    assert (side.governance.main_group_id, side.retired) == ("new", {MAIN})
+    assert side.obsolete == {ROOT.set_hash, refresh.set_hash}
+
+
+def test_a_set_is_obsolete_only_if_known_entries_lead_from_it_to_the_live_set():
+    second = reshare(ROOT, SIGNING)
+    third = reshare(ROOT, second)
+    assert only_side(third).obsolete == {second.set_hash}
+    assert only_side(second, third).obsolete == {SIGNING.set_hash, second.set_hash}
+
+
+def test_a_refresh_overtakes_no_change_but_a_later_reshare_overtakes_it_for_good():
+    refresh, stale = reshare(ROOT, ROOT, "Refresh"), change_policy(ROOT, ROOT)
+    assert only_side(refresh, stale).tip == stale.digest
+    assert only_side(refresh, stale, reshare(stale, refresh)).tip == stale.digest
+    replaced = reshare(ROOT, refresh)
+    later = change_policy(stale, replaced)
+    state = state_of(refresh, stale, replaced, later)
+    assert (state.conflict, tips(state)) == ({stale.digest, later.digest}, {ROOT.digest, later.digest})
+    assert not state_of(
+        refresh, stale, replaced, later, change_policy(later, replaced, stale.digest)
+    ).conflict
+
+
+def test_a_recovery_by_an_erased_group_is_a_conflict_that_the_new_group_can_settle():
+    erased, recovery = erase(ROOT, ROOT, SPARE), recover(ROOT, SPARE, ROOT)
+    state = state_of(erased, recovery)
+    assert (state.conflict, tips(state)) == ({erased.digest, recovery.digest}, {ROOT.digest, recovery.digest})
+    assert only_side(erased, recovery, change_policy(recovery, recovery, recovery.digest)).retired == {
+        MAIN,
+        "spare",
+    }
+    side = only_side(erased, recovery, change_policy(ROOT, ROOT, recovery.digest))
+    assert (side.obsolete, side.overruled_mains) == (set(), {"new"})
+
+
+def test_an_erase_of_the_main_group_is_a_conflict_until_it_is_overruled():
+    promotion = make("RoleChange", ROOT, ROOT, reference(SIGNING))
+    erased = erase(ROOT, ROOT, SIGNING)
+    assert state_of(promotion, erased).conflict == {promotion.digest, erased.digest}
+    assert only_side(promotion, erased, change_policy(promotion, SIGNING, erased.digest)).retired == {MAIN}
+
+
+def test_a_settlement_drops_a_rival_set_with_its_successors_and_its_erase():
+    kept, lost = reshare(ROOT, SIGNING), reshare(ROOT, SIGNING, replaces=(NodeReplacement("old", "new"),))
+    successor = reshare(ROOT, lost)
+    entries = (kept, lost, successor, erase(ROOT, ROOT, successor))
+    state = state_of(*entries)
+    assert state.conflict == {kept.set_hash, lost.set_hash}
+    assert {set_hash for _, set_hash in state.sides[0].usable} == {ROOT.set_hash, SPARE.set_hash}
+    assert (
+        compute_side(state.entries, ROOT.digest, [lost.set_hash]).sets["signing"].certificate_hash
+        == kept.set_hash
+    )
+    settled = state_of(*entries, change_policy(ROOT, ROOT, lost.set_hash))
+    (side,) = settled.sides
+    assert (side.retired, side.obsolete, settled.revoked) == (set(), {SIGNING.set_hash}, {"old"})
+
+
+def test_a_set_without_a_rival_cannot_be_dropped():
+    assert (
+        only_side(change_policy(ROOT, ROOT, SPARE.set_hash)).sets["spare"].certificate_hash == SPARE.set_hash
+    )
+
+
+def test_two_opposite_settlements_are_a_conflict_in_which_each_side_keeps_its_set():
+    first, second = reshare(ROOT, SIGNING), reshare(ROOT, SIGNING)
+    state = state_of(first, second, *(change_policy(ROOT, ROOT, each.set_hash) for each in (first, second)))
+    assert {side.sets["signing"].certificate_hash for side in state.sides} == {
+        first.set_hash,
+        second.set_hash,
+    }
+
+
+def test_a_switch_names_the_live_sets_until_an_entry_replaces_them():
+    sets = (reference(ROOT).named_set, NamedSet("spare", 1, SPARE.set_hash))
+    switch = Entry(replace(change_policy(ROOT, ROOT).intent, history=HistoryLink(sets=sets)))
+    (side,) = compute_state([switch]).sides
+    assert (tuple(side.sets.values()), side.governance.policy_hash) == (sets, switch.intent.new_policy_hash)
+    (side,) = compute_state([switch, reshare(switch, SPARE)]).sides
+    assert (side.sets["spare"].epoch, side.obsolete) == (2, {SPARE.set_hash})
+
+
+def test_a_settlement_needs_the_approvals_of_the_strictest_side_but_no_more_than_there_are_holders():
+    sides = [replace(change_policy(ROOT, ROOT), policy=policy(required_approvals=each)) for each in (2, 4)]
+    assert [state_of(*sides).approvals_to_settle("Recovery", holders) for holders in (3, 5)] == [3, 4]
