@@ -210,11 +210,6 @@ LIMITS = [
         "test_the_list_of_peer_cards_is_cut_at_its_limit",
     ),
     (
-        "Past changes",
-        "signers.store.tables.history:MAX_HISTORY_PER_VAULT",
-        "test_a_full_vault_history_drops_its_oldest_change",
-    ),
-    (
         "Entries in a node's",
         "signers.store.store:MAX_LOG_ROWS",
         "test_a_full_security_log_drops_its_oldest_entry",

@@ -15,10 +15,18 @@ from wire.intents.intent import (
     RESHARE,
     ROLE_CHANGE,
     SIGN,
+    HistoryLink,
     Intent,
 )
 from wire.policy.vault_policy import VaultPolicy
-from wire.summaries.documents import ROLE_NAMES, ChangeRow, GroupQuorum, ParsedDocuments, short_id
+from wire.summaries.documents import (
+    ROLE_NAMES,
+    ChangeRow,
+    GroupQuorum,
+    ParsedDocuments,
+    describe_history_change,
+    short_id,
+)
 from wire.summaries.policy_changes import policy_changes
 
 JOINS, LEAVES, STAYS = "joins", "leaves", "stays"
@@ -41,6 +49,7 @@ class MemberChange:
 def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield everything that the request would change."""
     intent, manifest = documents.intent, documents.manifest
+    yield from _list_history_changes(intent)
     if intent.type == POLICY_CHANGE:
         rules = list(policy_changes(documents))
         yield from rules
@@ -48,7 +57,7 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield from _list_recovery_changes(documents)
         # A PolicyChange that changes nothing can only be meant to lift a freeze, even if no freeze is known
         # here.
-        if documents.context.lifts_freeze or intent.lifts or not rules:
+        if documents.context.lifts_freeze or intent.lifts or not (rules or describe_history_change(intent)):
             before = "frozen" if documents.context.lifts_freeze else "possibly frozen by another holder"
             yield ChangeRow("Vault freeze", before, "lifted", alarm=True)
         return
@@ -88,6 +97,18 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield ChangeRow(
             what, f"in use, up to epoch {retired.epoch}", "retired, and erased after the grace period"
         )
+
+
+def _list_history_changes(intent: Intent) -> Iterable[ChangeRow]:
+    link = intent.history or HistoryLink()
+    if link.sets:
+        yield ChangeRow("Changes of the vault need proofs of key shares", "no", "yes, for ever")
+    for each in link.sets:
+        yield ChangeRow(
+            f"Live shares of group {short_id(each.group_id)}", "not proved", f"epoch {each.epoch}"
+        )
+    if link.settles:
+        yield ChangeRow("Vault history", "in conflict", f"continues from {link.after.hex()[:16]}", alarm=True)
 
 
 def _list_service_changes(documents: ParsedDocuments, old: GroupQuorum | None) -> Iterable[ChangeRow]:

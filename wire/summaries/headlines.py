@@ -17,7 +17,7 @@ from wire.intents.intent import (
     SIGN,
 )
 from wire.summaries.changes import JOINS, LEAVES, member_changes
-from wire.summaries.documents import ParsedDocuments, keeps_policy
+from wire.summaries.documents import ParsedDocuments, describe_history_change, keeps_policy
 from wire.summaries.effects import summarize_effects
 
 
@@ -80,6 +80,9 @@ def _describe_role_change(documents: ParsedDocuments) -> str:
 
 
 def _describe_policy_change(documents: ParsedDocuments) -> str:
+    if purpose := describe_history_change(documents.intent):
+        policy = "stays the same" if keeps_policy(documents.intent, documents.policy) else "also changes"
+        return f"{purpose} in {documents.vault_phrase}. Its policy {policy}."
     if keeps_policy(documents.intent, documents.policy):
         return f"Lift the freeze of {documents.vault_phrase}. Its policy stays the same."
     return f"Change the policy of {documents.vault_phrase}. The new policy applies to all later requests."

@@ -26,7 +26,7 @@ from wire.policy.address_book import AddressBook
 from wire.policy.spending import total_spent
 from wire.policy.vault_policy import VaultPolicy
 from wire.signing.conflict_keys import evm_payments
-from wire.summaries.documents import ROLE_NAMES, keeps_policy, verified_book
+from wire.summaries.documents import ROLE_NAMES, describe_history_change, keeps_policy, verified_book
 from wire.summaries.effects import format_amount, format_operation, is_fee
 
 TYPE_TITLES: Mapping[str, str] = {
@@ -68,6 +68,9 @@ def intent_title(intent: Intent, policy: VaultPolicy) -> str:
             return f"Create shares for a {group}"
         case intents.REFRESH:
             return f"Rotate key shares of the {group}"
+        case intents.POLICY_CHANGE if purpose := describe_history_change(intent):
+            title = purpose + ", change vault policy" * (not keeps_policy(intent, policy))
+            return title + " and lift the freeze" * bool(intent.lifts)
         case intents.POLICY_CHANGE if keeps_policy(intent, policy):
             return "Lift the freeze"
         case intents.POLICY_CHANGE if intent.lifts:

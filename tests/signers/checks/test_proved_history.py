@@ -411,7 +411,9 @@ def test_r39_the_switch_is_final_and_an_offline_recovery_group_still_recovers(un
     assert "history: not proved" in world.command("a", "changes", "list").output
     switching = switch(world)
     assert code_after_sync(world, switching) == ""
-    assert "SWITCHES TO A PROVED HISTORY" in description_of(world, "a", switching)
+    shown = description_of(world, "a", switching)
+    assert ("SWITCHES TO A PROVED HISTORY" in shown, "Switch to a proved history in" in shown) == (True, True)
+    assert "Vault freeze" not in shown
     complete(world, switching, "ab")
     announce(world, "abcdst")
     assert "history: proved" in world.command("a", "changes", "list").output
