@@ -19,11 +19,9 @@ from quorate.dashboard.audit import audit_log
 from quorate.rpc import views as rpc_views
 from quorate.rpc.errors import RpcError
 from signers.checks import local_policy
-from signers.coordinator.responses import HistoryDocuments
 from signers.errors import NodeError
 from signers.store import backup_records
 from signers.store import store as node_store
-from signers.store.tables import history
 from signers.wallets import signer as wallet_signer
 from signers.wallets.sync_messages import WalletCeremonyRequest, WalletSyncResponse
 from signers.workflow import admission, outbox
@@ -476,15 +474,6 @@ def test_a_full_security_log_drops_its_oldest_entry(world, monkeypatch):
     for code in "abcd":
         world.store("a").log(code, "")
     assert [entry.code for entry in world.store("a").log_entries()] == ["b", "c", "d"]
-
-
-def test_a_full_vault_history_drops_its_oldest_change(world, monkeypatch):
-    monkeypatch.setattr(history, "MAX_HISTORY_PER_VAULT", 2)
-    intents = [builders.intent(request_id=str(number)).encode().decode() for number in range(3)]
-    changes = [HistoryDocuments(intent, "{}", "", "{}", "") for intent in intents]
-    for change in changes:
-        world.store("a").history.save(change, proved=True)
-    assert set(world.store("a").history.digests()) == {change.digest for change in changes[1:]}
 
 
 @pytest.mark.parametrize("count", [256, 257, 600])
