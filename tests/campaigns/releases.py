@@ -13,6 +13,7 @@ import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -287,6 +288,23 @@ class Installation:
             self.programs[name] = program
             arguments = ("-m", "signers", *self._where(name), "run", "--coordinator", self.url)
             self.processes.start(f"node-{name}", program.argv(*arguments))
+
+    def wait_for_versions(self, *names: str) -> None:
+        """Wait until these nodes have reported the version that they were last started as."""
+        query = "SELECT 1 FROM vaults_node WHERE name = %s AND software = %s"
+        for name in names:
+            self.wait_for(f"{name}'s node", partial(self.sql, query, name, self.programs[name].version))
+
+    def stop_nodes(self, *names: str) -> None:
+        for name in names:
+            self._end(f"node-{name}")
+
+    def lose_nodes(self, *names: str) -> None:
+        """Stop the nodes, and delete their stores and keys."""
+        self.stop_nodes(*names)
+        for name in names:
+            shutil.rmtree(self.folder / "nodes" / name)
+            (self.folder / "nodes" / f"{name}.key").unlink()
 
     # wallets, as the demo makes them
 

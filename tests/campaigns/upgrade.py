@@ -3,8 +3,9 @@
 A coordinator and three nodes of the release generate a key on Postgres. Then the coordinator is upgraded
 first and the nodes follow one by one, as docs/operators/upgrading.md says. Every mixed state generates keys,
 refreshes them and signs with every scheme. New features are used and the requests are compacted. Everything
-is downgraded with the guide's commands, and then upgraded again. Finally, the current version opens the state
-folder of the released demo.
+is downgraded with the guide's commands, and then upgraded again and switched to a proved history. Finally,
+the current version opens the state folder of the released demo, and recovers a vault whose Main group is lost
+from backups of the release, before and after the switch.
 
 Exits with status 0 on success, 1 if a step failed, and 2 if the release is unavailable.
 """
@@ -28,6 +29,7 @@ import pytest
 from mpc.signing import SIGN_ECDSA
 from quickstart.private_files import write_atomically
 from quickstart.processes import ProcessDied
+from tests.campaigns.released_backups import recover_from_backups
 from tests.campaigns.releases import (
     RELEASES,
     TODAY,
@@ -104,6 +106,7 @@ class Upgrade:
             self.a_node_goes_back,
             self.roll_back_the_coordinator,
             self.everything_is_upgraded_again,
+            self.histories_are_proved,
         ):
             began = time.monotonic()
             step()
@@ -158,7 +161,8 @@ class Upgrade:
         with pytest.raises(Exception, match=named):
             at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
         self._start(TODAY, "carol")
-        self._all_of_it("new nodes", SIGN_ECDSA)
+        # A new key would now have a proved history, which rules out the rollback.
+        self._change_and_sign(SIGN_ECDSA)
 
     def new_features_are_used(self) -> None:
         """a signed request and an Erase; then Erase is taken out of the policy and the rules again"""
@@ -237,9 +241,22 @@ class Upgrade:
         self._at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
         self._sign(SIGN_ECDSA)
 
-    def _all_of_it(self, name: str, ecdsa: str) -> None:
+    def histories_are_proved(self) -> None:
+        """the switch to a proved history and a new, proved key; then no rollback can be prepared"""
         at = self._at
-        at.key_gen(name, HOLDERS, 2)
+        at.succeed(self._vault_id, "PolicyChange", by=HOLDERS[:2], prove_history=True)
+        self._all_of_it("proved", SIGN_ECDSA)
+        for name in HOLDERS:
+            assert at.signer(TODAY, name, "changes", "list").count("history: proved") == 2
+        with pytest.raises(AssertionError, match="proved"):
+            at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen")
+
+    def _all_of_it(self, name: str, ecdsa: str) -> None:
+        self._at.key_gen(name, HOLDERS, 2)
+        self._change_and_sign(ecdsa)
+
+    def _change_and_sign(self, ecdsa: str) -> None:
+        at = self._at
         self._policy_changes += 1
         change = {"request_lifetime": _DAY_MS - self._policy_changes}
         at.succeed(self._vault_id, "PolicyChange", by=HOLDERS[:2], policy=change)
@@ -294,9 +311,7 @@ class Upgrade:
     def _start(self, program: Program, *names: str) -> None:
         """Restart nodes as `program`, and wait until they have reported that version to the coordinator."""
         self._at.start_nodes(program, *names)
-        query = "SELECT 1 FROM vaults_node WHERE name = %s AND software = %s"
-        for name in names:
-            self._at.wait_for(f"{name}'s node", partial(self._at.sql, query, name, program.version))
+        self._at.wait_for_versions(*names)
 
 
 def open_demo(before: Program, folder: Path, say: Callable[[str], None]) -> None:
@@ -388,6 +403,12 @@ def main() -> int:
                 with production_installation(Path(folder, "production")) as at:
                     Upgrade(before, at, say).run()
                 open_demo(before, Path(folder, "demo"), say)
+                for when in ("before", "after"):
+                    step_began = time.monotonic()
+                    recover_from_backups(before, Path(folder, when), is_switched=when == "after")
+                    say(
+                        f"ok  {time.monotonic() - step_began:6.1f} s  Recovery from its backups, {when} the switch"
+                    )
     except (ReleaseUnavailable, ServiceError) as error:
         print(f"bin/campaign upgrade: {error}", file=sys.stderr)
         return 2
