@@ -124,9 +124,8 @@ class VaultChanges:
             self._store.history.save(documents, proved=True)
             if certificate is not None:
                 anchors.trust(certificate, anchor.vault_id, data_key, group_id=intent.target.group_id)
-                held = self._store.shares.final_of_group(anchor.main_group_id)
-                self._store.shares.retire(
-                    [each for each in held if each.epoch <= intent.retires[0].epoch], erase_at
+                self._store.shares.retire_up_to(
+                    anchor.vault_id, anchor.main_group_id, intent.retires[0].epoch, erase_at
                 )
             anchors.apply_change(intent, data_key)
 

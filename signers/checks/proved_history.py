@@ -18,6 +18,7 @@ from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
 from signers.store.tables.history import HistoryStatus
+from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
 from wire.history.state import Entry, VaultState, compute_side, compute_state
@@ -50,10 +51,10 @@ def check_link(intent: Intent, status: HistoryStatus | None) -> None:
 
 
 def verify_for_vault(documents: HistoryDocuments, anchor: TrustAnchor) -> CompletedRequest:
-    """Verify a completed request of this vault. Raises RefusalError bad_decree, or CanonicalError."""
+    """Verify a completed request of this vault. Raises RefusalError bad_decree."""
     try:
         completed = verify_completed(FieldReader(documents.to_json(), "entry"))
-    except WireError as error:
+    except (CanonicalError, WireError) as error:
         raise RefusalError("bad_decree", str(error)) from None
     intent, certificate = completed.intent, completed.certificate
     if intent.source is None:

@@ -99,7 +99,5 @@ class HistorySync(NodePart):
                 raise RefusalError("unconfirmed_set", f"{message}. {advise_acceptance(intent)}")
             store.history.save(documents, proved=True)
             if self._identity.node_id not in holders_of(certificate):
-                older = [
-                    each for each in store.shares.final_of_group(group_id) if each.epoch < intent.target.epoch
-                ]
-                store.shares.retire(older, store.now() + completed.policy.erase_grace)
+                erase_at = store.now() + completed.policy.erase_grace
+                store.shares.retire_up_to(anchor.vault_id, group_id, intent.target.epoch - 1, erase_at)

@@ -17,12 +17,14 @@ from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
 from signers.store.store import NodeStore
 from signers.workflow.outbox import CARD_DELIVERED, MAX_CALL_BYTES
-from wire.node_api.node_api_limits import MAX_DIGESTS, MAX_HISTORIC_REQUESTS
+from wire.node_api.node_api_limits import MAX_HISTORIC_REQUESTS
 from wire.policy.vault_policy import list_attachment_hashes
 
 log = logging.getLogger("quorate.node")
 
 _PAUSE_S = 60.0
+# The coordinator compares this many digests at once.
+_PAGE = 100
 # These refusals mean that this node knows a later state than the one on which the request is based.
 _OUTDATED_REFUSALS = (
     "unknown_policy",
@@ -54,27 +56,28 @@ class RestoreUploader:
 
         A failure is only logged, so that the rest of the node keeps working. The upload is retried later.
         """
-        if not self._may_be_restored:
-            if time.monotonic() - self._checked_at < _PAUSE_S:
-                return False
-            if not self._lacking and not self._store.requests.any_refused(_OUTDATED_REFUSALS):
-                return False
+        if not self._may_be_restored and time.monotonic() - self._checked_at < _PAUSE_S:
+            return False
+        is_suspected = self._lacking or self._store.requests.any_refused(_OUTDATED_REFUSALS)
+        if not (self._may_be_restored or is_suspected):
+            return False
         self._may_be_restored, self._checked_at = False, time.monotonic()
         try:
-            return self.upload_missing(transport)
+            return self.upload_missing(transport, compare_all=is_suspected)
         except TransportError as error:
             self._lacking = True
             log.warning("event=history_failed code=%s detail=%s", error.code, sanitize(error.message))
             return False
 
-    def upload_missing(self, transport: CoordinatorTransport) -> bool:
+    def upload_missing(self, transport: CoordinatorTransport, *, compare_all: bool = True) -> bool:
         """Upload the past requests that the coordinator lacks, and return whether it accepted any.
 
-        Raises TransportError.
+        An old dump usually lacks the newest requests, so without `compare_all` a first page without a gap
+        ends the search. Raises TransportError.
         """
         self._deliver_again()
         try:
-            missing = self._find_missing(transport)
+            missing = self._find_missing(transport, compare_all)
         except TransportError as error:
             if error.status != 404:
                 raise
@@ -101,11 +104,14 @@ class RestoreUploader:
             self._store.introductions.deliver_again(self._store.card().node_id)
             self._store.set_setting(CARD_DELIVERED, "")
 
-    def _find_missing(self, transport: CoordinatorTransport) -> list[str]:
+    def _find_missing(self, transport: CoordinatorTransport, compare_all: bool) -> list[str]:
         """Return the digests of the past requests that the coordinator lacks, oldest first."""
-        digests = self._store.history.digests()[::-1]
-        pages = (digests[start : start + MAX_DIGESTS] for start in range(0, len(digests), MAX_DIGESTS))
-        return [digest for page in pages for digest in transport.history(page, [])]
+        digests, missing = self._store.history.digests(), list[str]()
+        for start in range(0, len(digests), _PAGE):
+            missing += transport.history(digests[start : start + _PAGE], [])
+            if not (missing or compare_all):
+                break
+        return missing[::-1]
 
     def _upload(self, transport: CoordinatorTransport, missing: list[str]) -> list[str]:
         """Upload past requests in batches, and return the digests that are still missing, in order."""

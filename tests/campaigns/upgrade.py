@@ -406,9 +406,8 @@ def main() -> int:
                 for when in ("before", "after"):
                     step_began = time.monotonic()
                     recover_from_backups(before, Path(folder, when), is_switched=when == "after")
-                    say(
-                        f"ok  {time.monotonic() - step_began:6.1f} s  Recovery from its backups, {when} the switch"
-                    )
+                    seconds = time.monotonic() - step_began
+                    say(f"ok  {seconds:6.1f} s  Recovery from the release's backups, {when} the switch")
     except (ReleaseUnavailable, ServiceError) as error:
         print(f"bin/campaign upgrade: {error}", file=sys.stderr)
         return 2

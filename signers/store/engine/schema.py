@@ -317,11 +317,11 @@ _FACTS = (
     "ALTER TABLE slots ADD COLUMN kind TEXT NOT NULL DEFAULT 'payment'",
 )
 _VAULT_NAMES = "CREATE TABLE vault_names (vault_id TEXT PRIMARY KEY, name TEXT NOT NULL)"
-# See history.py. `number` is the order in which a vault's requests were stored.
+# See history.py. `number` is the order in which the requests were stored.
 _PROVED_HISTORY = (
     "ALTER TABLE history ADD COLUMN number BIGINT NOT NULL DEFAULT 0",
     "ALTER TABLE history ADD COLUMN mac BLOB",
-    "CREATE INDEX history_by_number ON history (vault_id, number)",
+    "CREATE INDEX history_by_number ON history (number)",
     "CREATE INDEX history_by_state ON history (vault_id, proved)",
     """CREATE TABLE history_status (
         vault_id TEXT PRIMARY KEY, tip TEXT NOT NULL, applied TEXT NOT NULL, conflict TEXT NOT NULL,

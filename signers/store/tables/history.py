@@ -43,7 +43,7 @@ class RequestHistory(Table):
     def save(self, documents: HistoryDocuments, *, proved: bool) -> None:
         """Store a verified request. `proved` is False for one that creates shares, until it has succeeded."""
         intent = Intent.parse(documents.intent.encode())
-        last = self._value("SELECT MAX(number) FROM history WHERE vault_id = ?", intent.vault_id, default=0)
+        last = self._value("SELECT MAX(number) FROM history", default=0)
         row = {
             "digest": documents.digest,
             "vault_id": intent.vault_id,

@@ -1,10 +1,12 @@
 """In a vault without a proved history, former holders' identity keys change and erase nothing (R40)."""
 
 from base64 import b64encode
+from unittest.mock import patch
 
 import pytest
 
-from signers.coordinator.responses import VaultOrigin
+from signers.coordinator.responses import HistoryDocuments, VaultOrigin
+from tests.signers.builders import vault_policy
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, forge_change, invent_set, replace_holder
 from tests.signers.holder_actions import change_policy
@@ -240,3 +242,23 @@ def test_r28_a_removed_holder_that_slept_through_the_reshare_erases_its_share(ma
     world.announce("c")
     world.sync("c")
     assert "share_erased" in logged_codes(world, "c")
+
+
+def test_r36_a_recovery_in_a_vault_that_names_the_same_main_group_erases_no_share(world):
+    policy = world.ask.policy = vault_policy(OTHER_VAULT)
+    real, first = world.mailbox.groups[GROUP], first_certificate(world)
+    origin = world.request(world.manifest("xy", vault_id=OTHER_VAULT), policy)
+    certificate = invent_set(world, origin, first)
+    world.mailbox.pairing.origin = VaultOrigin(origin.texts()["intent"], certificate.encode())
+    node = world.nodes["a"]
+    node.pin_anchor(node.fetch_anchor(OTHER_VAULT), checked_how="call", pinned_by="tester")
+    with patch("tests.signers.builders.VAULT", OTHER_VAULT):
+        invent_group(world, "recovery", GROUP, "xy")
+        world.mailbox.groups[GROUP] = real
+        dated = origin.intent.not_before + 1
+        recovery = world.ask.recovery_into("new", "xy", "recovery", not_before=dated, expires=dated + DAY)
+    completed = HistoryDocuments.from_json(
+        as_completed(world, recovery, invent_set(world, recovery, first, "xy"))
+    )
+    node.checks.update_history(node.anchor(OTHER_VAULT), world.mailbox.certificates, [completed])
+    assert (node.anchor(OTHER_VAULT).main_group_id, active_groups(world, "a")) == ("new", [GROUP])
