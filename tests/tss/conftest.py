@@ -10,6 +10,7 @@ from foundation.runtime import pubsub
 from tests.fixture_cache import cached_setup
 from tests.tss.push_network import PushNetwork, text_batch
 from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.real_vaults import wants_proved_history
 from tests.tss.simulation import SimulatedCoordinator
 from tests.vaults.conftest import documented_parameters, other_tenant, service_node, tenant
 from vaults.models import Group
@@ -30,14 +31,9 @@ def coordinator(db: None, request: pytest.FixtureRequest) -> SimulatedCoordinato
 
 
 def coordinator_for(request: pytest.FixtureRequest) -> SimulatedCoordinator:
-    """Return a cached coordinator that already has the key and groups of the test's other fixtures.
-
-    The vault's history is proved, unless the test uses `unproved`, or `either_history` says otherwise.
-    """
+    """Return a cached coordinator that already has the key and groups of the test's other fixtures."""
     groups = [name for name in _SHARED if name in request.fixturenames]
-    proved = "unproved" not in request.fixturenames
-    if "either_history" in request.fixturenames:
-        proved = request.getfixturevalue("either_history") == "proved"
+    proved = wants_proved_history(request)
     if groups:
         return cached_setup(_with_groups, proved, *groups)
     if "keyed" in request.fixturenames:
@@ -47,12 +43,12 @@ def coordinator_for(request: pytest.FixtureRequest) -> SimulatedCoordinator:
 
 @pytest.fixture
 def unproved() -> None:
-    """Give `keyed` a vault whose history is not proved."""
+    """Give the coordinator with a key a vault whose history is not proved."""
 
 
 @pytest.fixture(params=["proved", "unproved"])
 def either_history(request: pytest.FixtureRequest) -> str:
-    """Run the test with both kinds of vault as `keyed`."""
+    """Run the test with a vault whose history is proved, and with one whose history is not."""
     return request.param
 
 

@@ -14,11 +14,18 @@ PAYMENT = evm_batch(evm_transaction(PAYEE, value=ETH))
 SIGN = SignBatch("bip340", "sha256", (BatchItem(b"pay nobody"),))
 
 
+def wants_proved_history(request):
+    """Return True unless the test uses the fixture `unproved`, or `either_history` says otherwise."""
+    if "either_history" in request.fixturenames:
+        return request.getfixturevalue("either_history") == "proved"
+    return "unproved" not in request.fixturenames
+
+
 @pytest.fixture
-def coordinator(db, template, tmp_path):
+def coordinator(db, template, tmp_path, request):
     """A coordinator with three real nodes that hold a key, 2 of 3."""
     throttle.reset()
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", proved=wants_proved_history(request))
     yield made
     made.close()
 

@@ -16,6 +16,7 @@ from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs, PendingPairs
+from mpc.signing import EXPORT
 from product import VERSION
 from tests.quorate.accounts.authenticator import Authenticator
 from tss import services
@@ -420,6 +421,8 @@ class SimulatedCoordinator:
         for _ in range(ceremony.rounds - 1):
             for signer in signers:
                 signer.answer_signing(ceremony)
+        if ceremony.protocol == EXPORT:  # A worker completes it in a proved vault.
+            drive_ceremony(ceremony)
         return reload_request(ceremony.request)
 
     def finish(self, ceremony: Ceremony) -> TssRequest:

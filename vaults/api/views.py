@@ -89,7 +89,7 @@ class VaultListView(ApiView):
             type=type,
             project=_optional_project(request, body.optional_text("project_id")) if user_controlled else None,
         )
-        return representation.vault(vault)
+        return representation.vault_with_signing_group(vault)
 
 
 class VaultDetailView(ApiView):

@@ -35,6 +35,9 @@ from wire.policy.vault_policy import SpendingTier
 from wire.summaries.changes import list_changes
 from wire.votes.freeze import SignedFreeze
 
+# Only an unproved vault can have older nodes.
+pytestmark = pytest.mark.usefixtures("unproved")
+
 OLD, NEW = "sign-bip340/1", "sign-bip340/99"
 
 

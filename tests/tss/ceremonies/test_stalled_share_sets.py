@@ -135,12 +135,14 @@ def test_rejection_and_withdrawal_are_refused_after_all_holders_have_prepared(
     request = stall(ceremony)
     services.retry_request(actor=coordinator.actor, request=request)
     assert reload_request(request).state in CANCELLABLE_STATES
+    approval = request.approvals.get(node=coordinator.signers[0].row)
     if decision == "reject":
         # Whoever approved can only withdraw: this one has not decided.
-        request.approvals.filter(node=coordinator.signers[0].row).delete()
+        request.approvals.filter(pk=approval.pk).delete()
     with pytest.raises(ItemRefused, match="all holders have stored their new key shares") as caught:
         coordinator.signers[0].decide(reload_request(request), decision)
     assert caught.value.code == "closed"
+    approval.save()
     coordinator.signers[2].receive(ceremony)
     drive_ceremony(ceremony)
     assert reload_request(request).state == "Succeeded"

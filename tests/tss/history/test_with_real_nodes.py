@@ -2,10 +2,7 @@
 
 from contextlib import contextmanager
 
-import pytest
-
 from tests.tss.history.sides import has_conflict, lost_changes, tip_of, upload
-from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group
 from tests.tss.simulation import SYSTEM, run_job
 from tss import services
@@ -15,14 +12,6 @@ from tss.sync.policy_updates import announce_governance_change
 from vaults.services import HolderChoice
 
 __all__ = ["coordinator"]
-
-
-@pytest.fixture
-def older(db, template, tmp_path):
-    """Like `coordinator`, but the vault's history is not proved."""
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", proved=False)
-    yield made
-    made.close()
 
 
 @contextmanager
@@ -60,28 +49,28 @@ def approve_by_hand(coordinator, request):
     sync_all(coordinator)
 
 
-def test_a_recovery_group_that_slept_through_the_switch_can_recover_the_vault(older):
-    join_vault(older, "Dora", "Erin", "Gina", "Hugo")
-    recovery = older.group("Dora", "Erin", type="RecoveryGroup")
-    older.succeed("KeyGenFromKeyGroup", recovery, source_group_id=str(current_main_group(older).id))
-    sync_all(older)
-    with asleep(older, "Dora", "Erin"):
-        switch = older.succeed("PolicyChange", prove_history=True)
-        older.succeed("Refresh", current_main_group(older))
-        older.succeed("Sign", batch=SIGN)
-    with asleep(older, "Gina", "Hugo"):
-        sync_all(older)
-        assert statuses(older) == {(switch.digest, False)}
-    with asleep(older, "Alice", "Bob", "Carol"):
-        older.succeed("Recovery", older.group("Gina", "Hugo"), source_group_id=str(recovery.id))
-        older.succeed("Sign", batch=SIGN)
-    sync_all(older)
-    assert statuses(older) == {(tip_of(older), False)}
+def test_a_recovery_group_that_slept_through_the_switch_can_recover_the_vault(coordinator, unproved):
+    join_vault(coordinator, "Dora", "Erin", "Gina", "Hugo")
+    recovery = coordinator.group("Dora", "Erin", type="RecoveryGroup")
+    coordinator.succeed(
+        "KeyGenFromKeyGroup", recovery, source_group_id=str(current_main_group(coordinator).id)
+    )
+    sync_all(coordinator)
+    with asleep(coordinator, "Dora", "Erin"):
+        switch = coordinator.succeed("PolicyChange", prove_history=True)
+        coordinator.succeed("Refresh", current_main_group(coordinator))
+        coordinator.succeed("Sign", batch=SIGN)
+    with asleep(coordinator, "Gina", "Hugo"):
+        sync_all(coordinator)
+        assert statuses(coordinator) == {(switch.digest, False)}
+    with asleep(coordinator, "Alice", "Bob", "Carol"):
+        coordinator.succeed("Recovery", coordinator.group("Gina", "Hugo"), source_group_id=str(recovery.id))
+        coordinator.succeed("Sign", batch=SIGN)
+    sync_all(coordinator)
+    assert statuses(coordinator) == {(tip_of(coordinator), False)}
 
 
-@pytest.mark.parametrize("fixture", ["coordinator", "older"])
-def test_a_holder_that_slept_through_its_removal_retires_its_share(request, fixture):
-    coordinator = request.getfixturevalue(fixture)
+def test_a_holder_that_slept_through_its_removal_retires_its_share(coordinator, either_history):
     group, carol = current_main_group(coordinator), coordinator.nodes["Carol"]
     with asleep(coordinator, "Carol"):
         holders = [HolderChoice(node.identity.node_id) for node in coordinator.nodes.values()]

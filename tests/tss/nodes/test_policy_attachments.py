@@ -207,6 +207,7 @@ def test_r6_a_new_holder_fetches_only_the_current_address_book(coordinator):
     assert dave.transport.fetched == [LARGE.hash]
 
 
+@pytest.mark.usefixtures("either_history")
 def test_nodes_restore_the_address_books_that_an_older_dump_lacks(coordinator):
     dump = transaction.savepoint()
     first = adopt(coordinator, OTHER)
@@ -268,6 +269,7 @@ def test_approving_a_key_gen_does_not_protect_its_address_book_from_deletion(coo
     assert not attachments.has(LARGE.hash)
 
 
+@pytest.mark.usefixtures("unproved")
 def test_a_large_address_book_needs_upgraded_nodes_and_a_small_one_stays_inline(coordinator):
     coordinator.join("Dave")
     dave = coordinator.nodes["Dave"]

@@ -23,7 +23,7 @@ from tests.signers.world import DEMO_POLICY, now_ms
 from tests.tss.consistency import assert_records_agree
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
-from tests.tss.real_vaults import current_main_group, upload_history
+from tests.tss.real_vaults import current_main_group, upload_history, wants_proved_history
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
 from tests.verifier.documents import check
@@ -66,8 +66,9 @@ def _add_groups(coordinator: CoordinatorWithRealNodes) -> None:
 
 
 @pytest.fixture
-def coordinator(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", _add_groups)
+def coordinator(db: None, template: Path, tmp_path: Path, request) -> Iterator[CoordinatorWithRealNodes]:
+    proved = wants_proved_history(request)
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", _add_groups, proved=proved)
     yield made
     made.close()
 
@@ -390,6 +391,7 @@ def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
     assert shares(coordinator, "Erin", signing) == WAITING
 
 
+@pytest.mark.usefixtures("unproved")
 def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
     coordinator: CoordinatorWithRealNodes, monkeypatch
 ) -> None:

@@ -36,7 +36,7 @@ PASSWORD = parse_password("a password for backups")
 def vault(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
     """Three real nodes that hold a key, 2 of 3."""
     throttle.reset()
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", proved=False)
     yield made
     made.close()
 
