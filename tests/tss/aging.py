@@ -14,6 +14,7 @@ from django.db.models import Model
 from django.utils import timezone
 
 from mpc.certificate import Certificate, activated_message, prepared_message
+from mpc.keyshare import KeyShare
 from mpc.session import SessionContext
 from signers.store.tables.held_keys import open_share
 from signers.store.tables.requests import AUTO, SUCCEEDED, RequestRecord
@@ -42,6 +43,7 @@ from vaults.models import Group, Vault
 from vaults.models import Node as NodeRow
 from wire.ceremonies.share_set_statement import SignedSetStatement as SignedStatement
 from wire.codec.canonical_json import canonical_bytes
+from wire.history.proofs import prove_dealing
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent, RetiredSets
 from wire.policy.vault_policy import VaultPolicy
@@ -56,11 +58,30 @@ def refresh_quickly(coordinator: CoordinatorWithRealNodes) -> None:
     """Complete a Refresh with real requests, votes and rows, but without dealing new shares."""
     request, ceremony = _started(coordinator, coordinator.ask("Refresh", main_group()))
     certificate = _certify(coordinator, _active_certificate(), get_dealing_context(ceremony))
-    with patch.object(certificates, "build_certificate", return_value=certificate):
+    dealers = (coordinator.nodes[name] for name in NAMES)
+    proofs = [
+        prove_dealing(_open_main_share(node), certificate.statement)
+        for node in dealers
+        if node.identity.node_id in ceremony.dealers
+    ]
+    with (
+        patch.object(certificates, "build_certificate", return_value=certificate),
+        patch.object(certificates, "load_dealer_proofs", return_value=proofs),
+    ):
         drive_ceremony(ceremony)
     assert reload_request(request).state == State.SUCCEEDED
     for name in NAMES:
-        _store_share_set(coordinator.nodes[name], request, certificate)
+        node = coordinator.nodes[name]
+        _store_share_set(node, request, certificate)
+        vault_id = str(request.vault_id)
+        node.checks.history.add(
+            node.anchor(vault_id), node.transport.fetch_entries(vault_id, [request.digest])
+        )
+
+
+def _open_main_share(node: SignerNode) -> KeyShare:
+    [held] = node.store.shares.final_of_group(str(main_group().id))
+    return open_share(held, node.identity.node_id, node.data_key)
 
 
 def change_policy_quickly(coordinator: CoordinatorWithRealNodes, **policy: Any) -> None:
@@ -79,7 +100,7 @@ def add_history(coordinator: CoordinatorWithRealNodes, refreshes: int, changes: 
     """Add `refreshes` Refreshes with `changes` policy changes among them.
 
     They are newly signed copies of the latest results of `refresh_quickly` and `change_policy_quickly`,
-    written directly into rows and stores.
+    written directly into rows and stores. The vault's history must not be proved.
     """
     group, vault = main_group(), Vault.objects.get(pk=coordinator.vault.pk)
     refresh = TssRequest.objects.filter(type="Refresh").latest("created_at")

@@ -177,6 +177,7 @@ def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_gr
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("either_history")
 def test_r16_a_deleted_group_is_erased_on_a_node_that_missed_later_changes(coordinator, monkeypatch):
     signing = delete_group(actor=SYSTEM, group=group())
     create_member(coordinator, "ann", "approver")
@@ -254,6 +255,7 @@ def test_r16_a_signature_from_a_sign_request_is_refused_as_a_key_proof(coordinat
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("either_history")
 def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordinator):
     signing, dump = group(), transaction.savepoint()
     shown = complete_undelivered(coordinator, signing)
@@ -315,6 +317,7 @@ def test_r16_erase_is_enabled_only_when_the_nodes_of_all_groups_know_it(coordina
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("either_history")
 def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
     dump = transaction.savepoint()
     request = coordinator.succeed("Erase", group())
@@ -329,6 +332,7 @@ def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
     assert "0 of 2 nodes" in explain_request(TssRequest.objects.get(pk=request.pk))["summary"]
 
 
+@pytest.mark.usefixtures("either_history")
 def test_r16_an_old_node_receives_the_erase_once_it_is_upgraded(coordinator):
     signing, erin = group(), Node.objects.get(name="Erin")
     Node.objects.filter(pk=erin.pk).update(software="0.2.0")
@@ -375,6 +379,7 @@ def test_r16_a_kept_main_group_signs_again_after_its_nodes_lost_their_history(co
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("either_history")
 def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:

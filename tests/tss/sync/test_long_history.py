@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from django.db import connection
+from django.test.utils import CaptureQueriesContext
 
 from foundation.audit import throttle
 from signers.backups import backup_restore, file_format
@@ -20,6 +21,7 @@ from signers.workflow.policy_sync import PolicySync
 from tests.signers.world import CHEAP, SECRET
 from tests.tss.aging import add_history, change_policy_quickly, main_group, refresh_quickly
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
+from tests.tss.real_vaults import wants_proved_history
 from tss.documents import parse_policy
 from tss.models import OPEN_STATES, State, TssRequest
 from tss.sync import proof_cache
@@ -33,10 +35,10 @@ PASSWORD = parse_password("a password for backups")
 
 
 @pytest.fixture
-def vault(db: None, template: Path, tmp_path: Path) -> Iterator[CoordinatorWithRealNodes]:
+def vault(db: None, template: Path, tmp_path: Path, request) -> Iterator[CoordinatorWithRealNodes]:
     """Three real nodes that hold a key, 2 of 3."""
     throttle.reset()
-    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", proved=False)
+    made = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes", proved=wants_proved_history(request))
     yield made
     made.close()
 
@@ -56,6 +58,7 @@ def join(coordinator: CoordinatorWithRealNodes, name: str, **anchor: bytes) -> T
     return coordinator.ask("Reshare", main_group(), holders=holders, threshold=2)
 
 
+@pytest.mark.usefixtures("unproved")
 def test_long_history_is_sent_in_pages_and_only_to_nodes_that_lack_it(
     vault: CoordinatorWithRealNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -158,6 +161,7 @@ def restore(coordinator: CoordinatorWithRealNodes, name: str, path: Path) -> Sig
 
 @pytest.mark.campaign
 @pytest.mark.timeout(4 * 3600)
+@pytest.mark.usefixtures("unproved")
 def test_signing_cost_stays_flat_and_nodes_can_join_after_2000_refreshes(
     vault: CoordinatorWithRealNodes,
 ) -> None:
@@ -186,5 +190,30 @@ def test_signing_cost_stays_flat_and_nodes_can_join_after_2000_refreshes(
     # Who joins now.
     assert vault.run(join(vault, "Dora")).state == State.SUCCEEDED
     assert sign(vault, "Alice", "Dora") == State.SUCCEEDED
+    assert old.carried < 1.2 * young.carried
+    assert old.seconds < 1.2 * young.seconds
+
+
+def test_a_sign_reads_no_entries(vault: CoordinatorWithRealNodes) -> None:
+    refresh_quickly(vault)
+    vault.succeed("PolicyChange", policy={"erase_grace": 1000})
+    # With this Sign, the nodes confirm what they have verified.
+    vault.succeed("Sign", batch=PAYMENT)
+    with CaptureQueriesContext(connection) as queries:
+        vault.succeed("Sign", batch=PAYMENT)
+    assert any("tss_tssrequest" in each["sql"] for each in queries)
+    assert not any("tss_historyentry" in each["sql"] for each in queries)
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(4 * 3600)
+def test_signing_cost_stays_flat_after_1000_proved_refreshes(vault: CoordinatorWithRealNodes) -> None:
+    refresh_quickly(vault)
+    young = cost_of_signing(vault)
+    for _ in range(999):
+        refresh_quickly(vault)
+    old = cost_of_signing(vault)
+    for name, cost in (("1 Refresh", young), ("1,000 Refreshes", old)):
+        print(f"after {name}: a Sign takes {cost.carried:.0f} bytes, {1000 * cost.seconds:.0f} ms")
     assert old.carried < 1.2 * young.carried
     assert old.seconds < 1.2 * young.seconds
