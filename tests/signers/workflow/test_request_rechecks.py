@@ -42,7 +42,7 @@ CHANGES: dict[str, Change] = {
     "revoked_node": lambda vault, store: store.anchors.revoke(VAULT, vault.id("x")),
     "card_rolled_back": add_newer_card,
     "frozen": add_freeze,
-    "unknown_policy": lambda vault, store: store.anchors.change_policy(
+    "unknown_policy": lambda vault, store: store.anchors.apply_change(
         vault.change_policy(required_approvals=3).intent, vault.members["a"].data_key
     ),
     "source_superseded": add_newer_share_set,

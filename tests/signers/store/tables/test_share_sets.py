@@ -164,6 +164,7 @@ def test_r26_a_prepared_session_finishes_despite_a_restart_and_a_reported_failur
         answer["messages"], answer["ended"] = [], [lie]
 
     world.mailbox.tamper = tamper
+    world.mailbox.tamper_policies = lambda _, news: news.update(certificates=[], groups=[])
     world.sync("a")
     assert session_states(world, "a") == ["waiting"]
     world.restart("a")
