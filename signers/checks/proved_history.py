@@ -18,6 +18,7 @@ from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
 from signers.store.tables.history import HistoryStatus
+from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
 from wire.history.state import Entry, VaultState, compute_side, compute_state
@@ -50,10 +51,10 @@ def check_link(intent: Intent, status: HistoryStatus | None) -> None:
 
 
 def verify_for_vault(documents: HistoryDocuments, anchor: TrustAnchor) -> CompletedRequest:
-    """Verify a completed request of this vault. Raises RefusalError bad_decree, or CanonicalError."""
+    """Verify a completed request of this vault. Raises RefusalError bad_decree."""
     try:
         completed = verify_completed(FieldReader(documents.to_json(), "entry"))
-    except WireError as error:
+    except (CanonicalError, WireError) as error:
         raise RefusalError("bad_decree", str(error)) from None
     intent, certificate = completed.intent, completed.certificate
     if intent.source is None:
@@ -156,8 +157,9 @@ class ProvedHistory:
         link, state = Entry(intent).link, self.compute(anchor)
         if state is None or intent.source is None or link.after not in {side.tip for side in state.sides}:
             raise RefusalError(UNKNOWN_HISTORY, "the request does not follow a side that this node knows")
-        # A receiver has no authority, and may know too little of the history to see the conflict.
-        if self._store.card().node_id in intent.eligible and not state.conflict.issuperset(link.settles):
+        # A receiver of new shares has no authority, and may know too little to see the conflict.
+        is_receiver = intent.makes_shares and self._store.card().node_id not in intent.eligible
+        if not is_receiver and not state.conflict.issuperset(link.settles):
             raise RefusalError(UNKNOWN_HISTORY, "the request settles a conflict that this node does not know")
         # The new set of a Recovery does not exist yet, so the digest stands in for its hash.
         settlement = Entry(intent, intent.digest() if intent.makes_shares else b"")

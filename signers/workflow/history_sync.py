@@ -72,9 +72,9 @@ class HistorySync(NodePart):
 
     def _learn_unproved(self, anchor: TrustAnchor, documents: HistoryDocuments) -> None:
         """Learn from a request that has no share proofs, as far as current holders vouch for it (R40)."""
+        chain, documents = (*documents.named, documents.certificate), replace(documents, named=())
         store, completed = self._store, verify_for_vault(documents, anchor)
         intent, certificate, group_id = completed.intent, completed.certificate, completed.manifest.group_id
-        chain, documents = (*documents.named, documents.certificate), replace(documents, named=())
         if intent.type == ERASE:
             vouching.record_erased_group(store, intent)
             return
@@ -99,7 +99,5 @@ class HistorySync(NodePart):
                 raise RefusalError("unconfirmed_set", f"{message}. {advise_acceptance(intent)}")
             store.history.save(documents, proved=True)
             if self._identity.node_id not in holders_of(certificate):
-                older = [
-                    each for each in store.shares.final_of_group(group_id) if each.epoch < intent.target.epoch
-                ]
-                store.shares.retire(older, store.now() + completed.policy.erase_grace)
+                erase_at = store.now() + completed.policy.erase_grace
+                store.shares.retire_up_to(anchor.vault_id, group_id, intent.target.epoch - 1, erase_at)
