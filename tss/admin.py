@@ -33,6 +33,7 @@ from tss.models import (
     SharedText,
     ShareSet,
     SigningResult,
+    UnconfirmedUpload,
     Voter,
 )
 
@@ -191,6 +192,12 @@ class ErasureAdmin(ReadOnlyAdmin):
 class HistoryEntryAdmin(ReadOnlyAdmin):
     organisation_path = "vault__organisation"
     list_display = ("vault", "digest", "created_at")
+
+
+@admin.register(UnconfirmedUpload)
+class UnconfirmedUploadAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("vault", "digest", "node", "reason", "accepted")
 
 
 @admin.register(SharedText)

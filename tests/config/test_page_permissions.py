@@ -145,7 +145,7 @@ ORGANISATION = {
     "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"
     " nodereport nodesetup notfrozenmessage pairingslot participant"
     " policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
-    " signingresult tssrequest voter",
+    " signingresult tssrequest unconfirmedupload voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"
     " policyattachment project rootkey vault",
     "payments": "account attempt transfer",

@@ -43,7 +43,7 @@ def find_conflict(request: TssRequest, certificate: Certificate) -> str:
     mains = preconditions.load_main_group_ids(request.vault_id)
     if intent.source is None and stored:
         return "the vault has received a key from another request"
-    if intent.source is not None and stored != _get_root_keys(certificate):
+    if intent.source is not None and stored != get_root_keys(certificate):
         return "the root keys in the certificate do not match the vault's root keys"
     if group.retired_at is not None:
         return "the target group has been deleted or replaced"
@@ -69,10 +69,10 @@ def publish_share_set(ceremony: Ceremony, request: TssRequest, certificate: Cert
     if retired is not None:
         main = Group.objects.get(pk=retired)
         vaults.supersede_main(main)
-        _supersede_active_set(main, by=ceremony)
+        supersede_active_set(main, by=ceremony)
         webhook_events.emit_group_updated(main)
     group = Group.objects.select_related("vault").get(pk=request.target_group_id)
-    _supersede_active_set(group, by=ceremony)
+    supersede_active_set(group, by=ceremony)
     vault = group.vault
     share_set = ShareSet(
         group=group,
@@ -91,7 +91,7 @@ def publish_share_set(ceremony: Ceremony, request: TssRequest, certificate: Cert
     share_set.save(force_insert=True)
     holders = parse_manifest(share_set.manifest).node_ids
     epoch_copies.check_group(group.pk, holders, informed=holders)
-    _store_keys(group, request, _get_root_keys(certificate))
+    store_keys(group, request, get_root_keys(certificate))
     webhook_events.emit_group_updated(group)
     if parse_intent(request.intent).source is None:
         vaults.announce_vault(vault, "mpc_vaults.updated")
@@ -110,13 +110,14 @@ def _update_group(group: Group, request: TssRequest) -> None:
         "participants": manifest.participants,
         "manifest": request.manifest,
         "manifest_hash": manifest.hash().hex(),
-        "next_refresh_at": _compute_next_refresh(group, request),
+        "next_refresh_at": compute_next_refresh(group, request),
     }
     if not Group.objects.filter(pk=group.pk, retired_at=None, **as_read).update(**changes):
         raise StaleRowError
 
 
-def _compute_next_refresh(group: Group, request: TssRequest) -> datetime | None:
+def compute_next_refresh(group: Group, request: TssRequest) -> datetime | None:
+    """Return when the set that this request created is due for a Refresh, or None."""
     if request.type == RequestType.IMPORT:
         # The importer dealt the shares and knows them, so they are refreshed immediately.
         return timezone.now()
@@ -144,15 +145,23 @@ def _replace_holders(group: Group, request: TssRequest) -> None:
         row_counts.increment(selectors.holders_scope(group.vault_id), len(holders) - len(old_holders))
 
 
-def _store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None:
-    """Store the root keys of a new vault, and a key share group for each curve that has none yet."""
-    existing_curves = set(KeyShareGroup.objects.filter(group=group).values_list("curve", flat=True))
+def store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None:
+    """Store the root keys of a new vault, and the group's key share groups."""
     roots = [
         RootKey(vault_id=request.vault_id, curve=curve, root_extended_public_key=xpub)
         for curve, xpub in keys.items()
         if parse_intent(request.intent).source is None
     ]
-    shares = [
+    RootKey.objects.bulk_create(roots)
+    store_key_share_groups(group, keys)
+    if roots and parse_intent(request.intent).importer is None:
+        keys_generated.send(TssRequest, vault_id=request.vault_id)
+
+
+def store_key_share_groups(group: Group, keys: dict[str, str]) -> None:
+    """Store a key share group for each curve that has none yet."""
+    existing_curves = set(KeyShareGroup.objects.filter(group=group).values_list("curve", flat=True))
+    KeyShareGroup.objects.bulk_create(
         KeyShareGroup(
             id="".join(secrets.choice(_BASE62) for _ in range(_SHARE_GROUP_ID_LENGTH)),
             group=group,
@@ -161,14 +170,10 @@ def _store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None
         )
         for curve, xpub in keys.items()
         if curve not in existing_curves
-    ]
-    RootKey.objects.bulk_create(roots)
-    KeyShareGroup.objects.bulk_create(shares)
-    if roots and parse_intent(request.intent).importer is None:
-        keys_generated.send(TssRequest, vault_id=request.vault_id)
+    )
 
 
-def _supersede_active_set(group: Group, *, by: Ceremony) -> None:
+def supersede_active_set(group: Group, *, by: Ceremony) -> None:
     """Deactivate the group's active share set, and fail the group's stalled ceremonies other than `by`."""
     now = timezone.now()
     for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
@@ -187,7 +192,7 @@ def _find_retired_group(request: TssRequest) -> uuid.UUID | None:
     return next((group_id for group_id in retired if group_id != request.target_group_id), None)
 
 
-def _get_root_keys(certificate: Certificate) -> dict[str, str]:
+def get_root_keys(certificate: Certificate) -> dict[str, str]:
     """Return the certificate's root extended public keys, by curve."""
     keys = certificate.statement.root_extended_public_keys()
     return {Curve(name.upper()): xpub for name, xpub in keys.items()}

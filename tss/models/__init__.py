@@ -20,6 +20,7 @@ from tss.models.node_state import (
     PolicyStatement,
     ProvedSet,
     ReportedSet,
+    UnconfirmedUpload,
 )
 from tss.models.requests import (
     COMPATIBLE_TYPES,
@@ -71,5 +72,6 @@ __all__ = [
     "SigningResult",
     "State",
     "TssRequest",
+    "UnconfirmedUpload",
     "Voter",
 ]

@@ -205,3 +205,25 @@ class NodeBacklog(models.Model):
 
     def __str__(self) -> str:
         return f"backlog of {self.node_id}"
+
+
+class UnconfirmedUpload(models.Model):
+    """A node's upload of a past request that waits for other holders or for the operator (`tss.restore`).
+
+    `intent` is the request's canonical intent, and `accepted` is the operator's decision to restore it.
+    """
+
+    vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+")
+    node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
+    digest = models.CharField(max_length=64)
+    intent = models.TextField()
+    reason = models.CharField(max_length=500)
+    accepted = models.BooleanField(default=False)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["digest", "node"], name="one_unconfirmed_upload_per_node")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.digest[:16]} by {self.node_id}"

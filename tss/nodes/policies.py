@@ -6,7 +6,7 @@ The coordinator only relays here: every node verifies the response against its o
 from typing import Any
 
 from django.db import transaction
-from django.db.models import Exists, Max, OuterRef
+from django.db.models import Exists, OuterRef
 
 from tss import history, proofs
 from tss.documents import parse_intent, parse_manifest
@@ -84,11 +84,12 @@ def _list_signing_sets(vault: Vault) -> list[ShareSet]:
     Deleted and retired groups are included, because they still have shares.
     """
     sets = ShareSet.objects.filter(group__vault=vault)
-    latest = sets.values("group").annotate(latest=Max("pk")).values("latest")
+    # A restore may store the sets of a group in any order.
+    later = sets.filter(group=OuterRef("group"), epoch__gt=OuterRef("epoch"))
     changed = sets.filter(group=OuterRef("group"), epoch=OuterRef("epoch") + 1).exclude(
         ceremony__request__type=RequestType.REFRESH
     )
-    candidates = (sets.filter(pk__in=latest) | sets.filter(Exists(changed))).order_by("pk")
+    candidates = (sets.filter(~Exists(later)) | sets.filter(Exists(changed))).order_by("pk")
     return [share_set for share_set in candidates if parse_manifest(share_set.manifest).role != "recovery"]
 
 

@@ -46,9 +46,8 @@ def build_intent_documents(request: TssRequest) -> responses.IntentDossier:
 
 
 def _collect_documents(request: TssRequest) -> responses.IntentDocuments:
-    final_certificate = (
-        ShareSet.objects.filter(ceremony__request=request).values_list("certificate", flat=True).first()
-    )
+    created = ShareSet.objects.filter(ceremony__request=request, ceremony__changes_shares=True)
+    final_certificate = created.values_list("certificate", flat=True).first()
     chain = load_certificates_for([parse_intent(request.intent)])
     books = (hash for text in (request.policy, request.new_policy) for hash in list_attachment_hashes(text))
     hashes = [hash.hex() for hash in (*books, *_find_descriptor_hashes(request))]

@@ -127,10 +127,9 @@ def restore_node(*, organisation: Organisation, card: HolderCard) -> Node:
     """Recreate a holder's node that is missing from a restored database, in the caller's transaction.
 
     `card` comes from the roster of a share set that the node is certified to hold. The node gets its name and
-    owner when it next enrols. Raises ServiceError 2029 for a service signer, which must enrol again instead.
+    owner when it next enrols. Until then a service signer is an ordinary node of this organisation, because
+    only an enrolment code may offer it to the others.
     """
-    if card.kind != _CARD_KIND[NodeKind.API]:
-        raise wrong_state(f"The service signer {card.node_id} must enrol again.")
     node, _ = Node.objects.get_or_create(
         tss_node_id=card.node_id,
         defaults={
@@ -222,10 +221,13 @@ def _adopt_restored_node(row: EnrolmentCode, card: HolderCard) -> Node | None:
 
     Returns the node, or None if there is no such node.
     """
-    existing = Node.objects.filter(pk=card.node_id, organisation=row.organisation, kind=row.kind)
-    never_enrolled = existing.exclude(pk__in=EnrolmentCode.objects.exclude(node=None).values("node"))
-    if not never_enrolled.filter(name__startswith=_RESTORED_NAME_PREFIX).update(
-        name=row.name, owner=row.owner
+    existing = Node.objects.filter(pk=card.node_id)
+    restored = existing.filter(name__startswith=_RESTORED_NAME_PREFIX, holder_card__card__kind=card.kind)
+    if row.organisation is not None:
+        restored = restored.filter(organisation=row.organisation)
+    never_enrolled = restored.exclude(pk__in=EnrolmentCode.objects.exclude(node=None).values("node"))
+    if not never_enrolled.update(
+        name=row.name, owner=row.owner, organisation=row.organisation, kind=row.kind
     ):
         return None
     return existing.get()

@@ -69,6 +69,8 @@ _VAULTS = {
     "vault.created": "{actor} created {subject}",
     "vault.updated": "{actor} renamed {subject} from “{from}” to “{to}”",
     "vault.policy_changed": "{actor} put a new policy into force for {subject}",
+    "vault.side_chosen": "{actor} chose another side of the conflict in the history of {subject}",
+    "vault.upload_accepted": "{actor} accepted an unconfirmed past request of {subject}",
     "vault.frozen": "{actor} froze {subject}",
     "vault.address_allocated": "{actor} allocated the address with the index {index} of {subject}",
     "vault.first_free_index_stated": "{actor} stated that {index} is the first free address of {subject}",

@@ -32,7 +32,7 @@ COMPUTED = {
     ("tss/ceremonies/share_statements.py", "f'share_set.{statement.state}'"): {
         f"share_set.{state}" for state in share_set_statement.STATES
     },
-    ("tss/restore/rebuild.py", "_UPLOADED_EVENT"): {"shown_as_past"},
+    ("tss/restore/confirmations.py", "_UPLOADED_EVENT"): {"shown_as_past"},
     ("quorate/payments/tracking/outcomes.py", "kind"): {"mined", "failed"},
 }
 # This is the default of `change_transfer`.

@@ -1,0 +1,104 @@
+"""Management command that shows what holds up a vault's restore, and lets the operator decide."""
+
+import re
+from typing import Any
+
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+
+from tss import history
+from tss.documents import parse_intent
+from tss.models import ShareSet, UnconfirmedUpload
+from tss.restore import confirmations, proved, sides
+from tss.restore.verification import load_entry
+from vaults.management.command_helpers import as_command_errors, find_by_id, print_json, shell_actor
+from vaults.models import Vault
+from wire.history.state import VaultState
+from wire.intents.intent import Intent
+
+
+class Command(BaseCommand):
+    help = (
+        "Show the sides of a conflict in a vault's history, and the uploaded requests that wait for a "
+        "confirmation. The options change only the coordinator's database; the nodes decide for themselves."
+    )
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("vault", help="The id of the vault.")
+        action = parser.add_mutually_exclusive_group()
+        action.add_argument(
+            "--follow",
+            metavar="HASH",
+            help="Make the database follow the side with this tip, or the rival share set with this hash.",
+        )
+        action.add_argument(
+            "--accept", metavar="DIGEST", help="Restore this unconfirmed request when a node next uploads it."
+        )
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        vaults = Vault.objects.select_related("organisation")
+        vault = find_by_id(vaults, options["vault"], f"The vault {options['vault']} does not exist.")
+        with as_command_errors():
+            if options["follow"] is not None:
+                proved.follow_side(actor=shell_actor(), vault=vault, choice=_parse_hash(options["follow"]))
+            if options["accept"] is not None:
+                digest = _parse_hash(options["accept"]).hex()
+                confirmations.accept_upload(actor=shell_actor(), vault=vault, digest=digest)
+        state = history.load_state(vault.pk)
+        print_json(
+            self.stdout,
+            proved=state is not None,
+            conflict=bool(state and state.conflict),
+            sides=_list_sides(vault, state) if state else [],
+            rival_sets=_list_rival_sets(state) if state else [],
+            unconfirmed=_list_unconfirmed(vault),
+        )
+
+
+def _parse_hash(text: str) -> bytes:
+    if not re.fullmatch("[0-9a-fA-F]{64}", text.strip()):
+        raise CommandError(
+            "A hash or digest has 64 hex digits. Run the command without options to list them."
+        )
+    return bytes.fromhex(text.strip())
+
+
+def _list_sides(vault: Vault, state: VaultState) -> list[dict[str, Any]]:
+    tip = history.load_tip(vault.pk)
+    return [
+        {
+            "tip": side.tip.hex(),
+            "followed": side.tip == tip,
+            "last_change": _describe(side.chain[-1].intent),
+            "main_group_id": side.governance.main_group_id,
+            "policy_hash": side.governance.policy_hash.hex(),
+        }
+        for side in state.sides
+    ]
+
+
+def _list_rival_sets(state: VaultState) -> list[dict[str, Any]]:
+    dealt = sides.map_dealings(state)
+    return [
+        {
+            "hash": key.hex(),
+            "followed": ShareSet.objects.filter(certificate_hash=key.hex()).exists(),
+            "request": _describe(dealt[key].intent),
+            "epoch": dealt[key].intent.target.epoch,
+            "holders": load_entry(dealt[key].digest).manifest.node_ids,
+        }
+        for key in sorted({key for side in state.sides for key in side.rivals})
+    ]
+
+
+def _list_unconfirmed(vault: Vault) -> list[dict[str, Any]]:
+    listed: dict[str, dict[str, Any]] = {}
+    for row in UnconfirmedUpload.objects.filter(vault=vault).order_by("pk"):
+        new = {"digest": row.digest, "request": _describe(parse_intent(row.intent)), "uploaded_by": []}
+        item = listed.setdefault(row.digest, new)
+        item["uploaded_by"].append(row.node_id)
+        item |= {"reason": row.reason, "accepted": row.accepted or item.get("accepted", False)}
+    return list(listed.values())
+
+
+def _describe(intent: Intent) -> dict[str, str]:
+    return {"type": intent.type, "request_id": intent.request_id, "target_group_id": intent.target.group_id}

@@ -1,0 +1,331 @@
+"""The restore of a request without share proofs (R40).
+
+Its signatures are made with identity keys, which former holders keep. So the request counts at once only if
+the holders that the database knows as current have signed it. Otherwise it needs a confirmation.
+"""
+
+from collections.abc import Collection
+
+from django.utils import timezone
+
+from mpc.errors import MPCError
+from mpc.succession import check_succession
+from tss import history, proofs
+from tss.documents import load_certificate, parse_intent, parse_manifest, parse_policy
+from tss.errors import ItemRefused
+from tss.models import ShareSet, TssRequest
+from tss.representation import milliseconds
+from tss.requests import erase_result
+from tss.restore import confirmations, current_rows, proved, records
+from tss.restore.confirmations import require_confirmation
+from tss.restore.verification import Upload, load_entry
+from vaults.models import Group, GroupStatus, GroupType, Vault
+from wire.history.entry import CompletedRequest
+from wire.history.state import Governance, VaultState, apply
+from wire.holders.manifest import Manifest
+from wire.intents import erase_proof
+from wire.intents.intent import (
+    CONVERTED,
+    ERASE,
+    EXPORT,
+    KEY_GEN_FROM_KEY_GROUP,
+    POLICY_CHANGE,
+    RECOVERY,
+    REFRESH,
+    RESHARE,
+    ROLE_CHANGE,
+    GroupReference,
+    Intent,
+)
+
+_NOT_BEFORE_SWITCH = "the vault has a proved history, and nothing shows that this request came before it"
+
+
+def restore_unproved(vault: Vault, upload: Upload) -> None:
+    """Record and apply a verified request of the vault, which the caller has locked. Raises ItemRefused."""
+    intent = upload.completed.intent
+    _check_form(vault, intent)
+    if intent.source is None:
+        current_rows.set_policy(vault, upload.completed.texts["policy"])
+        current_rows.update_group(_record(vault, upload).target_group, GroupType.MAIN, in_use=True)
+    elif state := history.load_state(vault.pk):
+        _restore_after_switch(vault, upload, state)
+    else:
+        _restore_without_switch(vault, upload)
+
+
+def _check_form(vault: Vault, intent: Intent) -> None:
+    """Raise ItemRefused unless the request's type allows its groups and sets, in any state (R16, R26)."""
+    source, target = intent.source, intent.target
+    if intent.type == EXPORT:
+        raise ItemRefused("no_certificate", "nothing proves that an Export without share proofs has run")
+    if not all(records.can_store_group(vault, each.group_id) for each in (source, target) if each):
+        raise ItemRefused("unknown_group", "a group id is not a UUID, or belongs to another vault")
+    is_in_place = intent.type in (REFRESH, RESHARE, POLICY_CHANGE)
+    if source is None or intent.type == KEY_GEN_FROM_KEY_GROUP:
+        fits = not target.certificate_hash and (target.role == "main") == (source is None)
+    elif is_in_place:
+        gains_power = target.role == "recovery" and source.role != "recovery"
+        fits = target.certificate_hash == source.certificate_hash and not gains_power
+    else:
+        fits = intent.type != RECOVERY or (source.role, target.role) == ("recovery", "main")
+    is_first_set = intent.makes_shares and not target.certificate_hash
+    is_own_source = source is not None and source.group_id == target.group_id
+    if not fits or is_own_source != is_in_place or (is_first_set and target.epoch != 1):
+        raise ItemRefused("wrong_target_set", f"a request of type {intent.type} cannot have this target")
+    retired = [each.group_id for each in intent.retires]
+    if _moves_main(intent) and intent.type == RECOVERY:
+        is_allowed = len(retired) == 1 and retired != [target.group_id]
+    else:
+        retires_target = (intent.makes_shares and not is_first_set) or intent.type == ERASE
+        is_allowed = retired == ([target.group_id] if retires_target else [])
+    if not is_allowed:
+        raise ItemRefused("bad_retires", f"a request of type {intent.type} cannot retire these share sets")
+
+
+def _restore_without_switch(vault: Vault, upload: Upload) -> None:
+    intent, main = upload.completed.intent, _require_main(vault)
+    source = _require_named_sets(vault, upload.completed)
+    changes = [parse_intent(each.intent) for each in proofs.load_governance_changes(vault.pk)]
+    current = parse_policy(vault.policy).hash()
+    known = {current, *(each for change in changes for each in (change.policy_hash, change.new_policy_hash))}
+    if intent.policy_hash not in known:
+        doubt = "the coordinator's database does not have the request's vault policy"
+        if intent.type == POLICY_CHANGE:
+            raise ItemRefused("not_yet", doubt)
+        require_confirmation(upload, _find_successors(source, main), doubt)
+    _check_vouched(upload, source, main)
+    confirmations.check_not_ended_otherwise(upload)
+    if intent.type == POLICY_CHANGE:
+        if intent.policy_hash != current:
+            doubt = "the coordinator's database has another successor of the request's vault policy"
+            require_confirmation(upload, parse_manifest(main.manifest), doubt)
+        _record(vault, upload)
+        if intent.new_policy_hash not in _list_policies(changes, current):
+            current_rows.set_policy(vault, upload.completed.texts["new_policy"])
+    elif _moves_main(intent):
+        since = max((each.not_before for each in changes if each.type != POLICY_CHANGE), default=0)
+        _restore_main_change(vault, upload, main, since)
+    else:
+        _restore_group_change(vault, upload, main)
+
+
+def _restore_main_change(vault: Vault, upload: Upload, main: Group, main_since: int) -> None:
+    """Restore a RoleChange, or a Recovery into a new group. Nodes order those by their dates."""
+    intent = upload.completed.intent
+    # The policy may have changed while the request was under way, which nodes allow too.
+    follows = apply(Governance(intent.policy_hash, str(main.pk), main_since), intent) is not None
+    is_earlier = intent.not_before <= main_since
+    is_target_gone = intent.type == ROLE_CHANGE and not _is_in_use(
+        Group.objects.get(pk=intent.target.group_id)
+    )
+    # A Recovery has erased the old shares whatever its date says.
+    if not follows or is_target_gone or (is_earlier and intent.type == ROLE_CHANGE):
+        doubt = "the request does not start from the Main group that the coordinator's database has"
+        require_confirmation(upload, parse_manifest(main.manifest) if is_earlier else None, doubt)
+        follows = confirmations.is_accepted(upload)
+    target = _record(vault, upload).target_group
+    if not follows:
+        _retire_former_main(vault, intent, keep={str(main.pk)})
+        if target.status == GroupStatus.NEW:
+            current_rows.update_group(target, GroupType.MAIN, in_use=False)
+    elif target != main:
+        stays = intent.original_main == CONVERTED
+        current_rows.update_group(main, GroupType.SIGNING if stays else GroupType.MAIN, in_use=stays)
+        current_rows.update_group(target, GroupType.MAIN, in_use=True)
+
+
+def _restore_group_change(vault: Vault, upload: Upload, main: Group) -> None:
+    """Restore a dealing or an Erase, which changes only its target group."""
+    completed = upload.completed
+    intent = completed.intent
+    if intent.type == ERASE and intent.target.group_id == str(main.pk):
+        raise ItemRefused("not_yet", "the group to be erased is the Main group in the coordinator's database")
+    if intent.type == ERASE and milliseconds(timezone.now()) >= erase_proof.valid_until(intent):
+        doubt = "the proof of the Erase request has expired"
+        require_confirmation(upload, parse_manifest(main.manifest), doubt)
+    request = _record(vault, upload)
+    if intent.type == ERASE:
+        erase_result.apply_erase(request, completed.key_proof, upload.actor)
+    elif (group := request.target_group).status == GroupStatus.NEW:
+        current_rows.update_group(group, records.GROUP_TYPES[completed.manifest.role], in_use=True)
+    else:
+        current_rows.update_group(group, group.type, in_use=_is_in_use(group))
+
+
+def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> None:
+    """Restore a request of a proved vault. Only the entries decide about the policy and the Main group."""
+    completed, main = upload.completed, _require_main(vault)
+    intent, set_hash = completed.intent, completed.entry.set_hash
+    switches = [load_entry(digest) for digest, entry in state.entries.items() if entry.link.sets]
+    if not switches:
+        raise ItemRefused("unproved_request", "the vault has had a proved history since its first key")
+    named = {each for switch in switches for each in switch.named}
+    live = {group_id for side in state.sides for group_id in side.sets}
+    changes = [parse_intent(each.intent) for each in proofs.load_governance_changes(vault.pk)]
+    policies = {each for switch in switches for each in _list_policies(changes, switch.policy.hash())}
+    policies |= {switch.policy.predecessor for switch in switches}
+    used = _list_used_sets(vault, state, switches)
+    if set_hash in used:
+        # Proved entries descend from this certificate, which binds the whole request.
+        group = _record(vault, upload).target_group
+        if intent.target.group_id not in live:
+            is_new_recovery = (group.status, group.type) == (GroupStatus.NEW, GroupType.RECOVERY)
+            current_rows.update_group(group, group.type, in_use=is_new_recovery or _is_in_use(group))
+    elif intent.type == POLICY_CHANGE and intent.new_policy_hash in policies - {b""}:
+        _require_named_sets(vault, completed)
+        _record(vault, upload)
+    elif (
+        set_hash
+        and intent.source
+        and {intent.source.certificate_hash, intent.target.certificate_hash} <= named
+    ):
+        _restore_late_dealing(vault, upload, main)
+    elif intent.policy_hash in policies and _may_precede(intent, used, live, switches):
+        _require_named_sets(vault, completed)
+        require_confirmation(upload, parse_manifest(main.manifest), _NOT_BEFORE_SWITCH, "unproved_request")
+        if not _moves_main(intent):
+            _restore_group_change(vault, upload, main)
+        elif (target := _record(vault, upload).target_group).status == GroupStatus.NEW:
+            current_rows.update_group(target, GroupType.MAIN, in_use=False)
+    else:
+        raise ItemRefused("unproved_request", _NOT_BEFORE_SWITCH)
+    if _moves_main(intent):
+        _retire_former_main(vault, intent, keep={*live, str(main.pk)})
+    proved.follow_history(upload.actor, vault)
+
+
+def _restore_late_dealing(vault: Vault, upload: Upload, main: Group) -> None:
+    """Restore a ceremony that replaced a set which the switch names, and that finished after the switch."""
+    target = upload.completed.intent.target
+    source = _require_named_sets(vault, upload.completed)
+    if ShareSet.objects.filter(group=target.group_id, epoch__gte=target.epoch).exists():
+        raise ItemRefused("unproved_request", "another request has replaced the target group's share set")
+    _check_vouched(upload, source, main)
+    _record(vault, upload)
+
+
+def _may_precede(
+    intent: Intent, used: Collection[bytes], live: Collection[str], switches: list[CompletedRequest]
+) -> bool:
+    """Return whether the state at the switch allows an earlier request that no entry descends from."""
+    if intent.type == ROLE_CHANGE and intent.source is not None:
+        deciders = {each.intent.target.group_id for each in switches}
+        is_concurrent = any(each.intent.source == intent.source for each in switches)
+        return not is_concurrent or (
+            intent.target.group_id in deciders and intent.target.certificate_hash in used
+        )
+    return intent.type != POLICY_CHANGE and intent.target.group_id not in live
+
+
+def _require_named_sets(vault: Vault, completed: CompletedRequest) -> ShareSet:
+    """Check the request against the sets that it names, and return its source. Raises ItemRefused."""
+    intent, certificate = completed.intent, completed.certificate
+    assert intent.source is not None  # noqa: S101 - a first key names no sets
+    source = _require_set(vault, intent.source)
+    # The voters must be the actual holders of the shares, whatever roster the intent names.
+    rosters = [(source, completed.texts["source_manifest"])]
+    if certificate is None:
+        rosters.append((_require_set(vault, intent.target), completed.texts["manifest"]))
+    if any(share_set.manifest != uploaded for share_set, uploaded in rosters):
+        raise ItemRefused("documents_mismatch", "the roster does not match the holders of the share set")
+    if certificate is None:
+        return source
+    if intent.target.certificate_hash and _require_set(vault, intent.target).epoch + 1 != intent.target.epoch:
+        raise ItemRefused("wrong_target_set", "the request does not create the target group's next epoch")
+    try:
+        check_succession(certificate, load_certificate(source.certificate_hash))
+    except MPCError as error:
+        raise ItemRefused("invalid_certificate", str(error)) from None
+    return source
+
+
+def _require_set(vault: Vault, reference: GroupReference) -> ShareSet:
+    sets = ShareSet.objects.filter(group__vault=vault, group=reference.group_id).select_related("group")
+    if (share_set := sets.filter(certificate_hash=reference.certificate_hash.hex()).first()) is None:
+        raise ItemRefused(
+            "not_yet", "the coordinator's database does not have a share set that the request names"
+        )
+    return share_set
+
+
+def _require_main(vault: Vault) -> Group:
+    if (main := current_rows.find_main(vault)) is None:
+        raise ItemRefused("not_yet", "the coordinator's database does not have the vault's first key")
+    return main
+
+
+def _check_vouched(upload: Upload, source: ShareSet, main: Group) -> None:
+    """Require a confirmation unless the request's signers could still decide it today."""
+    completed = upload.completed
+    intent, certificate = completed.intent, completed.certificate
+    if intent.type in (KEY_GEN_FROM_KEY_GROUP, POLICY_CHANGE, ERASE) and source.group != main:
+        doubt = "the request's source is not the Main group in the coordinator's database"
+        require_confirmation(upload, parse_manifest(main.manifest), doubt)
+    successors, signers = _find_successors(source, main), completed.approvers
+    if certificate is not None:
+        signers = frozenset(each.node_id for each in certificate.statement.context.participants)
+    # The key proof of an Erase needs shares, which former holders no longer have.
+    if intent.type != ERASE and len(signers & set(successors.node_ids)) < successors.threshold:
+        require_confirmation(upload, successors, "the holders who signed the request have been replaced")
+    rivals = ShareSet.objects.filter(group=intent.target.group_id, epoch=intent.target.epoch)
+    if certificate is not None and rivals.exclude(certificate_hash=certificate.hash().hex()).exists():
+        require_confirmation(upload, None, "the coordinator's database has another share set of this epoch")
+
+
+def _find_successors(source: ShareSet, main: Group) -> Manifest:
+    """Return the roster of the holders who have the power that the set's holders once had."""
+    return parse_manifest((source.group if _is_in_use(source.group) else main).manifest)
+
+
+def _record(vault: Vault, upload: Upload) -> TssRequest:
+    completed = upload.completed
+    request = records.record_request(upload.actor, vault, completed)
+    if completed.certificate is not None:
+        records.record_set(request, completed.certificate, completed.texts["manifest"])
+    return request
+
+
+def _retire_former_main(vault: Vault, change: Intent, keep: Collection[str]) -> None:
+    """Retire the Main group that a past change retired, unless a later change has given it a use."""
+    former = [each.group_id for each in change.retires]
+    if change.source and change.source.role != "recovery" and change.original_main != CONVERTED:
+        former.append(change.source.group_id)
+    for group in Group.objects.filter(vault=vault, share_sets__active=True):
+        if str(group.pk) in former and str(group.pk) not in keep:
+            current_rows.update_group(group, GroupType.MAIN, in_use=False)
+
+
+def _list_policies(changes: list[Intent], newest: bytes) -> set[bytes]:
+    """Return this policy hash with those of its predecessors, as far as the `changes` lead."""
+    predecessors = {each.new_policy_hash: each.policy_hash for each in changes if each.new_policy_hash}
+    found = {newest}
+    while newest in predecessors:
+        found.add(newest := predecessors[newest])
+    return found
+
+
+def _list_used_sets(vault: Vault, state: VaultState, switches: list[CompletedRequest]) -> set[bytes]:
+    """Return the hashes of the sets that the entries name, and of their known ancestors."""
+    rows = ShareSet.objects.filter(group__vault=vault).values_list("certificate_hash", "previous_hash")
+    sources = {bytes.fromhex(digest): bytes.fromhex(previous) for digest, previous in rows}
+    named = {key: each for switch in switches for key, each in switch.named.items()}
+    sources |= {key: each.statement.context.previous_certificate_hash for key, each in named.items()}
+    references = (
+        each for entry in state.entries.values() for each in (entry.intent.source, entry.intent.target)
+    )
+    found = set[bytes]()
+    for each in (*named, *(reference.certificate_hash for reference in references if reference)):
+        while each and each not in found:
+            found.add(each)
+            each = sources.get(each, b"")
+    return found
+
+
+def _moves_main(intent: Intent) -> bool:
+    return intent.type == ROLE_CHANGE or (intent.type == RECOVERY and not intent.target.certificate_hash)
+
+
+def _is_in_use(group: Group) -> bool:
+    """Return whether nodes still use the group. They do not learn that a user has deleted it."""
+    return group.retired_at is None or group.share_sets.filter(active=True).exists()
