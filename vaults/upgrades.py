@@ -14,7 +14,8 @@ from django.utils import timezone
 from product import VERSION
 from vaults.actors import Actor
 from vaults.errors import wrong_state
-from vaults.models import ReleaseUpgrade, Upgrade
+from vaults.models import ReleaseUpgrade, Upgrade, Vault
+from wire.intents.intent import PROVED_HISTORY_SINCE
 from wire.software_version import parse_version
 
 # This is the oldest release that runs on the current schema, and its newest migration in each app. All later
@@ -85,7 +86,16 @@ def finish(actor: Actor) -> None:
 
 
 def reopen(actor: Actor, target: str) -> None:
-    """Stop writing what release `target` would misread, before a rollback. What has been written stays."""
+    """Stop writing what release `target` would misread, before a rollback. What has been written stays.
+
+    Raises ServiceError 2029 if a vault has a proved history that the release could not read.
+    """
+    proved = Vault.objects.exclude(history_tip="").order_by("created_at").first()
+    if proved and parse_version(target) < parse_version(PROVED_HISTORY_SINCE):
+        raise wrong_state(
+            f"A rollback to {target} is not possible, because vault {proved.id} has a proved history, which "
+            f"releases before {PROVED_HISTORY_SINCE} cannot read."
+        )
     with transaction.atomic():
         for version, table in _TABLES.items():
             is_open = table.objects.filter(version=version, finished_at=None).exists()

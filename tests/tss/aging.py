@@ -93,7 +93,7 @@ def change_policy_quickly(coordinator: CoordinatorWithRealNodes, **policy: Any) 
         node = coordinator.nodes[name]
         with node.store.database.transaction():
             _mark_request_known(node, request)
-            node.store.anchors.change_policy(Intent.parse(request.intent.encode()), node.data_key)
+            node.store.anchors.apply_change(Intent.parse(request.intent.encode()), node.data_key)
 
 
 def add_history(coordinator: CoordinatorWithRealNodes, refreshes: int, changes: int) -> None:

@@ -7,10 +7,11 @@ from tss.documents import parse_intent, parse_manifest
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, State, TssRequest
 from tss.vault_state import MAIN_CHANGING_TYPES, VaultState, load_main_since, load_vault_state
 from tss.vote_tally import tally_votes
+from vaults import upgrades
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.intents.intent import Intent
+from wire.intents.intent import PROVED_HISTORY_SINCE, Intent
 from wire.policy.required_approvals import SOURCE
 from wire.votes.freeze import FROZEN_TYPES
 
@@ -180,6 +181,8 @@ def _find_history_problem(request: TssRequest, intent: Intent, vault: VaultState
         return "the vault's Main group has changed since the request was created" if is_late else ""
     if link.after.hex() != vault.history_tip:
         return "the vault's policy or Main group has changed since the request was created"
+    if not link.after and not upgrades.is_finished(PROVED_HISTORY_SINCE):
+        return "the coordinator's operator is preparing a rollback to a release without proved histories"
     if link.sets and set(link.sets) != set(history.load_live_sets(request.vault_id)):
         return "the key shares of one of the vault's groups have changed since the request was created"
     if vault.history_conflict and not link.settles:

@@ -4,6 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
+from django.core.management import CommandError, call_command
 from django.utils import timezone
 
 from tests.tss.history.sides import (
@@ -117,10 +118,17 @@ def test_an_older_node_cannot_join_a_proved_vault(keyed):
     assert "0.5.0 or newer. Upgrade the nodes of these holders: Dora (0.4.0). Older nodes" in error.message
 
 
-def test_a_proved_vault_only_signs_while_a_rollback_is_prepared(keyed):
+def test_a_proved_vault_rules_out_a_rollback(keyed):
+    with pytest.raises(CommandError, match=f"vault {keyed.vault.id} has a proved history"):
+        call_command("upgrade", "reopen")
+    assert upgrades.is_finished("0.5.0")
+
+
+def test_no_vault_becomes_proved_once_a_rollback_is_prepared(coordinator):
+    request = coordinator.approved()
     upgrades.reopen(SYSTEM, "0.4.0")
-    assert "upgrade finish" in request_error(keyed, type="Refresh").message
-    keyed.request(type="Sign", batch=BATCH)
+    coordinator.start_job(request)
+    assert "rollback" in reload_request(request).state_reason
 
 
 def test_a_freeze_that_only_nodes_know_can_be_lifted_in_a_proved_vault(keyed, monkeypatch):

@@ -136,7 +136,7 @@ def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_gr
     documents = RequestDocuments.from_json(proofs.build_documents(payment))
     request = run_without(coordinator, OUTSIDE, "Erase", signing)
     payment.refresh_from_db()
-    assert (payment.state, parse_intent(request.intent).min_software) == ("Unsatisfiable", "0.3.0")
+    assert (payment.state, parse_intent(request.intent).min_software) == ("Unsatisfiable", "0.5.0")
     coordinator.step(request)
     dora = coordinator.nodes["Dora"]
     assert shares(coordinator, "Dora", signing) == WAITING
@@ -255,7 +255,7 @@ def test_r16_a_signature_from_a_sign_request_is_refused_as_a_key_proof(coordinat
 
 
 @pytest.mark.story
-@pytest.mark.usefixtures("either_history")
+@pytest.mark.usefixtures("unproved")
 def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordinator):
     signing, dump = group(), transaction.savepoint()
     shown = complete_undelivered(coordinator, signing)
@@ -267,6 +267,18 @@ def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordina
     coordinator.run(promotion)
     coordinator.succeed("Sign", current_main_group(coordinator), batch=text_batch("as Main"))
     assert erasure_refusal(coordinator, shown) == "source_retired"
+
+
+@pytest.mark.story
+def test_r16_in_a_proved_vault_a_withheld_erase_of_the_main_group_is_a_conflict(coordinator):
+    signing, dump = group(), transaction.savepoint()
+    shown = complete_undelivered(coordinator, signing)
+    transaction.savepoint_rollback(dump)
+    coordinator.succeed("RoleChange", signing, original_main="retired")
+    dora, before = coordinator.nodes["Dora"], shares(coordinator, "Dora", signing)
+    erasure_refusal(coordinator, shown)
+    assert dora.store.history.status(str(coordinator.vault.id)).conflict
+    assert shares(coordinator, "Dora", signing) == before != WAITING
 
 
 @pytest.mark.story
@@ -299,6 +311,7 @@ def test_r16_nodes_and_pages_warn_before_the_last_recovery_group_goes(coordinato
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("unproved")
 def test_r16_erase_is_enabled_only_when_the_nodes_of_all_groups_know_it(coordinator):
     allowed = creators(coordinator)
     coordinator.succeed(
@@ -365,6 +378,7 @@ def test_r24_a_recovery_does_not_start_while_its_group_is_being_erased(coordinat
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("unproved")
 def test_r16_a_kept_main_group_signs_again_after_its_nodes_lost_their_history(coordinator):
     old = current_main_group(coordinator)
     coordinator.succeed("RoleChange", group(), original_main="signing")

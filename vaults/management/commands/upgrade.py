@@ -7,6 +7,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from product import VERSION
 from vaults import upgrades
 from vaults.actors import Actor
+from vaults.errors import ServiceError
 from vaults.management.commands.migrate import list_unapplied
 
 
@@ -42,6 +43,9 @@ class Command(BaseCommand):
                 )
             upgrades.finish(actor)
         elif options["act"] == "reopen":
-            upgrades.reopen(actor, options["back_to"])
+            try:
+                upgrades.reopen(actor, options["back_to"])
+            except ServiceError as error:
+                raise CommandError(error.message) from None
         state = "finished" if upgrades.is_finished(VERSION) else "not finished"
         self.stdout.write(f"The upgrade to {VERSION} is {state}. {others}".strip())
