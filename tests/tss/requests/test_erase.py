@@ -23,7 +23,7 @@ from tests.signers.world import DEMO_POLICY, now_ms
 from tests.tss.consistency import assert_records_agree
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
-from tests.tss.real_vaults import current_main_group, upload_history, wants_proved_history
+from tests.tss.real_vaults import current_main_group, record_on, upload_history, wants_proved_history
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
 from tests.verifier.documents import check
@@ -270,15 +270,13 @@ def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordina
 
 
 @pytest.mark.story
-def test_r16_in_a_proved_vault_a_withheld_erase_of_the_main_group_is_a_conflict(coordinator):
+def test_r16_a_group_whose_proved_erase_the_database_has_lost_cannot_become_main(coordinator):
     signing, dump = group(), transaction.savepoint()
-    shown = complete_undelivered(coordinator, signing)
+    complete_undelivered(coordinator, signing)
     transaction.savepoint_rollback(dump)
-    coordinator.succeed("RoleChange", signing, original_main="retired")
-    dora, before = coordinator.nodes["Dora"], shares(coordinator, "Dora", signing)
-    erasure_refusal(coordinator, shown)
-    assert dora.store.history.status(str(coordinator.vault.id)).conflict
-    assert shares(coordinator, "Dora", signing) == before != WAITING
+    promotion = coordinator.ask("RoleChange", signing, original_main="retired")
+    coordinator.nodes["Alice"].sync_once(0)
+    assert "were retired" in record_on(coordinator, "Alice", promotion).message
 
 
 @pytest.mark.story

@@ -7,7 +7,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from product import VERSION
 from vaults import upgrades
 from vaults.actors import Actor
-from vaults.errors import ServiceError
+from vaults.management.command_helpers import as_command_errors
 from vaults.management.commands.migrate import list_unapplied
 
 
@@ -43,9 +43,7 @@ class Command(BaseCommand):
                 )
             upgrades.finish(actor)
         elif options["act"] == "reopen":
-            try:
+            with as_command_errors():
                 upgrades.reopen(actor, options["back_to"])
-            except ServiceError as error:
-                raise CommandError(error.message) from None
         state = "finished" if upgrades.is_finished(VERSION) else "not finished"
         self.stdout.write(f"The upgrade to {VERSION} is {state}. {others}".strip())
