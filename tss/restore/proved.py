@@ -79,7 +79,7 @@ def _check_deciders_not_erased(vault: Vault, upload: Upload) -> None:
     source = upload.completed.intent.source
     if source is None or source.role != "recovery" or not records.can_store_group(vault, source.group_id):
         return
-    if Erasure.objects.filter(history.select_unproved("request__digest"), group=source.group_id).exists():
+    if Erasure.objects.filter(history.select_unproved("request__digest"), group__pk=source.group_id).exists():
         main = current_rows.find_main(vault)
         doubt = "a Recovery group that was to be erased has decided the change"
         confirmations.require_confirmation(upload, parse_manifest(main.manifest) if main else None, doubt)

@@ -54,8 +54,9 @@ _FIRST_SPARE_ATTEMPT = 100
 def can_store_group(vault: Vault, group_id: str) -> bool:
     """Return whether this id can be the key of a group of the vault."""
     key = parse_id(group_id)
-    is_valid = key is not None and str(key) == group_id
-    return is_valid and not Group.objects.filter(pk=key).exclude(vault=vault).exists()
+    if key is None or str(key) != group_id:
+        return False
+    return not Group.objects.filter(pk=key).exclude(vault=vault).exists()
 
 
 def is_about_to_publish(completed: CompletedRequest) -> bool:

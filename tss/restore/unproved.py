@@ -199,7 +199,7 @@ def _restore_late_dealing(vault: Vault, upload: Upload, main: Group) -> None:
     """Restore a ceremony that replaced a set which the switch names, and that finished after the switch."""
     target = upload.completed.intent.target
     source = _require_named_sets(vault, upload.completed)
-    if ShareSet.objects.filter(group=target.group_id, epoch__gte=target.epoch).exists():
+    if ShareSet.objects.filter(group__pk=target.group_id, epoch__gte=target.epoch).exists():
         raise ItemRefused("unproved_request", "another request has replaced the target group's share set")
     _check_vouched(upload, source, main)
     _record(vault, upload)
@@ -241,7 +241,7 @@ def _require_named_sets(vault: Vault, completed: CompletedRequest) -> ShareSet:
 
 
 def _require_set(vault: Vault, reference: GroupReference) -> ShareSet:
-    sets = ShareSet.objects.filter(group__vault=vault, group=reference.group_id).select_related("group")
+    sets = ShareSet.objects.filter(group__vault=vault, group__pk=reference.group_id).select_related("group")
     if (share_set := sets.filter(certificate_hash=reference.certificate_hash.hex()).first()) is None:
         raise ItemRefused(
             "not_yet", "the coordinator's database does not have a share set that the request names"
@@ -268,7 +268,7 @@ def _check_vouched(upload: Upload, source: ShareSet, main: Group) -> None:
     # The key proof of an Erase needs shares, which former holders no longer have.
     if intent.type != ERASE and len(signers & set(successors.node_ids)) < successors.threshold:
         require_confirmation(upload, successors, "the holders who signed the request have been replaced")
-    rivals = ShareSet.objects.filter(group=intent.target.group_id, epoch=intent.target.epoch)
+    rivals = ShareSet.objects.filter(group__pk=intent.target.group_id, epoch=intent.target.epoch)
     if certificate is not None and rivals.exclude(certificate_hash=certificate.hash().hex()).exists():
         require_confirmation(upload, None, "the coordinator's database has another share set of this epoch")
 

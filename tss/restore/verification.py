@@ -87,7 +87,8 @@ def check_key(vault: Vault, completed: CompletedRequest) -> None:
 def _check_first_group(vault: Vault, completed: CompletedRequest) -> None:
     """Raise ItemRefused unless the database has chosen these holders, whom no earlier set vouches for."""
     roster = completed.manifest
-    group = Group.objects.filter(pk=parse_id(roster.group_id), vault=vault, retired_at=None).first()
+    key = parse_id(roster.group_id)
+    group = Group.objects.filter(pk=key, vault=vault, retired_at=None).first() if key else None
     chosen = parse_manifest(group.manifest) if group else None
     if chosen is None or (chosen.group_id, set(chosen.node_ids)) != (roster.group_id, set(roster.node_ids)):
         raise ItemRefused(

@@ -19,6 +19,7 @@ from signers.workflow.policy_sync import PolicySync
 from tests.tss.consistency import assert_records_agree
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group, upload_history
+from tests.tss.restore.helpers import any_vault, unproved_vault
 from tests.tss.simulation import SYSTEM
 from tss import services
 from tss.models import Ceremony, State, TssRequest
@@ -31,7 +32,7 @@ from wire.intents.intent import Intent
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE, REJECT, NodeApproval
 
-__all__ = ["coordinator"]
+__all__ = ["any_vault", "coordinator", "unproved_vault"]
 
 pytestmark = pytest.mark.slow
 
@@ -175,8 +176,9 @@ def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
     assert alice.store.sessions.not_closed() == []
 
 
-def test_a_cancelled_request_stays_cancelled(coordinator: CoordinatorWithRealNodes) -> None:
+def test_a_cancelled_request_stays_cancelled(any_vault: CoordinatorWithRealNodes) -> None:
     """R13: a holder submits its late approval as part of a past request."""
+    coordinator = any_vault
     request = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
     nodes = list(coordinator.nodes.values())
     for node in nodes:
@@ -189,6 +191,7 @@ def test_a_cancelled_request_stays_cancelled(coordinator: CoordinatorWithRealNod
         new_policy=request.new_policy,
         decisions=tuple(each.to_json() for each in approvals if each),
         certificate=b"",
+        named=(bytes(current_main_group(coordinator).share_sets.get().certificate),),
     )
     assert len(made.decisions) == 3
     transport = nodes[0].transport
@@ -201,9 +204,10 @@ def test_a_cancelled_request_stays_cancelled(coordinator: CoordinatorWithRealNod
 
 
 def test_uploaded_history_is_refused_if_its_voters_do_not_hold_the_shares(
-    coordinator: CoordinatorWithRealNodes,
+    unproved_vault: CoordinatorWithRealNodes,
 ) -> None:
     """A holder that names itself and its friends the roster has every vote, and changes nothing."""
+    coordinator = unproved_vault
     honest = coordinator.ask("PolicyChange", policy={"required_approvals": 3})
     coordinator.join("Mallory")
     coordinator.join("Friend")

@@ -1,0 +1,174 @@
+"""An honest coordinator with an old database continues, whatever its compromised predecessor chose."""
+
+from dataclasses import replace
+
+import pytest
+from django.db import transaction
+
+from signers.coordinator.responses import EndedCeremony
+from tests.tss.real_nodes import InProcessTransport
+from tests.tss.real_vaults import SIGN, current_main_group, upload_history
+from tests.tss.request_helpers import create_member
+from tests.tss.restore.helpers import (
+    add_nodes,
+    any_vault,
+    assert_vault_works,
+    change_policy,
+    deal_group,
+    erase_grace,
+    only,
+    reshare,
+    sync,
+    unproved_vault,
+    upload,
+    vault_history,
+)
+from tests.tss.simulation import SYSTEM
+from tss import services
+from tss.models import ShareSet, TssRequest
+from tss.services import creation
+from vaults.models import Group, Node
+from wire.intents.intent import IntentRequester
+
+__all__ = ["any_vault", "unproved_vault"]
+
+pytestmark = pytest.mark.slow
+
+
+def refresh(coordinator):
+    return coordinator.succeed("Refresh", current_main_group(coordinator))
+
+
+def filter_responses(patch, change):
+    real = InProcessTransport.sync
+    patch.setattr(
+        InProcessTransport, "sync", lambda self, *args: change(real(self, *args), self._identity.node_id)
+    )
+
+
+def omit_own_approvals(coordinator, patch):
+    def change(response, node_id):
+        starts = []
+        for start in response.starts:
+            others = tuple(each for each in start.documents.decisions if each.get("node_id") != node_id)
+            starts.append(replace(start, documents=replace(start.documents, decisions=others)))
+        return replace(response, starts=tuple(starts))
+
+    filter_responses(patch, change)
+    refresh(coordinator)
+
+
+def withhold_last_round(coordinator, patch):
+    def change(response, node_id):
+        early = tuple(each for each in response.messages if each.round < 3)
+        return replace(response, messages=early, ended=(), certificates=(), closed=())
+
+    filter_responses(patch, change)
+    refresh(coordinator)
+
+
+def abandon_later_refreshes(coordinator, patch):
+    refresh(coordinator)
+    for _ in range(3):
+        before = transaction.savepoint()
+        request = coordinator.ask("Refresh", current_main_group(coordinator))
+        while not all(node.store.sessions.active() for node in coordinator.nodes.values()):
+            coordinator.step(request)
+        transaction.savepoint_rollback(before)
+        for node in coordinator.nodes.values():
+            for session in node.store.sessions.active():
+                node.runner.handle_ended(EndedCeremony(session.session_id, "failed", "", b""))
+            node.sync_once(0)
+
+
+@pytest.mark.parametrize("trick", [omit_own_approvals, withhold_last_round, abandon_later_refreshes])
+def test_nodes_can_prove_every_refresh_that_they_have_adopted(any_vault, monkeypatch, trick):
+    dump = transaction.savepoint()
+    with monkeypatch.context() as patch:
+        trick(any_vault, patch)
+    transaction.savepoint_rollback(dump)
+    assert upload_history(any_vault) == []
+    any_vault.succeed("Sign", current_main_group(any_vault), batch=SIGN)
+    refresh(any_vault)
+    assert current_main_group(any_vault).epoch == 3
+
+
+def test_odd_ids_dates_descriptions_and_requesters_are_restored(any_vault, monkeypatch):
+    member = create_member(any_vault, "owner")
+    Node.objects.update(owner=member)
+    dump, real = transaction.savepoint(), creation.Intent
+
+    def falsify(**fields):
+        changes = {
+            "requester": IntentRequester("member", str(member.pk), ""),
+            "description": '"nonce":"\u2028#' + "x" * 980,
+            "not_before": fields["not_before"] + 30_000,
+            "eligible": fields["eligible"][::-1],
+        }
+        return real(**fields | changes)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(creation, "Intent", falsify)
+        patch.setattr(creation, "_generate_id", lambda now: "../a?b")
+        odd = refresh(any_vault)
+        patch.setattr(creation, "_generate_id", lambda now: "9" * 32)
+        colliding = change_policy(any_vault, 1000)
+    sync(any_vault)
+    transaction.savepoint_rollback(dump)
+    with monkeypatch.context() as patch:
+        patch.setattr(creation, "_generate_id", lambda now: colliding.pk)
+        taken = any_vault.ask("Sign", current_main_group(any_vault), batch=SIGN)
+    services.cancel_request(actor=SYSTEM, request=taken)
+    assert upload_history(any_vault, "Bob") == []
+    ids = TssRequest.objects.filter(digest__in=[odd.digest, colliding.digest]).values_list("pk", flat=True)
+    assert [len(each) == 32 and each.isdigit() and each != taken.pk for each in ids] == [True, True]
+    assert_vault_works(any_vault)
+
+
+def test_requests_are_restored_after_their_policy_and_source_set_have_changed(any_vault):
+    dump = transaction.savepoint()
+    dealt = deal_group(any_vault, "Alice", "Bob")
+    refreshed = refresh(any_vault)
+    changed = change_policy(any_vault, 1000)
+    sync(any_vault)
+    transaction.savepoint_rollback(dump)
+    # An unproved policy change waits for the set that decided it.
+    assert upload(any_vault, "Carol", changed) in ([], ["not_yet"])
+    assert upload(any_vault, "Bob", refreshed, changed) == []
+    assert upload(any_vault, "Alice", dealt) == []
+    assert (erase_grace(any_vault), current_main_group(any_vault).epoch) == (1000, 2)
+    any_vault.succeed("Sign", Group.objects.get(pk=dealt.target_group_id), batch=SIGN)
+    assert_vault_works(any_vault)
+
+
+@pytest.mark.story
+def test_a_change_by_replaced_holders_needs_the_current_holders_or_the_operator(unproved_vault):
+    coordinator = unproved_vault
+    add_nodes(coordinator, "Dave", "Erin")
+    dump = transaction.savepoint()
+    dealt = deal_group(coordinator, "Alice", "Bob")
+    reshared = reshare(coordinator, "Dave", "Erin")
+    transaction.savepoint_rollback(dump)
+    assert upload(coordinator, "Dave", reshared) == []
+    undo = transaction.savepoint()
+    for name in ("Alice", "Bob", "Dave"):
+        assert upload(coordinator, name, dealt, stored_on="Alice") == ["not_yet"]
+    assert not Group.objects.filter(pk=dealt.target_group_id).exists()
+    assert upload(coordinator, "Erin", dealt, stored_on="Alice") == []
+    assert vault_history(coordinator)["unconfirmed"] == []
+
+    transaction.savepoint_rollback(undo)
+    assert upload(coordinator, "Alice", dealt) == ["not_yet"]
+    [waiting] = vault_history(coordinator, "--accept", dealt.digest)["unconfirmed"]
+    assert (waiting["digest"], waiting["accepted"]) == (dealt.digest, True)
+    assert upload(coordinator, "Alice", dealt) == []
+    assert ShareSet.objects.filter(group=dealt.target_group_id, active=True).exists()
+
+    # In one call, the coordinator finds the order that needs no confirmation.
+    transaction.savepoint_rollback(dump)
+    alice = coordinator.nodes["Alice"]
+    both = coordinator.nodes["Dave"].store.history.get([reshared.digest])
+    both += alice.store.history.get([dealt.digest])
+    assert alice.transport.history([reshared.digest, dealt.digest], both) == ()
+    with only(coordinator, "Dave", "Erin"):
+        assert_vault_works(coordinator)
