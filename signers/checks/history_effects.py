@@ -9,7 +9,8 @@ from signers.store.tables.anchors import holders_of, parse_certificate
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.notice_queue import EVENT, HolderNotice
 from wire.history.state import Side, VaultState, list_chain
-from wire.intents.intent import CONVERTED, GOVERNANCE_TYPES, POLICY_CHANGE, NamedSet
+from wire.intents import erase_proof
+from wire.intents.intent import CONVERTED, GOVERNANCE_TYPES, POLICY_CHANGE, RETIRED, NamedSet
 
 
 def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) -> None:
@@ -23,9 +24,12 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
         # R36: the node does not use a group whose id it knows from another vault.
         with suppress(RefusalError):
             _file_set(store, data_key, state, vault_id, live)
+        if live.group_id not in side.retired:
+            anchors.unretire(vault_id, live.group_id, live.epoch)
     anchors.set_governance(vault_id, side.governance, data_key)
-    for group_id in side.retired:
-        anchors.retire_group(vault_id, group_id)
+    # A withheld Erase must not end a Recovery group long afterwards, when that group may be needed.
+    for erase in (each.intent for each in side.erased if store.now() < erase_proof.valid_until(each.intent)):
+        anchors.retire_group(vault_id, erase.target.group_id)
     for group_id in {each.group_id for each in side.chain[0].link.sets} - side.retired:
         anchors.record_former_main(vault_id, group_id, CONVERTED)
     for node_id in state.revoked:
@@ -85,18 +89,19 @@ def _end_restrictions(store: NodeStore, state: VaultState, side: Side, applied: 
 
 def _schedule_erasures(store: NodeStore, data_key: DataKey, side: Side, vault_id: str) -> None:
     """Schedule the erasure of this node's obsolete shares, and keep those that a settlement saved (R26)."""
-    policy, own_id = side.chain[-1].policy, store.card().node_id
+    policy, former_mains, own_id = side.chain[-1].policy, side.governance.former_mains, store.card().node_id
     held = {
         parse_certificate(each.certificate).hash(): each for each in store.shares.final_of_vault(vault_id)
     }
     for set_hash, share in held.items():
-        live = side.sets.get(share.group_id)
-        if set_hash in side.obsolete and policy is not None:
-            successor = live and store.anchors.certificate(live.certificate_hash, data_key)
+        if policy is None or (live := side.sets.get(share.group_id)) is None:
+            continue
+        # An intent can name any set as retired, so the live set of a group that is in use always stays.
+        is_kept = live.certificate_hash == set_hash and former_mains.get(share.group_id) != RETIRED
+        if set_hash in side.obsolete and not is_kept:
+            successor = store.anchors.certificate(live.certificate_hash, data_key)
             # A node that was restored from an old backup may have one of the last shares that are left (R30).
             if not (successor and own_id in holders_of(successor) and successor.hash() not in held):
                 store.shares.retire([share], store.now() + policy.erase_grace)
-        elif (
-            side.settled and live and live.certificate_hash == set_hash and share.group_id not in side.retired
-        ):
+        elif is_kept and side.settled and share.group_id not in side.retired:
             store.shares.cancel_erasure(share.session_id)

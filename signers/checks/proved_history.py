@@ -22,8 +22,7 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
 from wire.history.state import Entry, VaultState, compute_side, compute_state
-from wire.intents import erase_proof
-from wire.intents.intent import ERASE, GOVERNANCE_TYPES, REFRESH, Intent
+from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, Intent
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -98,9 +97,6 @@ class ProvedHistory:
         confirmed = {each.link.after for each in known if each.intent.type != REFRESH}
         for completed in new:
             intent = completed.intent
-            # A withheld Erase must not end a Recovery group long afterwards, when it may be needed.
-            if intent.type == ERASE and store.now() >= erase_proof.valid_until(intent):
-                continue
             try:
                 self._check_needs_no_consent(anchor, completed, is_confirmed=intent.digest() in confirmed)
             except RefusalError as refusal:

@@ -13,7 +13,7 @@ from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.pending_changes import change_outcome
-from wire.intents.intent import GOVERNANCE_TYPES, ROLE_CHANGE, Intent
+from wire.intents.intent import GOVERNANCE_TYPES, Intent
 from wire.policy.address_book import AddressBook
 from wire.policy.attachments import MissingAttachmentError
 from wire.signing.conflict_keys import conflict_keys, is_replaced
@@ -125,9 +125,11 @@ def _find_changed_names(intent: Intent, old: AddressBook, new: AddressBook) -> l
 
 def _warn_of_unconfirmed_sets(store: NodeStore, intent: Intent) -> Iterator[str]:
     """Yield a warning for each share set of the request that former holders may have invented."""
-    link, named = intent.history, [intent.target.named_set] * (intent.type == ROLE_CHANGE)
-    # In a proved history, the source has to prove itself.
-    named += link.sets if link else [intent.source.named_set] if intent.source else []
+    # In a proved history, the source proves itself, and its holders refuse an unknown target.
+    groups = (each.named_set for each in (intent.source, intent.target) if each)
+    named = (
+        intent.history.sets if intent.history else {each.certificate_hash: each for each in groups}.values()
+    )
     for share_set in named:
         if store.anchors.is_unfiled(share_set.certificate_hash, intent.vault_id):
             yield (

@@ -84,10 +84,12 @@ def verify_share_sets(
     type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
     if intent.type == ROLE_CHANGE or moves_main(intent, anchor):
         _check_can_become_main(intent, anchor)
-    if intent.type in (ROLE_CHANGE, ERASE) and target_certificate is not None:
+    if target_certificate is not None and target.certificate_hash != source.certificate_hash:
+        # The target proves nothing, yet a Recovery takes its holders and threshold from this certificate.
         is_filed = vouching.file(target_certificate, target.group_id)
-        # This also keeps a replaced Main group from erasing a successor that nobody has adopted yet.
-        if intent.history is not None and not is_filed:
+        # A receiver has no authority, and has not downloaded the vault's entries if it is just joining.
+        is_receiver = intent.makes_shares and peers.own.node_id not in source_manifest.node_ids
+        if intent.history is not None and not is_filed and not is_receiver:
             raise RefusalError(
                 "target_not_certified", "no entry shows that the target group has these shares"
             )

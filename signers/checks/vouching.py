@@ -75,15 +75,17 @@ class Vouching:
         anchors, main = self._store.anchors, self._load_newest(self._anchor.main_group_id)
         is_current = base_group and path[0] == self._load_newest(base_group)
         successors = {} if is_current else self._map_successors()
-        revoked, own_id = anchors.revoked(self._anchor.vault_id), self._store.card().node_id
+        revoked, own_key = anchors.revoked(self._anchor.vault_id), self._store.card().signing_key
         # `current` is the set that has taken the place of the link's source, if any.
         current, is_signing_group = (self._load_newest(base_group) or main) if base_group else None, False
         for source, dealt in pairwise(path):
             current = successors.get(source.hash(), current)
             context = dealt.statement.context
-            signers = {each.node_id for each in context.participants}
-            if dealt.hash() not in successors and own_id not in signers:
-                vouchers = signers & holders_of(current or source).keys() - revoked
+            # A certificate can give any node id to any key, so only the keys say who has signed it.
+            signers = {each.verify_key for each in context.participants}
+            if dealt.hash() not in successors and own_key not in signers:
+                holders = holders_of(current or source)
+                vouchers = {node_id for node_id, key in holders.items() if key in signers} - revoked
                 is_stale = current is not None and current != source and len(vouchers) < _threshold(current)
                 if is_stale or (is_signing_group and context.role == "recovery"):
                     return False

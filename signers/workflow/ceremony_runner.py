@@ -166,6 +166,15 @@ class CeremonyRunner(NodePart):
                 if fresh
                 else f"this node already has certified shares of epoch {target.epoch} or later",
             )
+        # R39: entries are named by their digest, so a request must never get two certificates.
+        records = map(self._store.sessions.get, self._ceremonies.to_be_void(ceremony))
+        if ceremony.intent.history and ceremony.context.digest.hex() in (
+            each.digest for each in records if each
+        ):
+            raise RefusalError(
+                "set_undecided",
+                "this node has activated an earlier attempt of the request: create a new request",
+            )
         with self._store.database.transaction():
             older = self._store.sessions.running_in_vault(ceremony.intent.vault_id)
             if older is not None:

@@ -13,6 +13,7 @@ from signers.checks.decision_facts import advise_acceptance, has_consent
 from signers.checks.vouching import Vouching
 from signers.errors import NodeError, RefusalError, SessionAbort
 from signers.store.tables import share_set_rules
+from signers.store.tables.anchors import holders_of
 from signers.store.tables.requests import REFUSED, SUCCEEDED
 from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, FINISHED, SessionRecord
 from signers.store.tables.shares import Quarantine, share_associated_data
@@ -316,9 +317,7 @@ class ShareLifecycle(NodePart):
         vault_id = self._verify_to_anchor(certificate, offered, verifiers)
         if vault_id is None or self._has_held_share(session_id):
             return False
-        context = certificate.statement.context
-        receivers = {receiver.node_id for receiver in context.participants[: context.receivers]}
-        if self._identity.node_id in receivers:
+        if self._store.card().signing_key in holders_of(certificate).values():
             return self._quarantine_restored(vault_id, certificate)
         return self._handle_left_out(vault_id, certificate)
 

@@ -27,15 +27,24 @@ def forge_change(world: World, request: Request, names: str) -> Request:
     return request
 
 
-def invent_set(world: World, request: Request, like: Certificate, dealers: str = "") -> Certificate:
-    """Give the request's target group a certificate that copies the public shares of `like`."""
+def invent_set(
+    world: World, request: Request, like: Certificate, dealers: str = "", poses_as: dict | None = None
+) -> Certificate:
+    """Give the request's target group a certificate that copies the public shares of `like`.
+
+    `poses_as` maps a participant to the node whose id it carries beside its own key.
+    """
     ids = [world.node_id(name) for name in dealers]
     context = session_context(request.intent, request.manifest, request.source_manifest, 1, ids)
     size = request.manifest.participants
     curves = tuple(replace(each, public_shares=each.public_shares[:size]) for each in like.statement.curves)
-    statement = replace(like.statement, context=context, curves=curves)
     keys = {node.identity.node_id: node.identity.sign for node in world.nodes.values()}
     signers = [keys[each.node_id] for each in context.participants]
+    borrowed = {world.node_id(name): world.node_id(other) for name, other in (poses_as or {}).items()}
+    renamed = (
+        replace(each, node_id=borrowed.get(each.node_id, each.node_id)) for each in context.participants
+    )
+    statement = replace(like.statement, context=replace(context, participants=tuple(renamed)), curves=curves)
     prepared = tuple(sign(prepared_message(statement)) for sign in signers)
     activated = tuple(sign(activated_message(statement, prepared)) for sign in signers)
     certificate = Certificate(statement, prepared, activated)

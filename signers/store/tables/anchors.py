@@ -231,13 +231,11 @@ class AnchorStore(Table):
             self.store_certificate(certificate, vault_id, group_id, data_key)
 
     def make_newest(self, certificate: Certificate, vault_id: str, group_id: str, data_key: DataKey) -> None:
-        """File a set as the newest of its group and as not retired. Raises as `trust` does."""
+        """File a set as the newest of its group. Raises as `trust` does."""
         epoch = certificate.statement.context.epoch
         self.trust(certificate, vault_id, data_key, group_id=group_id)
         sql = "SELECT hash FROM certificates WHERE group_id = ? AND epoch >= ? AND hash <> ?"
         self.unfile(self._column(sql, group_id, epoch, certificate.hash()), vault_id, data_key)
-        sql = "DELETE FROM retired WHERE vault_id = ? AND group_id = ? AND epoch >= ?"
-        self._execute(sql, vault_id, group_id, epoch)
 
     def unfile(self, hashes: Iterable[bytes], vault_id: str, data_key: DataKey) -> None:
         """Forget to which group these certificates belong, which ends their authority."""
@@ -386,6 +384,11 @@ class AnchorStore(Table):
     def retire_group(self, vault_id: str, group_id: str) -> None:
         """Retire every share set of a group, including sets that this node has not seen."""
         self.retire(vault_id, [RetiredSets(group_id, _EVERY_EPOCH, b"")])
+
+    def unretire(self, vault_id: str, group_id: str, epoch: int) -> None:
+        """Forget a retirement that covers this epoch, because the vault's entries prove the set live."""
+        sql = "DELETE FROM retired WHERE vault_id = ? AND group_id = ? AND epoch >= ?"
+        self._execute(sql, vault_id, group_id, epoch)
 
     def is_retired(self, vault_id: str, group_id: str, epoch: int) -> bool:
         """Return whether a successful request has retired the group's share set of this epoch."""

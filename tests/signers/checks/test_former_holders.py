@@ -137,6 +137,20 @@ def test_r40_one_current_holder_and_a_former_holder_do_not_vouch_for_a_group(wor
     assert world.nodes["d"].check(stored_record(world, recovery, "d")).verdict.action == "node"
 
 
+def test_r40_the_node_ids_of_current_holders_do_not_vouch_without_their_keys(world):
+    first, poses_as = first_certificate(world), {"x": "a", "y": "d"}
+    dealing = world.ask.share_to("recovery", "xy", role="recovery", source="first")
+    invent_set(world, dealing, first, "bc", poses_as)
+    invent_set(world, world.ask.reshare("bc", group_id="recovery"), first, "xy", poses_as)
+    invent_set(world, world.ask.reshare("xy", group_id="recovery"), first, "bc")
+    recovery = world.ask.recovery_into("new", "xy", "recovery")
+    world.mailbox.decrees.append(as_completed(world, recovery, invent_set(world, recovery, first, "xy")))
+    world.mailbox.requests.clear()
+    announce(world, *"ade")
+    assert main_groups(world) == {GROUP}
+    assert active_groups(world, "a") == [GROUP]
+
+
 def test_r40_a_group_that_a_node_was_shown_before_it_joined_has_no_authority(make_world):
     world = make_world(*"abcdexy")
     world.keygen("abc")

@@ -16,7 +16,7 @@ from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import code_after_sync, description_of, logged_codes, stored_record
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import DAY, GROUP, VAULT, World
-from wire.intents.intent import HistoryLink, LiftedFreeze, NamedSet
+from wire.intents.intent import HistoryLink, LiftedFreeze, NamedSet, RetiredSets
 
 pytestmark = pytest.mark.slow
 
@@ -61,6 +61,10 @@ def status(world, name="a"):
 
 def policies(world, names):
     return {world.nodes[name].anchor(VAULT).policy_hash for name in names}
+
+
+def main_group(world, name):
+    return world.nodes[name].anchor(VAULT).main_group_id
 
 
 def active_groups(world, name):
@@ -244,6 +248,46 @@ def test_r39_the_date_of_a_recovery_does_not_matter(world):
     complete(world, change_policy(world, group_id="new", erase_grace=1), "xy")
 
 
+def test_r38_a_recovery_takes_no_holders_from_an_invented_set_of_the_main_group(world):
+    first = world.mailbox.groups[GROUP].certificate
+    invented = world.ask.reshare("bcx")
+    invent_set(world, invented, first, "bc")
+    world.mailbox.requests.remove(invented)
+    assert code_after_sync(world, world.ask.recovery({"x": "y"}, "spare"), "f") == "target_not_certified"
+
+
+def test_r39_a_recovery_cannot_have_the_live_set_of_another_group_erased(world):
+    with Withholding(world, "st") as withheld:
+        world.run(world.ask.refresh("signing"))
+        retires = (RetiredSets(GROUP, 2, world.mailbox.groups["signing"].certificate.hash()),)
+    world.names = list("fgxy")
+    world.run(with_intent(world, world.ask.recovery_into("new", "xy", "spare"), retires=retires))
+    withheld.release("st")
+    assert main_group(world, "s") == "new"
+    assert active_groups(world, "s") == ["signing"]
+
+
+def test_r39_a_node_that_has_activated_a_set_refuses_another_attempt_of_the_request(make_world):
+    world = make_world(*"abc")
+    world.keygen("abc", history=HistoryLink())
+    refresh = world.ask.refresh()
+    world.approve(refresh)
+
+    def hide_prepared_from_c(node_id, answer):
+        if node_id == world.node_id("c"):
+            answer["messages"] = [each for each in answer["messages"] if each["round"] < 2]
+
+    world.mailbox.tamper = hide_prepared_from_c
+    world.sync(*"abc" * 10)
+    # Node c could now complete the certificate in secret, and also claim to have abandoned the set.
+    assert sorted(refresh.ceremony.transcript()[3]) == [1, 2]
+    refresh.ceremony.state, world.mailbox.tamper = "failed", None
+    second = world.mailbox.attempt(refresh)
+    world.sync(*"cab" * 10)
+    assert not second.certificate
+    assert "set_undecided" in logged_codes(world, "a")
+
+
 def test_r28_a_removed_holder_that_slept_erases_its_share(world):
     world.names.remove("d")
     world.run(world.ask.reshare("abc", eligible=ids(world, "ab")))
@@ -381,6 +425,20 @@ def test_r39_a_change_by_holders_who_were_replaced_meanwhile_is_a_conflict(world
     settling = complete(world, settlement(world, world.mailbox.tip, stale.intent.digest()), "ab")
     announce(world, "s")
     assert policies(world, "s") == {settling.new_policy.hash()}
+
+
+def test_r39_an_erase_that_arrives_after_its_proof_expired_is_the_same_conflict_everywhere(
+    world, monkeypatch
+):
+    with Withholding(world, "abcd") as withheld:
+        erase = world.run(world.ask.erase("signing"))
+    dates = {"not_before": erase.intent.not_before + 1, "expires": erase.intent.expires}
+    complete(world, with_intent(world, world.ask.role_change("signing"), **dates), "abst")
+    withheld.release("s")
+    monkeypatch.setattr(world.store("t"), "now", lambda: erase.intent.expires + 30 * DAY)
+    announce(world, "t")
+    assert status(world, "s").conflict
+    assert status(world, "t").conflict == status(world, "s").conflict
 
 
 def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups_still_sign(world):
