@@ -15,7 +15,7 @@ from tests.signers.forgeries import as_completed, forge_change, invent_set, repl
 from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import code_after_sync, description_of, logged_codes, stored_record
 from tests.signers.sign_requests import TEXT
-from tests.signers.world import DAY, GROUP, VAULT, World
+from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
 from wire.intents.intent import HistoryLink, LiftedFreeze, NamedSet, RetiredSets
 
 pytestmark = pytest.mark.slow
@@ -432,7 +432,7 @@ def test_r39_an_erase_that_arrives_after_its_proof_expired_is_the_same_conflict_
 ):
     with Withholding(world, "abcd") as withheld:
         erase = world.run(world.ask.erase("signing"))
-    dates = {"not_before": erase.intent.not_before + 1, "expires": erase.intent.expires}
+    dates = {"not_before": now_ms(), "expires": erase.intent.expires}
     complete(world, with_intent(world, world.ask.role_change("signing"), **dates), "abst")
     withheld.release("s")
     monkeypatch.setattr(world.store("t"), "now", lambda: erase.intent.expires + 30 * DAY)
