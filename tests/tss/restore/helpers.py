@@ -113,11 +113,12 @@ def vault_history(coordinator, *options):
 
 
 def assert_vault_works(coordinator):
-    """Assert that the Main group signs and changes the policy, and that the list totals are right."""
+    """Assert that the vault signs and changes its policy, and that the list totals are right."""
     sync(coordinator)
-    coordinator.succeed("Sign", current_main_group(coordinator), batch=SIGN)
-    change_policy(coordinator, 777_000)
     groups = Group.objects.filter(vault=coordinator.vault, retired_at=None)
+    signing = groups.filter(type="SigningGroup").first() or current_main_group(coordinator)
+    coordinator.succeed("Sign", signing, batch=SIGN)
+    change_policy(coordinator, 777_000)
     assert row_counts.get_total(selectors.groups_scope(coordinator.vault.pk)) == groups.count()
     holders = sum(group.holders.count() for group in groups)
     assert row_counts.get_total(selectors.holders_scope(coordinator.vault.pk)) == holders

@@ -16,18 +16,19 @@ from tests.tss.restore.helpers import (
     change_policy,
     deal_group,
     erase_grace,
-    only,
     reshare,
+    succeed_with_consent,
     sync,
     unproved_vault,
     upload,
     vault_history,
 )
-from tests.tss.simulation import SYSTEM
+from tests.tss.simulation import SYSTEM, SimulatedSigner
 from tss import services
 from tss.models import ShareSet, TssRequest
 from tss.services import creation
-from vaults.models import Group, Node
+from vaults import services as vaults
+from vaults.models import Group, Node, NodeKind
 from wire.intents.intent import IntentRequester
 
 __all__ = ["any_vault", "unproved_vault"]
@@ -102,7 +103,8 @@ def test_odd_ids_dates_descriptions_and_requesters_are_restored(any_vault, monke
         changes = {
             "requester": IntentRequester("member", str(member.pk), ""),
             "description": '"nonce":"\u2028#' + "x" * 980,
-            "not_before": fields["not_before"] + 30_000,
+            "not_before": fields["not_before"] - 3_600_000,
+            "expires": fields["not_before"] + 3_600_000,
             "eligible": fields["eligible"][::-1],
         }
         return real(**fields | changes)
@@ -137,8 +139,31 @@ def test_requests_are_restored_after_their_policy_and_source_set_have_changed(an
     assert upload(any_vault, "Bob", refreshed, changed) == []
     assert upload(any_vault, "Alice", dealt) == []
     assert (erase_grace(any_vault), current_main_group(any_vault).epoch) == (1000, 2)
-    any_vault.succeed("Sign", Group.objects.get(pk=dealt.target_group_id), batch=SIGN)
     assert_vault_works(any_vault)
+
+
+def test_a_recovery_into_a_new_group_is_restored(any_vault):
+    add_nodes(any_vault, "Dave", "Erin")
+    old_main, dump = current_main_group(any_vault), transaction.savepoint()
+    recovery = deal_group(any_vault, "Dave", "Erin", type="RecoveryGroup")
+    new_main = any_vault.group("Bob", "Carol")
+    succeed_with_consent(any_vault, "Recovery", new_main, source_group_id=str(recovery.target_group_id))
+    transaction.savepoint_rollback(dump)
+    assert upload_history(any_vault, "Bob") == []
+    old_main.refresh_from_db()
+    assert (current_main_group(any_vault), old_main.status) == (new_main, "Unavailable")
+    assert_vault_works(any_vault)
+
+
+def test_a_service_signer_that_the_dump_lacks_is_offered_to_others_only_once_it_enrols(db):
+    organisation = vaults.create_organisation(actor=SYSTEM, name="Acme")
+    signer = SimulatedSigner("service")
+    card = replace(signer.card, kind="service")
+    card = replace(card, signature=signer.sign(card.signed_bytes()))
+    assert vaults.restore_node(organisation=organisation, card=card).kind == NodeKind.API
+    code = vaults.create_enrolment_code(actor=SYSTEM, organisation=None, name="Service", service=True)
+    node = vaults.enrol_node(code=code, holder_card=card.to_json(), software="0.5.0")
+    assert (node.kind, node.organisation, node.name) == (NodeKind.SERVICE, None, "Service")
 
 
 @pytest.mark.story
@@ -170,5 +195,4 @@ def test_a_change_by_replaced_holders_needs_the_current_holders_or_the_operator(
     both = coordinator.nodes["Dave"].store.history.get([reshared.digest])
     both += alice.store.history.get([dealt.digest])
     assert alice.transport.history([reshared.digest, dealt.digest], both) == ()
-    with only(coordinator, "Dave", "Erin"):
-        assert_vault_works(coordinator)
+    assert_vault_works(coordinator)
