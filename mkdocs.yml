@@ -122,4 +122,5 @@ nav:
       - development/deposits.md
       - development/database-access.md
       - development/testing.md
+      - development/model.md
       - development/reviewing.md

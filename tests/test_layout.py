@@ -15,6 +15,7 @@ NOT_MIRRORED = (
     "interface",
     "kubernetes",
     "live",
+    "model",
     "packages",
     "signers/hostile",
     "windows",

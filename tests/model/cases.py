@@ -1,0 +1,137 @@
+"""The searches of `bin/campaign model`, each with its bounds and its expected verdict."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from tests.model.replay import replay
+from tests.model.spin import HOLDS, Result, search
+
+_KINDS = ("DEAL", "REFRESH", "RESHARE", "POLICY", "PROMOTE", "RECOVER", "REPLACE", "ERASE")
+_OLD_RULES = ("OLD_APPROVALS", "OLD_EVICTION", "OLD_EXCHANGE", "OLD_DATES")
+_NEVER = 2**30
+_DEFAULTS = {
+    "authority": {"STEPS": 4, "SIGNER": 1, "FORMER_HOLDERS": 12, "SECOND_VAULT": 1, "EXCUSE_NODE_BEHIND": 0},
+    "completion": {"STEPS": 3, "CAPACITY": 2, "PROVED": 0} | dict.fromkeys(_OLD_RULES, 0),
+    "history": {"SIGNING": 1, "RECOVERY": 1, "SIGNER": 0, "RESTORES": 0, "REPLAY_EVERY": _NEVER},
+}
+_RELEASED = {"RULES": "RELEASED", "EXCUSE_NODE_BEHIND": 1}
+_CONFLICTS = ("two tips", "overtaken tip", "settlement", "erasure")
+_EVERYTHING = (*_CONFLICTS, "rival sets", "Recovery")
+
+
+@dataclass(frozen=True)
+class Case:
+    """One search. `reaches` names the situations that it must come across, and `kinds` the requests."""
+
+    name: str
+    model: str
+    settings: Mapping[str, object]
+    expected: str = HOLDS
+    reaches: tuple[str, ...] = ()
+    kinds: tuple[str, ...] = _KINDS
+    is_large: bool = False
+
+    @property
+    def bounds(self) -> str:
+        settings = _DEFAULTS[self.model] | dict(self.settings)
+        shown = [f"{name}={value}" for name, value in settings.items() if value and name != "REPLAY_EVERY"]
+        return " ".join([*shown, *([f"KINDS={','.join(self.kinds)}"] if self.model == "history" else [])])
+
+    def search(self) -> Result:
+        kinds = "(" + " | ".join(f"BIT({each})" for each in self.kinds) + ")"
+        settings = _DEFAULTS[self.model] | {"KINDS": kinds} | dict(self.settings)
+        return search(self.model, settings, optimise=self.is_large)
+
+    def check(self, result: Result) -> int:
+        """Return how many states were replayed. Raises AssertionError unless the result is as expected."""
+        assert result.verdict == self.expected, f"expected {self.expected}\n{result.counterexample}"
+        assert result.reached >= set(self.reaches), f"never reached: {set(self.reaches) - result.reached}"
+        replayed = replay(result.output) if "REPLAY_EVERY" in self.settings else 0
+        assert replayed or "REPLAY_EVERY" not in self.settings, "the model printed nothing to replay"
+        return replayed
+
+
+def _authority(name: str, expected: str = HOLDS, reaches: tuple[str, ...] = (), **settings: object) -> Case:
+    return Case(name, "authority", settings, expected, reaches, is_large=expected == HOLDS)
+
+
+def _completion(name: str, expected: str = HOLDS, **settings: object) -> Case:
+    holds = expected == HOLDS
+    return Case(name, "completion", settings, expected, ("Recovery", "second set") * holds, is_large=holds)
+
+
+def _history(
+    name: str, expected: str = HOLDS, reaches: tuple[str, ...] = (), kinds: str = "", **settings: object
+) -> Case:
+    is_large = settings["STEPS"] > (2 if expected == HOLDS else 4)
+    return Case(name, "history", settings, expected, reaches, tuple(kinds.split()) or _KINDS, is_large)
+
+
+SHORT = _history("two requests", reaches=("two tips", "rival sets", "overtaken tip"), STEPS=2, REPLAY_EVERY=1)
+
+CASES = (
+    # The rules of this release.
+    _authority("proved vault", reaches=("refused forgery", "Recovery"), RULES="PROVED"),
+    _authority(
+        "older vault", reaches=("refused forgery", "Recovery", "switch"), RULES="LEGACY", EXCUSE_NODE_BEHIND=1
+    ),
+    _completion("proved vault", PROVED=1),
+    _completion("older vault"),
+    _history("every request", reaches=_EVERYTHING, STEPS=3, SIGNER=1, REPLAY_EVERY=23),
+    _history("signer in every group", reaches=_EVERYTHING, STEPS=3, SIGNER="EVERY_GROUP"),
+    _history(
+        "changes of Main",
+        reaches=_CONFLICTS,
+        kinds="POLICY PROMOTE RECOVER ERASE",
+        STEPS=4,
+        SIGNER=1,
+        REPLAY_EVERY=211,
+    ),
+    _history(
+        "changes of holders",
+        reaches=_EVERYTHING,
+        kinds="RESHARE POLICY RECOVER ERASE",
+        STEPS=4,
+        SIGNING=0,
+        REPLAY_EVERY=101,
+    ),
+    _history(
+        "five requests",
+        reaches=_CONFLICTS,
+        kinds="PROMOTE RECOVER ERASE",
+        STEPS=5,
+        SIGNING=0,
+        REPLAY_EVERY=701,
+    ),
+    _history("restored node", reaches=_EVERYTHING, STEPS=3, RESTORES=1, IGNORE_LOCKOUT=1),
+    # The documented limits.
+    _authority("limit: older vault, node is behind", "authority", RULES="LEGACY"),
+    _authority("limit: attacker has t shares", "authority", RULES="PROVED", WITHOUT_ASSUMPTION=1),
+    _history("limit: signer in every group", "no_loss", kinds="PROMOTE ERASE", STEPS=4, SIGNER="EVERY_GROUP"),
+    _history("limit: restored node locks out", "no_lockout", STEPS=3, RESTORES=1),
+    _history(
+        "limit: restored node erases", "no_loss", kinds="PROMOTE ERASE", STEPS=4, RESTORES=1, IGNORE_LOCKOUT=1
+    ),
+    # The rules of 0.4.0. Its takeovers also work on a node that is up to date.
+    _authority("0.4.0: former holder and signer", "authority", **_RELEASED, FORMER_HOLDERS=1, SECOND_VAULT=0),
+    _authority(
+        "0.4.0: two former holders", "authority", **_RELEASED, FORMER_HOLDERS=2, SECOND_VAULT=0, SIGNER=0
+    ),
+    _authority("0.4.0: second vault", "authority", **_RELEASED, FORMER_HOLDERS=0),
+    _completion("0.4.0: own approval is not stored", "recovery", OLD_APPROVALS=1),
+    _completion("0.4.0: proved rows are evicted", "recovery", OLD_EVICTION=1),
+    _completion("0.4.0: certificate is not adopted", "recovery", OLD_EXCHANGE=1),
+    _completion("0.4.0: backdated Recovery", "no_loss", OLD_DATES=1),
+    # This release without one of its rules.
+    _authority("without share proofs", "authority", RULES="PROVED", WITHOUT_PROOFS=1),
+    _history("without overtaken entries", "authority", STEPS=2, WITHOUT_C3=1),
+    _history(
+        "without the stop in a conflict", "no_loss", kinds="PROMOTE ERASE", STEPS=4, WITHOUT_CONFLICT_STOP=1
+    ),
+    _history("without the entry of an erased set", "no_loss", STEPS=3, SIGNING=0, WITHOUT_ERASED_ENTRY=1),
+    _history(
+        "without overtaken promotions", "no_loss", kinds="PROMOTE ERASE", STEPS=5, WITHOUT_ERASED_PROMOTION=1
+    ),
+    # The guards only prevent erasures, so this search also covers the same bounds with them.
+    _history("without the guards", kinds="PROMOTE ERASE", STEPS=5, WITHOUT_GUARDS=1, REPLAY_EVERY=1009),
+)

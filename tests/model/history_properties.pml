@@ -1,0 +1,188 @@
+/* The properties of history.pml. They are checked after every request, for every subset of the entries. */
+
+#define REACH(number, condition, name) if :: (condition) && !HAS(goals, number) -> \
+    goals = goals | BIT(number); printf(name) :: else fi
+
+inline print_entries() {
+    printf("HISTORY %d\n", recovery_groups);
+    for (m : 0 .. count - 1) {
+        printf("ENTRY %d %d %d %d %d %d %d %d %d\n", kind[m], after[m], source[m], target[m], group[m],
+            epoch[m], overrules[m], drops[m], former_mains[m])
+    }
+}
+
+inline print_state() {
+    printf("STATE %d %d %d %d\n", v, counted, disputed, disputed_sets);
+    for (side : 0 .. count - 1) {
+        if
+        :: HAS(sides, side) ->
+            compute_side(side, chain[side]);
+            /* Which of two rivals is listed as live is arbitrary, and no rule uses it. */
+            m = 0; k = 0;
+            for (g : 0 .. count - 1) { k = k | (HAS(rivals, g) -> BIT(group[g]) : 0) }
+            for (g : 0 .. count - 1) { m = m | (live[g] == NONE || HAS(k, g) -> 0 : BIT(live[g])) }
+            printf("SIDE %d %d %d %d %d %d %d %d\n", side, main_group[side], policy[side], retired, m, rivals,
+                (rivals -> 0 : obsolete), erased)
+        :: else
+        fi
+    }
+}
+
+/* The coordinator can wait until an earlier promotion has expired, and can date a later one freely. So this is
+ * what remains of the guards: a node ignores an Erase if it has approved a later promotion of that group,
+ * and has not seen that promotion's entry. */
+#ifdef WITHOUT_GUARDS
+#define IS_GUARDED(node, erase) false
+#else
+#define IS_GUARDED(node, erase) ((promoted[node] & ~v) >> (erase))
+#endif
+
+/* Adds to `lost` the shares that their holders erase if they are shown the entries `v`. Nodes erase
+ * independently, and fewer shares are never better, so only the worst case for all nodes is checked. */
+inline erase_shares() {
+    for (m : 0 .. 2 * count - 1) {
+        s = m / 2; n = holder[m];
+        if
+        :: MAKES_SET(s) && !(known[n] & ~v) ->
+            lost = lost | (HAS(obsolete & v, s) -> BIT(m) : 0);
+            for (k : 0 .. (erased -> count - 1 : 0)) {
+                if
+                :: HAS(erased, k) && group[k] == group[s] && !IS_GUARDED(n, k) ->
+                    g = target[k];
+                    do :: epoch[g] > epoch[s] -> g = target[g] :: else -> break od;
+#ifdef WITHOUT_ERASED_ENTRY
+                    lost = lost | (g == s || !HAS(v, s) -> BIT(m) : 0)
+#else
+                    lost = lost | (g == s && HAS(v, s) -> BIT(m) : 0)
+#endif
+                :: else
+                fi
+            }
+        :: else
+        fi
+    }
+}
+
+/* Authority: holders that were removed do not decide alone. If they have decided without knowing of their
+ * removal, a node that knows of it reports a conflict, until a settlement or their successors follow. */
+inline check_deciders() {
+    for (m : 1 .. count - 1) {
+        for (k : 1 .. (HAS(chain[side], m) -> count - 1 : 0)) {
+            if
+            :: HAS(dealt | erased, k) && !HAS(chain[k], m) && group[k] == group[source[m]] &&
+               (kind[k] == ERASE || kind[k] != REFRESH && epoch[k] > epoch[source[m]]) ->
+                is_found = 0;
+                for (s : m + 1 .. count - 1) {
+                    is_found = is_found || HAS(chain[side], s) && (IS_SETTLEMENT(s) ||
+                        kind[k] != ERASE && group[source[s]] == group[k] && epoch[source[s]] >= epoch[k])
+                }
+                authority = authority && is_found
+            :: else
+            fi
+        }
+    }
+}
+
+inline check_subset() {
+    compute_state(v);
+    /* Convergence: these entries give one state, or a conflict with something to settle. */
+    convergence = convergence && sides && (IN_CONFLICT || !(sides & (sides - 1)) && !rivals);
+    REACH(0, tips & (tips - 1), "REACHED two tips\n");
+    REACH(1, disputed_sets, "REACHED rival sets\n");
+    REACH(2, sides != tips, "REACHED overtaken tip\n");
+    for (side : 0 .. count - 1) {
+        if
+        :: HAS(tips, side) && !IN_CONFLICT -> erase_shares(); check_deciders()
+#ifdef WITHOUT_CONFLICT_STOP
+        :: HAS(tips, side) && IN_CONFLICT -> compute_side(side, chain[side]); erase_shares()
+#endif
+        :: else
+        fi
+    }
+}
+
+/* An honest coordinator has shown all entries to all nodes. This tries the request of set `s` after `side`. */
+inline try_to_lead() {
+    kind[count] = (IS_RECOVERY(s) -> RECOVER : POLICY); after[count] = side; source[count] = s;
+    overrules[count] = over; drops[count] = drop;
+    counted = ALL; compute_side(side, (chain[side] | BIT(count)));
+    target[count] = live[main_group[side]]; complete_request();
+    is_decider = 1; check_request(ALL);
+    can_lead = can_lead | (is_accepted -> BIT(s) : 0);
+    clear_request()
+}
+
+/* Finds the live Main and Recovery sets of all sides (`must_lead`), and the sets that can alone complete a
+ * request after which the vault has a Main group with shares and no conflict (`can_lead`). */
+inline find_leaders() {
+    compute_state(ALL);
+    all_sides = sides; all_tips = disputed & tips; all_over = disputed & ~tips; all_drops = disputed_sets;
+    can_lead = 0; must_lead = 0;
+    for (side : 0 .. count - 1) {
+        for (s : 0 .. (HAS(all_sides, side) -> count - 1 : -1)) {
+            if
+            :: MAKES_SET(s) && (group[s] == main_group[side] || IS_RECOVERY(s)) ->
+                counted = ALL; compute_side(side, chain[side]);
+                must_lead = must_lead | (live[group[s]] == s && !HAS(retired, group[s]) -> BIT(s) : 0);
+                v = 0; drop = 0;
+                do
+                :: over = all_tips | v; try_to_lead();
+                    drop = NEXT_SUBSET(drop, all_drops); v = (drop -> v : NEXT_SUBSET(v, all_over));
+                    if :: HAS(can_lead, s) || !drop && !v -> break :: else fi
+                od
+            :: else
+            fi
+        }
+    }
+}
+
+inline check_properties() {
+    d_step {
+        lost = 0; authority = 1; convergence = 1;
+        for (v : 0 .. BIT(count - FIRST) - 1) {
+            v = (v << FIRST) | (BIT(FIRST) - 1); check_subset(); v = v >> FIRST
+        }
+        skip
+    };
+    d_step { find_leaders(); skip };
+    d_step {
+        no_loss = 0; no_lockout = 0; recovery = !(must_lead & ~can_lead);
+        for (s : 0 .. count - 1) {
+            m = (lost >> (2 * s)) & 3;
+            /* No loss: the honest holders of some set have t shares. */
+            no_loss = no_loss || MAKES_SET(s) && !m;
+            /* No lockout: a set that can lead has t shares, of which one may be the service signer's. */
+            no_lockout = no_lockout || HAS(can_lead, s) && (!m || m != 3 && HAS(SIGNER, group[s]))
+        }
+#ifdef IGNORE_LOCKOUT
+        no_lockout = 1;
+#endif
+        REACH(3, lost, "REACHED erasure\n");
+        REACH(4, kind[count - 1] == RECOVER || kind[count - 1] == REPLACE, "REACHED Recovery\n");
+        REACH(5, IS_SETTLEMENT(count - 1), "REACHED settlement\n");
+        histories++;
+        if
+        :: histories % REPLAY_EVERY == 0 ->
+            print_entries();
+            for (v : 0 .. BIT(count - FIRST) - 1) {
+                v = (v << FIRST) | (BIT(FIRST) - 1); compute_state(v); print_state(); v = v >> FIRST
+            }
+        :: else
+        fi;
+        if
+        :: !(authority && convergence && recovery && no_loss && no_lockout) ->
+            printf("COUNTEREXAMPLE\n"); print_entries();
+            for (m : 0 .. 2 * count - 1) {
+                if
+                :: MAKES_SET(m / 2) ->
+                    printf("SHARE set %d, node %d, which knows %d, erased: %d\n", m / 2, holder[m],
+                        known[holder[m]], HAS(lost, m))
+                :: else
+                fi
+            }
+            printf("LEADERS must %d, can %d\n", must_lead, can_lead)
+        :: else
+        fi;
+        assert(authority); assert(convergence); assert(recovery); assert(no_loss); assert(no_lockout)
+    }
+}
