@@ -63,7 +63,7 @@ def _completion(name: str, expected: str = HOLDS, **settings: object) -> Case:
 def _history(
     name: str, expected: str = HOLDS, reaches: tuple[str, ...] = (), kinds: str = "", **settings: object
 ) -> Case:
-    is_large = settings["STEPS"] > (2 if expected == HOLDS else 4)
+    is_large = expected == HOLDS and settings["STEPS"] > 2
     return Case(name, "history", settings, expected, reaches, tuple(kinds.split()) or _KINDS, is_large)
 
 
@@ -130,8 +130,15 @@ CASES = (
     ),
     _history("without the entry of an erased set", "no_loss", STEPS=3, SIGNING=0, WITHOUT_ERASED_ENTRY=1),
     _history(
-        "without overtaken promotions", "no_loss", kinds="PROMOTE ERASE", STEPS=5, WITHOUT_ERASED_PROMOTION=1
+        "without overtaken promotions",
+        "no_loss",
+        kinds="PROMOTE ERASE",
+        STEPS=4,
+        RECOVERY=0,
+        WITHOUT_ERASED_PROMOTION=1,
     ),
     # The guards only prevent erasures, so this search also covers the same bounds with them.
-    _history("without the guards", kinds="PROMOTE ERASE", STEPS=5, WITHOUT_GUARDS=1, REPLAY_EVERY=1009),
+    _history(
+        "without the guards", kinds="PROMOTE ERASE", STEPS=5, RECOVERY=0, WITHOUT_GUARDS=1, REPLAY_EVERY=47
+    ),
 )

@@ -89,7 +89,8 @@ inline adopt(node, request) {
 inline check_properties() {
     restored = 0; no_loss = 1; recovery = 1;
     for (i : 1 .. count - 1) {
-        restored = (HAS(nodes[0].certified & nodes[0].approved | nodes[1].certified & nodes[1].approved, i) -> i : restored)
+        j = nodes[0].certified & nodes[0].approved | nodes[1].certified & nodes[1].approved;
+        restored = (HAS(j, i) -> i : restored)
     }
     for (i : 0 .. 1) {
         no_loss = no_loss && nodes[i].main_group == group[nodes[i].share];

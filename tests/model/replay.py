@@ -1,7 +1,7 @@
 """Replays the histories that history.pml prints on the real `compute_state`, and compares the states.
 
-The model names entries, share sets and groups by index, and prints sets of them as bit masks. The real entries
-get random dates and ids and arrive in random order, so that agreement also shows that none of these matters.
+The model names entries, share sets and groups by index, and prints sets of them as bit masks. The real
+entries get random dates and ids and a random order, so agreement also shows that none of these matters.
 """
 
 import random

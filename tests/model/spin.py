@@ -20,7 +20,7 @@ _CUT_SHORT = re.compile(r"Search not completed|depth too small|out of memory|MEM
 
 @dataclass(frozen=True)
 class Result:
-    """The result of a search. `verdict` is HOLDS, INCOMPLETE, or the name of the property that is violated."""
+    """The result of a search. `verdict` is HOLDS, INCOMPLETE, or the name of the violated property."""
 
     verdict: str
     states: int
@@ -58,7 +58,7 @@ def search(model: str, settings: Mapping[str, object], *, optimise: bool = False
 
 
 def read_verdict(output: str) -> str:
-    """Return the verdict in a verifier's output. It exits with 0 even if it has found an error or given up."""
+    """Return the verdict in a verifier's output. It exits with 0 even if it finds an error or gives up."""
     if violated := re.search(r"assertion violated (\S+)", output):
         return violated[1]
     return HOLDS if ", errors: 0\n" in output and not _CUT_SHORT.search(output) else INCOMPLETE

@@ -126,7 +126,8 @@ inline find_overtaken(tip) {
         :: HAS(erased, i) || HAS(dealt, i) && kind[i] != REFRESH && epoch[i] > 1 ->
             overtaken = (HAS(erased, i) && group[i] == main_group[tip] -> BIT(level) : 0);
             for (j : 1 .. tip) {
-                overtaken = overtaken | (HAS(chain[tip] & ~chain[after[i]] & ~settled, j) && OVERTAKES(i, j) -> BIT(j) : 0)
+                overtaken = overtaken |
+                    (HAS(chain[tip] & ~chain[after[i]] & ~settled, j) && OVERTAKES(i, j) -> BIT(j) : 0)
             }
             for (j : 1 .. (overtaken -> tip : 0)) {
                 sides = sides | (HAS(overtaken, j) -> BIT(after[j]) | (overrules[j] & governing) : 0)
