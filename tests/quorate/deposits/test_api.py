@@ -19,6 +19,7 @@ from tests.tss.request_helpers import overwrite_policy
 from tests.tss.simulation import SYSTEM
 from vaults import upgrades
 from vaults.errors import ServiceError
+from vaults.models import Vault
 
 pytestmark = [pytest.mark.embedded, pytest.mark.paired]
 
@@ -118,6 +119,7 @@ def test_no_chain_is_scanned_and_no_address_allocated_during_an_upgrade_from_0_3
     dispatched = []
     monkeypatch.setattr(worker.pool, "dispatch", dispatched.append)
     monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_DEPOSITS", (5,))
+    Vault.objects.update(history_tip="")  # No vault has a proved history during that upgrade.
     upgrades.reopen(SYSTEM, "0.3.0")
     tasks.sweep()
     assert (dispatched, ChainCursor.objects.count()) == ([], 1)
