@@ -10,7 +10,7 @@ from signers.store.tables.history import HistoryStatus
 from signers.store.tables.notice_queue import EVENT, HolderNotice
 from wire.history.state import Side, VaultState, list_chain
 from wire.intents import erase_proof
-from wire.intents.intent import CONVERTED, GOVERNANCE_TYPES, POLICY_CHANGE, RETIRED, NamedSet
+from wire.intents.intent import CONVERTED, GOVERNANCE_TYPES, POLICY_CHANGE, RETIRED, Intent, NamedSet
 
 
 def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) -> None:
@@ -23,7 +23,7 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
     for live in side.sets.values():
         # R36: the node does not use a group whose id it knows from another vault.
         with suppress(RefusalError):
-            _file_set(store, data_key, state, vault_id, live)
+            _file_set(store, data_key, state, side.chain[0].intent, live)
         if live.group_id not in side.retired:
             anchors.unretire(vault_id, live.group_id, live.epoch)
     anchors.set_governance(vault_id, side.governance, data_key)
@@ -63,16 +63,21 @@ def describe_conflict(status: HistoryStatus) -> str:
     )
 
 
-def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, vault_id: str, live: NamedSet) -> None:
+def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, root: Intent, live: NamedSet) -> None:
     """Make a live set the newest of its group, whatever this node believed without proofs."""
-    # A ceremony from before the switch may have ended after it. Its holders have no other shares (R26).
-    proved = {entry.set_hash for entry in state.entries.values()}
+    anchors, proved = store.anchors, {entry.set_hash for entry in state.entries.values()}
+    if (certificate := anchors.certificate(live.certificate_hash, data_key)) is None:
+        return
+    # A switch proves only the Main group's set. Former holders may have invented the others that it names.
+    is_hearsay = live.certificate_hash not in proved and live.group_id != root.target.group_id
     for share in store.shares.final_of_group(live.group_id):
         own = parse_certificate(share.certificate).hash()
-        if share.epoch >= live.epoch and own not in proved and own != live.certificate_hash:
+        if own in proved or own == live.certificate_hash:
+            continue
+        # A ceremony from before the switch may have ended after it. Its holders have no other shares (R26).
+        if share.epoch >= live.epoch or (is_hearsay and not anchors.descends(certificate, own, data_key)):
             return
-    if certificate := store.anchors.certificate(live.certificate_hash, data_key):
-        store.anchors.make_newest(certificate, vault_id, live.group_id, data_key)
+    anchors.make_newest(certificate, root.vault_id, live.group_id, data_key)
 
 
 def _end_restrictions(store: NodeStore, state: VaultState, side: Side, applied: bytes) -> None:
@@ -96,7 +101,7 @@ def _schedule_erasures(store: NodeStore, data_key: DataKey, side: Side, vault_id
     for set_hash, share in held.items():
         if policy is None or (live := side.sets.get(share.group_id)) is None:
             continue
-        # An intent can name any set as retired, so the live set of a group that is in use always stays.
+        # The live set of a group that is in use stays, whichever sets an intent names as retired.
         is_kept = live.certificate_hash == set_hash and former_mains.get(share.group_id) != RETIRED
         if set_hash in side.obsolete and not is_kept:
             successor = store.anchors.certificate(live.certificate_hash, data_key)

@@ -130,7 +130,9 @@ class ProvedHistory:
             anchor.policy_hash,
             anchor.main_group_id,
         )
-        if is_switch and not starts_here and store.shares.final_of_vault(anchor.vault_id):
+        # The coordinator decides when a ceremony ends, so a share that is on its way counts too.
+        is_holder = store.shares.of_vault(anchor.vault_id) or store.sessions.running_in_vault(anchor.vault_id)
+        if is_switch and not starts_here and is_holder:
             raise RefusalError(
                 "bad_decree", "the switch to a proved history starts from another policy or Main group"
             )
@@ -155,7 +157,8 @@ class ProvedHistory:
             raise RefusalError(UNKNOWN_HISTORY, "the request does not follow a side that this node knows")
         # A receiver of new shares has no authority, and may know too little to see the conflict.
         is_receiver = intent.makes_shares and self._store.card().node_id not in intent.eligible
-        if not is_receiver and not state.conflict.issuperset(link.settles):
+        disputed = state.conflict | state.lapsed_erases(intent.source.group_id, self._store.now())
+        if not is_receiver and not disputed.issuperset(link.settles):
             raise RefusalError(UNKNOWN_HISTORY, "the request settles a conflict that this node does not know")
         # The new set of a Recovery does not exist yet, so the digest stands in for its hash.
         settlement = Entry(intent, intent.digest() if intent.makes_shares else b"")

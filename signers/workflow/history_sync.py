@@ -87,7 +87,11 @@ class HistorySync(NodePart):
         CertificateVerifier(store.anchors, self._data_key, anchor, offered).verify(
             certificate.hash(), "bad_decree"
         )
+        state = self._checks.history.compute(anchor)
         with store.database.transaction():
+            # With this chain, a set that the switch names may turn out to be the successor of the node's own.
+            if state and intent.target.epoch in (each.epoch for each in state.sides[0].chain[0].link.sets):
+                self._checks.history.enforce(anchor)
             if is_accepted(store, intent) and not store.history.status(anchor.vault_id):
                 store.anchors.trust(certificate, anchor.vault_id, self._data_key, group_id=group_id)
             elif not vouching.Vouching(store, self._data_key, anchor).file(certificate, group_id):

@@ -1,5 +1,7 @@
 """A new request's place in the history of its vault: a root, a successor or a settlement (R38, R39)."""
 
+from django.utils import timezone
+
 from tss import history
 from tss.builders.draft import Draft
 from tss.builders.params import RequestParams
@@ -7,7 +9,7 @@ from tss.models import RequestType, ShareSet
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.errors import wrong_state
-from vaults.representation import list_nodes_to_upgrade, reads_history
+from vaults.representation import list_nodes_to_upgrade, reads_history, to_milliseconds
 from wire.history.state import VaultState
 from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, HistoryLink
 
@@ -38,8 +40,10 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
     if (state := _load_conflict(params)) is None:
         return HistoryLink(after=tip)
     approvals = state.approvals_to_settle(params.type, draft.source.active_set.manifest.participants)
+    lapsed = state.lapsed_erases(draft.source.active_set.manifest.group_id, to_milliseconds(timezone.now()))
     # If only the tip is in dispute, its deciders' successors confirm it.
-    return HistoryLink(after=tip, settles=_list_overruled(params, state) or (tip,), approvals=approvals)
+    settles = sorted({*_list_overruled(params, state), *lapsed}) or [tip]
+    return HistoryLink(after=tip, settles=tuple(settles), approvals=approvals)
 
 
 def count_approvals_to_settle(params: RequestParams, holders: int) -> int:

@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
+from wire.intents import erase_proof
 from wire.intents.intent import (
     CONVERTED,
     ERASE,
@@ -116,6 +117,15 @@ class VaultState:
     def exported(self) -> bool:
         return any(entry.intent.type == EXPORT for entry in self.entries.values())
 
+    def lapsed_erases(self, group_id: str, now: int) -> frozenset[bytes]:
+        """Return the digests of a group's Erase entries that are too old to act on, if there is a conflict.
+
+        The group's own settlement overrules them, because they would otherwise overtake it.
+        """
+        erases = (each for side in self.sides for each in side.erased if self.conflict)
+        own = (each for each in erases if each.intent.target.group_id == group_id)
+        return frozenset(each.digest for each in own if now >= erase_proof.valid_until(each.intent))
+
     def approvals_to_settle(self, type: str, holders: int) -> int:
         """Return how many of a group's holders must approve a settlement to satisfy every side's policy."""
         policies = filter(None, (side.chain[-1].policy for side in self.sides))
@@ -204,7 +214,13 @@ def compute_side(entries: Mapping[bytes, Entry], tip: bytes, settles: Collection
     )
     # A Recovery into a new group retires the old Main group only on its own side.
     retiring = [each.intent.target.certificate_hash for each in replaced]
-    retiring += [each.certificate_hash for entry in chain for each in entry.intent.retires]
+    # An intent can name any hash as retired, so only a set that is known to be that group's counts.
+    groups = {each.certificate_hash: each.group_id for each in chain[0].link.sets}
+    groups |= {each.set_hash: each.intent.target.group_id for each in entries.values() if each.set_hash}
+    retired = (each for entry in chain for each in entry.intent.retires)
+    retiring += [
+        each.certificate_hash for each in retired if groups.get(each.certificate_hash) == each.group_id
+    ]
     obsolete = _with_ancestors(retiring, dealt)
     recovered = {each.intent.target.group_id for each in dealt.values() if each.intent.type == RECOVERY}
     overruled = frozenset(recovered - {governance.main_group_id, *governance.former_mains})

@@ -16,6 +16,7 @@ from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import code_after_sync, description_of, logged_codes, stored_record
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
+from wire.intents import erase_proof
 from wire.intents.intent import HistoryLink, LiftedFreeze, NamedSet, RetiredSets
 
 pytestmark = pytest.mark.slow
@@ -441,6 +442,16 @@ def test_r39_an_erase_that_arrives_after_its_proof_expired_is_the_same_conflict_
     assert status(world, "t").conflict == status(world, "s").conflict
 
 
+def test_r39_a_recovery_group_settles_although_a_withheld_erase_of_it_has_lapsed(world, monkeypatch):
+    with Withholding(world, "abcd") as withheld:
+        erase = world.run(world.ask.erase("spare"))
+    first, second = two_policy_changes(world)
+    monkeypatch.setattr(erase_proof, "valid_until", lambda intent: 0)
+    withheld.release("fg")
+    link = HistoryLink(second, settles=(first, erase.intent.digest()), approvals=2)
+    assert code_after_sync(world, world.ask.recovery_into("new", "xy", "spare", history=link), "f") == ""
+
+
 def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups_still_sign(world):
     with Withholding(world, "abfg") as withheld:
         world.run(world.ask.share_to("twin", "fg", role="recovery", eligible=ids(world, "ab")))
@@ -506,6 +517,77 @@ def test_r39_a_withheld_switch_does_not_undo_later_changes(unproved):
     world.nodes["s"].accept_change(switching.digest)
     announce(world, "s")
     assert status(world, "s").tip == switching.digest
+
+
+@pytest.mark.parametrize("last_round", [0, 2], ids=["running", "activated"])
+def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share(unproved, last_round):
+    world = unproved
+    with Withholding(world, "ab") as withheld:
+        switching = complete(world, switch(world), "ab")
+    later = complete(world, change_policy(world, erase_grace=1), "cd")
+    world.names = list("cdxy")
+    world.approve(world.ask.share_to("fresh", "xy", eligible=ids(world, "cd")))
+
+    def hide_later_rounds(node_id, answer):
+        if node_id in ids(world, "xy"):
+            answer["messages"] = [each for each in answer["messages"] if each["round"] <= last_round]
+            answer["ended"], answer["certificates"] = [], []
+
+    world.mailbox.tamper = hide_later_rounds
+    world.sync(*"cdxy" * 12)
+    assert active_groups(world, "x") == []
+    world.mailbox.decrees, world.ask.policy = [withheld._entries[switching.digest]], switching.new_policy
+    assert code_after_sync(world, world.ask.share_to("other", "xy"), "x") == "bad_decree"
+    assert policies(world, "x") == {later.new_policy.hash()}
+
+
+def test_r40_a_switch_that_names_an_invented_set_takes_nothing_from_the_true_holders(unproved):
+    world, first = unproved, unproved.mailbox.groups["spare"].certificate
+    with Withholding(world, "fgxy"):
+        world.run(world.ask.reshare("xy", group_id="spare"))
+    for _ in range(2):
+        invented = world.ask.reshare("fg", group_id="spare")
+        shown = as_completed(world, invented, invent_set(world, invented, first, "fg"))
+        world.mailbox.requests.remove(invented)
+    complete(world, switch(world), "ab")
+    announce(world, "xy")
+    world.mailbox.entries[invented.digest] = shown
+    announce(world, "xy")
+    world.sync("x", "y")
+    assert status(world, "x") is not None
+    assert active_groups(world, "x") == ["spare"]
+    assert world.store("x").anchors.newest("spare").epoch == 2
+
+
+def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_share(unproved):
+    world = unproved
+    world.names = list("abcdstxy")
+    world.run(world.ask.reshare("stx", group_id="signing"))
+    world.names.remove("t")
+    world.run(world.ask.reshare("sx", group_id="signing"))
+    refresh = world.run(world.ask.refresh("signing"))
+    announce(world, "ab")
+    complete(world, switch(world), "ab")
+    world.mailbox.entries[refresh.digest] = world.mailbox.entry_of(refresh)
+    world.mailbox.tamper_policies = lambda _, news: news.update(certificates=[], groups=[])
+    announce(world, "t")
+    world.sync("t")
+    assert status(world, "t") is not None
+    assert active_groups(world, "t") == []
+
+
+def test_r39_a_recovery_cannot_have_a_set_erased_that_no_entry_names(unproved):
+    world = unproved
+    with Withholding(world, "stxy"):
+        world.run(world.ask.reshare("xy", group_id="signing"))
+        retires = (RetiredSets(GROUP, 2, world.mailbox.groups["signing"].certificate.hash()),)
+    complete(world, switch(world), "ab")
+    world.names = list("fgcd")
+    world.run(with_intent(world, world.ask.recovery_into("new", "cd", "spare"), retires=retires))
+    announce(world, "xy")
+    world.sync("x", "y")
+    assert main_group(world, "x") == "new"
+    assert active_groups(world, "x") == ["signing"]
 
 
 def test_r26_a_ceremony_from_before_the_switch_keeps_its_shares_usable(unproved):
