@@ -564,11 +564,10 @@ def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_s
     world.names = list("abcdstxy")
     world.run(world.ask.reshare("stx", group_id="signing"))
     world.names.remove("t")
-    world.run(world.ask.reshare("sx", group_id="signing"))
-    refresh = world.run(world.ask.refresh("signing"))
+    missed = [world.run(world.ask.reshare("sx", group_id="signing")), world.run(world.ask.refresh("signing"))]
     announce(world, "ab")
     complete(world, switch(world), "ab")
-    world.mailbox.entries[refresh.digest] = world.mailbox.entry_of(refresh)
+    world.mailbox.entries |= {each.digest: world.mailbox.entry_of(each) for each in missed}
     world.mailbox.tamper_policies = lambda _, news: news.update(certificates=[], groups=[])
     announce(world, "t")
     world.sync("t")
