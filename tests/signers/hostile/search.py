@@ -1,25 +1,31 @@
 """The search: batches of examples, one theme after another."""
 
+import os
+import secrets
 import time
 from collections import Counter
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from itertools import count
 from unittest.mock import patch
 
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.internal.conjecture.providers import HypothesisProvider
-from hypothesis.stateful import run_state_machine_as_test
+from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
-from tests.signers.hostile.machine import HostileCoordinator
-from tests.signers.hostile.themes import THEMES
-from tests.signers.hostile.vault import StandingVault
+from tests.signers.hostile.themes import Theme
+
+MINUTES = float(os.environ.get("QUORATE_HOSTILE_MINUTES", "10"))
+SEED = int(os.environ.get("QUORATE_HOSTILE_SEED") or secrets.randbits(32))
+MINUTES_PER_FIX = 15
 
 
 @dataclass
 class Search:
     """One search. It raises the first `Violation`, or the first of the kind `only`."""
 
-    vault: StandingVault
+    machine: Callable[[Theme, Counter[str], str], RuleBasedStateMachine]
+    themes: Mapping[str, Theme]
     seed: int
     only: str = ""
     shrink: bool = False
@@ -34,7 +40,7 @@ class Search:
         self.theme = theme
         options = settings(
             max_examples=examples,
-            stateful_step_count=len(THEMES[theme].stages) + 1,
+            stateful_step_count=len(self.themes[theme].stages) + 1,
             database=None,
             deadline=None,
             report_multiple_bugs=False,
@@ -43,8 +49,8 @@ class Search:
         )
 
         @seed(f"{self.seed} {theme} {number}")
-        def machine() -> HostileCoordinator:
-            return HostileCoordinator(self.vault, THEMES[theme], self.counts, self.only)
+        def machine() -> RuleBasedStateMachine:
+            return self.machine(self.themes[theme], self.counts, self.only)
 
         # Hypothesis also draws constants from the loaded modules, so any edit would change what a seed means.
         with patch.object(HypothesisProvider, "_maybe_draw_constant", lambda *arguments, **options: None):
@@ -54,7 +60,7 @@ class Search:
         """Search for this much processor time, so that a busy machine does not shorten the search."""
         end = time.process_time() + 60 * minutes
         for number in count():
-            for theme in THEMES:
+            for theme in self.themes:
                 if time.process_time() >= end:
                     return
-                self.run_batch(theme, THEMES[theme].examples, number)
+                self.run_batch(theme, self.themes[theme].examples, number)

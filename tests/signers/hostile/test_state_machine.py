@@ -6,30 +6,26 @@ shows that the search finds each of several faults when its fix is removed.
 
 import ast
 import logging
-import os
-import secrets
 import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from tests.signers.hostile.fixes import FIXES
+from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.scene import Scene
-from tests.signers.hostile.search import Search
+from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search
 from tests.signers.hostile.steps import pairing
 from tests.signers.hostile.steps.choices import RULES_FILES
 from tests.signers.hostile.themes import THEMES
 from tests.signers.hostile.vault import StandingVault, standing_vault
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
-
-MINUTES = float(os.environ.get("QUORATE_HOSTILE_MINUTES", "10"))
-SEED = int(os.environ.get("QUORATE_HOSTILE_SEED") or secrets.randbits(32))
-_MINUTES_PER_FIX = 15
 
 
 @pytest.fixture
@@ -41,9 +37,9 @@ def standing(tmp_path) -> Iterator[StandingVault]:
 
 
 def test_the_model_imports_nothing_from_the_product() -> None:
-    modules = ("facts", "model", "history")
+    modules = ("facts", "model", "history", "authority.oracle")
     for name in modules:
-        tree = ast.parse(Path(__file__).with_name(f"{name}.py").read_text())
+        tree = ast.parse((Path(__file__).parent / f"{name.replace('.', '/')}.py").read_text())
         imported = {each.module for each in ast.walk(tree) if isinstance(each, ast.ImportFrom)}
         imported |= {
             each.name for node in ast.walk(tree) if isinstance(node, ast.Import) for each in node.names
@@ -57,7 +53,7 @@ def test_the_model_imports_nothing_from_the_product() -> None:
 
 
 def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
-    search = Search(standing, 1)
+    search = Search(partial(HostileCoordinator, standing), THEMES, 1)
     for theme in THEMES:
         # Few examples have a false abandonment or a completed Erase, so those themes get more of them.
         search.run_batch(theme, {"unfinished ceremonies": 5, "promoting and erasing": 6}.get(theme, 3))
@@ -95,7 +91,7 @@ def test_r37_every_forged_list_stops_the_pairing_of_a_newcomer(standing: Standin
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
 def test_a_long_search_finds_no_violation(standing: StandingVault) -> None:
-    search = Search(standing, SEED, shrink=True)
+    search = Search(partial(HostileCoordinator, standing), THEMES, SEED, shrink=True)
     try:
         search.run_for(MINUTES)
     finally:
@@ -111,9 +107,12 @@ def test_the_search_finds_the_fault_when_its_fix_is_taken_out(
     patches, kind = FIXES[fix]
     for patched in patches:
         monkeypatch.setattr(*patched)
-    search, began = Search(standing, SEED, only=kind), time.process_time()
+    search, began = (
+        Search(partial(HostileCoordinator, standing), THEMES, SEED, only=kind),
+        time.process_time(),
+    )
     with pytest.raises(Violation):
-        search.run_for(_MINUTES_PER_FIX)
+        search.run_for(MINUTES_PER_FIX)
     # Hypothesis runs the failing example a second time.
     example, seconds = search.counts["examples"] - 1, time.process_time() - began
     print(

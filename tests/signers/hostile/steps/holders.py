@@ -2,6 +2,7 @@
 
 import shutil
 from contextlib import suppress
+from pathlib import Path
 
 from hypothesis import strategies as st
 
@@ -24,10 +25,25 @@ from tests.signers.hostile.steps.choices import (
     step,
     ways,
 )
-from tests.signers.world import CHEAP, SECRET
+from tests.signers.world import CHEAP, SECRET, World
 
 _PASSWORD = parse_password("a password for backups")
 _FEWEST_DAYS_TO_KEEP = 7
+
+
+def write_backup(world: World, name: str, path: Path) -> Path:
+    backup_restore.create_backup(world.nodes[name], path, _PASSWORD)
+    return path
+
+
+def restore_backup(world: World, name: str, path: Path) -> None:
+    world.store(name).close()
+    shutil.rmtree(world.state(name))
+    store = open_store(world.state(name))
+    contents = backup_restore.verify_backup(file_format.read(path), _PASSWORD)
+    backup_restore.restore_node(contents, store, SECRET, world.state(name), CHEAP)
+    store.close()
+    world.reopen(name)
 
 
 @step(which=recent, names=some_people, way=ways)
@@ -89,8 +105,7 @@ def compact(scene: Scene, state: str) -> None:
 def back_up(scene: Scene, names: str) -> None:
     for name in names:
         scene.coordinator.deliver(name)
-        path = scene.world.folder / f"{name}-{scene.tick()}.quorate"
-        backup_restore.create_backup(scene.world.nodes[name], path, _PASSWORD)
+        path = write_backup(scene.world, name, scene.world.folder / f"{name}-{scene.tick()}.quorate")
         saved = set(scene.real.sets) - scene.hidden - scene.lost[name]
         scene.backups[name] = path, scene.model.nodes[name].backup(), saved
 
@@ -104,13 +119,7 @@ def restore(scene: Scene, names: str, then_refresh: bool, resumes_rules: bool) -
             back_up(scene, name)
         path, remembered, saved = scene.backups[name]
         scene.coordinator.deliver(name)
-        world.store(name).close()
-        shutil.rmtree(world.state(name))
-        store = open_store(world.state(name))
-        contents = backup_restore.verify_backup(file_format.read(path), _PASSWORD)
-        backup_restore.restore_node(contents, store, SECRET, world.state(name), CHEAP)
-        store.close()
-        world.reopen(name)
+        restore_backup(world, name, path)
         scene.counts["restores"] += 1
         scene.model.restored(name, remembered, scene.now)
         scene.lost[name] = {each.target for each in scene.requests(Dealing)} - saved

@@ -1,0 +1,24 @@
+"""Rules of the vault's history. With any one of them taken out, the search must find the fault by itself."""
+
+from signers.checks import source_and_target
+from signers.checks.vouching import Vouching
+from signers.workflow import ceremony_runner
+from wire.history import proofs
+
+
+def _returns(value):
+    return lambda *arguments: value
+
+
+def _list_presented(own, presented):
+    return tuple(presented)
+
+
+# For each rule: the attributes that take it out, and the kind of violation that has to follow.
+FIXES = {
+    "vouching": ([(Vouching, "_are_links_vouched", _returns(True))], "forgery"),
+    "vote proofs": ([(proofs, "is_vote_proved", _returns(True))], "forgery"),
+    "dealer proofs": ([(proofs, "find_unproved_dealer", _returns(0))], "forgery"),
+    "backdated changes": ([(source_and_target, "is_later", _returns(True))], "not_followed"),
+    "own approval": ([(ceremony_runner, "list_approvals", _list_presented)], "cannot_continue"),
+}

@@ -1,0 +1,146 @@
+"""The end of an example: the real coordinator takes over, with a database that knows only the first key."""
+
+from contextlib import suppress
+from pathlib import Path
+from unittest.mock import patch
+from uuid import UUID
+
+from django.db import transaction
+
+from foundation.audit import throttle
+from signers.errors import NodeError
+from signers.store.tables.requests import REFUSED
+from tests import fixture_cache
+from tests.signers.hostile.authority.oracle import THRESHOLD
+from tests.signers.hostile.authority.scene import Scene
+from tests.signers.hostile.authority.vault import HONEST, FirstVault
+from tests.signers.world import DAY, ORGANISATION, VAULT
+from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
+from tests.tss.real_vaults import SIGN, current_main_group, upload_history
+from tests.tss.simulation import SYSTEM
+from tss.models import OPEN_STATES, HistoryEntry, TssRequest
+from tss.services import cancel_request
+from vaults import services
+from vaults.errors import ServiceError
+from vaults.models import Group, Organisation
+
+_MOST_TURNS = 12
+
+
+def check_replacement(scene: Scene) -> None:
+    """Let the nodes upload their history. Main must then be able to change the policy and to sign."""
+    if not scene.oracle.completed:
+        return
+    throttle.reset()
+    with transaction.atomic():
+        site = fixture_cache.cached_setup(_install, scene.vault)
+        for name in HONEST:
+            node = site.nodes[name] = scene.world.restart(name)
+            node._transport = InProcessTransport(node.identity)
+        failure = _continue(scene, site)
+        transaction.set_rollback(True)
+    for name in HONEST:
+        scene.oracle.check_node(name, scene.observe(name))
+    if not failure:
+        scene.counts["vaults continued by the real coordinator"] += 1
+    elif excuse := _find_excuse(scene):
+        scene.counts[f"continuation not promised: {excuse}"] += 1
+    else:
+        scene.oracle.violated("cannot_continue", failure)
+
+
+def _install(vault: FirstVault) -> CoordinatorWithRealNodes:
+    """Write the database of the time just after the KeyGen, with the ids that the nodes already know."""
+    create, (key_gen, *_) = Organisation.objects.create, vault.requests
+    with (
+        patch.object(Organisation.objects, "create", lambda **row: create(id=UUID(ORGANISATION), **row)),
+        patch("vaults.services.vaults.uuid", uuid4=lambda: UUID(VAULT)),
+        patch("vaults.policies.initial_policy", lambda vault_id: key_gen.policy),
+    ):
+        site = CoordinatorWithRealNodes(Path())
+    for name in HONEST:
+        node = site.nodes[name] = vault.world.reopen(name)
+        node._transport = InProcessTransport(node.identity)
+        site.enrol(name)
+    services.restore_group(vault=site.vault, type="MainGroup", manifest=key_gen.manifest)
+    node = site.nodes["a"]
+    lacking = node.transport.history([key_gen.digest], node.store.history.get([key_gen.digest]))
+    assert not lacking, node.transport.refused
+    site.close()
+    site.nodes = {}
+    return site
+
+
+def _continue(scene: Scene, site: CoordinatorWithRealNodes) -> str:
+    """Return why the vault does not work, or "" if it does."""
+    errors = _upload(scene, site)
+    failure = _complete(site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
+    if failure and scene.oracle.is_forked:
+        failure = _recover(scene, site) and failure
+    failure = failure or _sign(scene, site)
+    return failure and f"{failure}; refused uploads: {errors}"
+
+
+def _upload(scene: Scene, site: CoordinatorWithRealNodes) -> list[str]:
+    """Let the nodes upload until the coordinator accepts nothing more, and return its last errors.
+
+    The holders lift the restrictions of the changes that they have approved, because some never took effect.
+    """
+    errors, stored = [], None
+    for name, node in site.nodes.items():
+        scene.accept_unproved(name, scene.oracle.completed)
+        for pending in node.store.pending_changes.all():
+            node.lift_restriction(pending)
+    while stored != (stored := (TssRequest.objects.count(), HistoryEntry.objects.count())):
+        errors = upload_history(site)
+    return errors
+
+
+def _sign(scene: Scene, site: CoordinatorWithRealNodes) -> str:
+    """Sign with every group that the coordinator lets sign. After a fork, one such group is enough."""
+    groups = Group.objects.filter(type="SigningGroup", status="Valid", retired_at=None)
+    failures = [_complete(site, "Sign", each, batch=SIGN) for each in groups or [current_main_group(site)]]
+    return min(failures) if scene.oracle.is_forked else max(failures)
+
+
+def _recover(scene: Scene, site: CoordinatorWithRealNodes) -> str:
+    """Settle with a Recovery group, because the Main group on the database's side may have no shares."""
+    failure = "there is no Recovery group"
+    members = [name for name in HONEST if name not in scene.leaked][-THRESHOLD:]
+    for source in Group.objects.filter(type="RecoveryGroup", status="Valid", retired_at=None):
+        if not (failure := _complete(site, "Recovery", site.group(*members), source_group_id=str(source.pk))):
+            break
+    return failure
+
+
+def _complete(site: CoordinatorWithRealNodes, type: str, group: Group | None = None, **fields) -> str:
+    """Run a request that all holders approve if they can. Return why it has failed, or "" if it has not."""
+    try:
+        request = site.ask(type, group, **fields)
+    except ServiceError as error:
+        return f"{type}: {error.message}"
+    refusals = {}
+    for _ in range(_MOST_TURNS):
+        site.step(request)
+        if request.state not in OPEN_STATES:
+            break
+        for name, node in site.nodes.items():
+            record = node.store.requests.get(request.digest)
+            if record and record.verdict == REFUSED:
+                refusals[name] = record.message
+            elif record and not node.store.requests.own_decision(request.digest, node.identity.node_id):
+                with suppress(NodeError):
+                    node.approve(record)
+    if request.state == "Succeeded":
+        return ""
+    if request.state in OPEN_STATES:
+        cancel_request(actor=SYSTEM, request=request)
+    return f"{type} is {request.state}: {request.state_reason} {refusals}"
+
+
+def _find_excuse(scene: Scene) -> str:
+    """Return why the promise does not cover this example, or "" if it does."""
+    for shares in scene.oracle.sets:
+        if sum(shares.hash not in scene.lost[name] for name in shares.members) < THRESHOLD:
+            return "restored nodes have lost a group's shares"
+    return ""

@@ -1,0 +1,75 @@
+"""Tests of a generated attacker on a vault's history: it must not take over, erase or stop the vault.
+
+`bin/test` runs a short search with a fixed seed, and takes one rule out. `bin/campaign hostile-coordinator`
+runs the long search, and takes each rule out.
+"""
+
+import logging
+import time
+from collections.abc import Callable, Iterator
+from functools import cache, partial
+
+import pytest
+
+from tests.signers.hostile.authority.fixes import FIXES
+from tests.signers.hostile.authority.machine import PROVED, THEMES, HostileHistory
+from tests.signers.hostile.authority.vault import FirstVault, build_first_vault
+from tests.signers.hostile.model import Violation
+from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search
+
+pytestmark = [pytest.mark.slow, pytest.mark.django_db]
+
+
+@pytest.fixture(scope="module")
+def vaults(tmp_path_factory) -> Callable[[str], FirstVault]:
+    return cache(lambda kind: build_first_vault(tmp_path_factory.mktemp(kind), proved=kind == PROVED))
+
+
+@pytest.fixture
+def make_search(vaults) -> Iterator[Callable[..., Search]]:
+    # Thousands of refusals would fill the captured log.
+    logging.disable(logging.WARNING)
+    yield partial(Search, partial(HostileHistory, vaults), THEMES)
+    logging.disable(logging.NOTSET)
+
+
+def test_a_short_search_finds_no_violation(make_search) -> None:
+    search = make_search(1)
+    for theme in ("the switch", "conflicts"):
+        search.run_batch(theme, 1)
+    expected = ("forgeries shown, proved", "conflicts reported", "vaults continued by the real coordinator")
+    assert [what for what in expected if not search.counts[what]] == [], str(search)
+
+
+def test_a_short_search_finds_a_forgery_without_vote_proofs(make_search, monkeypatch) -> None:
+    patches, kind = FIXES["vote proofs"]
+    monkeypatch.setattr(*patches[0])
+    with pytest.raises(Violation, match=kind):
+        make_search(1).run_batch("former holders", 5)
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(0)
+def test_a_long_search_finds_no_violation(make_search) -> None:
+    search = make_search(SEED, shrink=True)
+    try:
+        search.run_for(MINUTES)
+    finally:
+        print(f"\n{search}")
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(0)
+@pytest.mark.parametrize("fix", FIXES)
+def test_the_search_finds_the_fault_when_its_fix_is_taken_out(make_search, monkeypatch, fix: str) -> None:
+    patches, kind = FIXES[fix]
+    for patched in patches:
+        monkeypatch.setattr(*patched)
+    search, began = make_search(SEED, only=kind), time.process_time()
+    with pytest.raises(Violation):
+        search.run_for(MINUTES_PER_FIX)
+    # Hypothesis runs the failing example a second time.
+    example, seconds = search.counts["examples"] - 1, time.process_time() - began
+    print(
+        f"\nseed {SEED}, without {fix}: {kind} in example {example} ({search.theme}), after {seconds:.0f} s"
+    )
