@@ -23,7 +23,7 @@ from tests.signers.world import DEMO_POLICY, now_ms
 from tests.tss.consistency import assert_records_agree
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
-from tests.tss.real_vaults import current_main_group, upload_history, wants_proved_history
+from tests.tss.real_vaults import current_main_group, record_on, upload_history, wants_proved_history
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
 from tests.verifier.documents import check
@@ -136,7 +136,7 @@ def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_gr
     documents = RequestDocuments.from_json(proofs.build_documents(payment))
     request = run_without(coordinator, OUTSIDE, "Erase", signing)
     payment.refresh_from_db()
-    assert (payment.state, parse_intent(request.intent).min_software) == ("Unsatisfiable", "0.3.0")
+    assert (payment.state, parse_intent(request.intent).min_software) == ("Unsatisfiable", "0.5.0")
     coordinator.step(request)
     dora = coordinator.nodes["Dora"]
     assert shares(coordinator, "Dora", signing) == WAITING
@@ -177,6 +177,7 @@ def test_r16_an_erase_disables_the_group_at_once_and_deletes_shares_after_the_gr
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("either_history")
 def test_r16_a_deleted_group_is_erased_on_a_node_that_missed_later_changes(coordinator, monkeypatch):
     signing = delete_group(actor=SYSTEM, group=group())
     create_member(coordinator, "ann", "approver")
@@ -254,6 +255,7 @@ def test_r16_a_signature_from_a_sign_request_is_refused_as_a_key_proof(coordinat
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("unproved")
 def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordinator):
     signing, dump = group(), transaction.savepoint()
     shown = complete_undelivered(coordinator, signing)
@@ -265,6 +267,16 @@ def test_r16_a_withheld_erase_does_not_destroy_a_group_that_became_main(coordina
     coordinator.run(promotion)
     coordinator.succeed("Sign", current_main_group(coordinator), batch=text_batch("as Main"))
     assert erasure_refusal(coordinator, shown) == "source_retired"
+
+
+@pytest.mark.story
+def test_r16_a_group_whose_proved_erase_the_database_has_lost_cannot_become_main(coordinator):
+    signing, dump = group(), transaction.savepoint()
+    complete_undelivered(coordinator, signing)
+    transaction.savepoint_rollback(dump)
+    promotion = coordinator.ask("RoleChange", signing, original_main="retired")
+    coordinator.nodes["Alice"].sync_once(0)
+    assert "were retired" in record_on(coordinator, "Alice", promotion).message
 
 
 @pytest.mark.story
@@ -297,6 +309,7 @@ def test_r16_nodes_and_pages_warn_before_the_last_recovery_group_goes(coordinato
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("unproved")
 def test_r16_erase_is_enabled_only_when_the_nodes_of_all_groups_know_it(coordinator):
     allowed = creators(coordinator)
     coordinator.succeed(
@@ -315,6 +328,7 @@ def test_r16_erase_is_enabled_only_when_the_nodes_of_all_groups_know_it(coordina
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("either_history")
 def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
     dump = transaction.savepoint()
     request = coordinator.succeed("Erase", group())
@@ -329,6 +343,7 @@ def test_nodes_restore_an_erase_that_the_restored_database_lacks(coordinator):
     assert "0 of 2 nodes" in explain_request(TssRequest.objects.get(pk=request.pk))["summary"]
 
 
+@pytest.mark.usefixtures("either_history")
 def test_r16_an_old_node_receives_the_erase_once_it_is_upgraded(coordinator):
     signing, erin = group(), Node.objects.get(name="Erin")
     Node.objects.filter(pk=erin.pk).update(software="0.2.0")
@@ -361,6 +376,7 @@ def test_r24_a_recovery_does_not_start_while_its_group_is_being_erased(coordinat
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("unproved")
 def test_r16_a_kept_main_group_signs_again_after_its_nodes_lost_their_history(coordinator):
     old = current_main_group(coordinator)
     coordinator.succeed("RoleChange", group(), original_main="signing")
@@ -375,6 +391,7 @@ def test_r16_a_kept_main_group_signs_again_after_its_nodes_lost_their_history(co
 
 
 @pytest.mark.story
+@pytest.mark.usefixtures("either_history")
 def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
