@@ -12,7 +12,7 @@ Entry = dict[str, Any]
 
 
 class HistoryCoordinator(Coordinator):
-    """`certificates` and `decrees` accompany each request. Nothing else reaches a node unless it is offered."""
+    """`certificates` and `decrees` accompany each request. All else reaches a node only if it is offered."""
 
     def __init__(self, world: World, observer: Callable[[str], None]) -> None:
         super().__init__(world, lambda name, sent: observer(name))

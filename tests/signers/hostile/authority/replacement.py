@@ -1,6 +1,7 @@
 """The end of an example: the real coordinator takes over, with a database that knows only the first key."""
 
 from contextlib import suppress
+from copy import copy
 from pathlib import Path
 from unittest.mock import patch
 from uuid import UUID
@@ -18,7 +19,7 @@ from tests.signers.world import DAY, ORGANISATION, VAULT
 from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.simulation import SYSTEM
-from tss.models import OPEN_STATES, HistoryEntry, TssRequest
+from tss.models import OPEN_STATES, HistoryEntry, TssRequest, Voter
 from tss.services import cancel_request
 from vaults import services
 from vaults.errors import ServiceError
@@ -119,7 +120,10 @@ def _complete(site: CoordinatorWithRealNodes, type: str, group: Group | None = N
         request = site.ask(type, group, **fields)
     except ServiceError as error:
         return f"{type}: {error.message}"
-    refusals = {}
+    # The other nodes sleep.
+    voters = set(Voter.objects.filter(request=request).values_list("node_id", flat=True))
+    refusals, site = {}, copy(site)
+    site.nodes = {name: node for name, node in site.nodes.items() if node.identity.node_id in voters}
     for _ in range(_MOST_TURNS):
         site.step(request)
         if request.state not in OPEN_STATES:

@@ -115,7 +115,7 @@ class Scene:
         )
 
     def _hash_of(self, share) -> str:
-        """Return the hash of a share's set. A holder that has not seen the certificate still has its share."""
+        """Return the hash of a share's set. A holder can have a share without its certificate."""
         sessions = {
             each.certificate.statement.context.session_id().hex(): key for key, each in self.real_sets.items()
         }

@@ -1,4 +1,4 @@
-"""Steps in which the holders complete real requests, and the coordinator withholds and reorders the results."""
+"""Steps in which the holders complete real requests, and the coordinator withholds and reorders results."""
 
 from dataclasses import replace
 
