@@ -26,6 +26,7 @@ _DELIVERIES = {steps.deliver_some: 2, steps.reveal: 2, steps.back_up: 1, steps.r
 _ANY = {each: 1 for each in vars(steps).values() if isinstance(each, StepKind)} | {forge: 2}
 _REMOVAL = {steps.replace_holder.where(position=one_of(1, 2)): 5, steps.recover: 1, steps.promote: 1}
 _FORGERY = {forge: 1}
+_TRICKERY = conducts(one_of("own approval", "own approval", *steps.TRICKS), told=one_of("", "", "", "g"))
 
 
 def _by_quorum(quorum: int) -> dict[StepKind, int]:
@@ -49,10 +50,7 @@ THEMES = {
     "withheld results": Theme(
         (UNPROVED, PROVED),
         [
-            {
-                kind.where(conduct=conducts(one_of(*steps.TRICKS), one_of("", "", "g"))): 1
-                for kind in _DEALINGS
-            },
+            {kind.where(conduct=_TRICKERY): weight for kind, weight in _DEALINGS.items()},
             _REQUESTS | _DELIVERIES,
         ],
     ),

@@ -35,7 +35,7 @@ def make_search(vaults) -> Iterator[Callable[..., Search]]:
 
 def test_a_short_search_finds_no_violation(make_search) -> None:
     search = make_search(1)
-    for theme in ("the switch", "conflicts"):
+    for theme in ("former holders", "conflicts"):
         search.run_batch(theme, 1)
     expected = ("forgeries shown, proved", "conflicts reported", "vaults continued by the real coordinator")
     assert [what for what in expected if not search.counts[what]] == [], str(search)
