@@ -14,7 +14,7 @@ from signers.store.store import NodeStore
 from signers.store.tables.anchors import AnchorStore, NewestSet, is_later, moves_main
 from signers.store.tables.shares import ACTIVATED, FINAL
 from signers.store.tables.waiting_keys import import_name
-from wire.holders.manifest import Manifest
+from wire.holders.manifest import Manifest, is_bound_group_id
 from wire.intents.intent import ERASE, ROLE_CHANGE, GroupReference, Intent, NamedSet, RetiredSets
 from wire.trust_anchor import TrustAnchor
 
@@ -73,6 +73,8 @@ def verify_share_sets(
         target_certificate = verifier.verify(target.certificate_hash, "target_not_certified")
         if anchors.group_of(target.certificate_hash) not in ("", target.group_id):
             raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
+    elif intent.history is not None and not is_bound_group_id(vault_id, target.group_id):
+        raise RefusalError("target_mismatch", "the id of the new group is not derived from the vault's id")
     certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source")
     if peers.own.node_id in source_manifest.node_ids:
         shown = VaultChanges(store, peers, verifier, documents.decrees)

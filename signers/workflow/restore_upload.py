@@ -17,6 +17,7 @@ from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
 from signers.store.store import NodeStore
 from signers.workflow.outbox import CARD_DELIVERED, MAX_CALL_BYTES
+from wire.intents.intent import Intent
 from wire.node_api.node_api_limits import MAX_HISTORIC_REQUESTS
 from wire.policy.vault_policy import list_attachment_hashes
 
@@ -129,13 +130,21 @@ class RestoreUploader:
         return [digest for digest, is_lacking in lacking.items() if is_lacking]
 
     def _with_attachments(self, documents: HistoryDocuments) -> Iterator[UploadedRequest]:
-        """Yield a past request with the attachments that its new policy adds, if this node has them.
+        """Yield a past request with the attachments that it adds to the vault, if this node has them.
 
         The request is repeated as often as is needed to keep each upload within the size limit.
         """
         attachments = self._store.attachments
-        added = attachments.with_descriptors(list_attachment_hashes(documents.new_policy))
-        known = set(attachments.with_descriptors(list_attachment_hashes(documents.policy)) if added else ())
+        # A first key adds all of its attachments. So does a switch, because older requests may be lost.
+        intent = Intent.parse(documents.intent.encode())
+        is_root = intent.source is None or bool(intent.history and intent.history.sets)
+        old, new = (
+            ("", documents.new_policy or documents.policy)
+            if is_root
+            else (documents.policy, documents.new_policy)
+        )
+        added = attachments.with_descriptors(list_attachment_hashes(new))
+        known = set(attachments.with_descriptors(list_attachment_hashes(old)) if added else ())
         values = {field.name: getattr(documents, field.name) for field in fields(documents)}
         texts, bytes_left = list[str](), MAX_CALL_BYTES
         for text in filter(None, (attachments.get(hash) for hash in added if hash not in known)):

@@ -9,8 +9,10 @@ from tss.models import RequestType, ShareSet
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.errors import wrong_state
+from vaults.models import Group, GroupStatus
 from vaults.representation import list_nodes_to_upgrade, reads_history, to_milliseconds
 from wire.history.state import VaultState
+from wire.holders.manifest import is_bound_group_id
 from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, HistoryLink
 
 
@@ -32,11 +34,17 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
     if params.type == RequestType.SIGN:
         return None
     if draft.source is None:
-        return HistoryLink() if _can_start_proved(params) else None
+        return HistoryLink() if _can_start_proved(params, draft) else None
     if params.prove_history:
         return _build_switch(params)
     if not (tip := bytes.fromhex(params.vault.history_tip)):
         return None
+    if _is_unbound(draft.target):
+        raise wrong_state(
+            f"The group was created before version {PROVED_HISTORY_SINCE}, so it cannot join a proved "
+            "history. Delete the group and create it again.",
+            params.names.target,
+        )
     if (state := _load_conflict(params)) is None:
         return HistoryLink(after=tip)
     approvals = state.approvals_to_settle(params.type, draft.source.active_set.manifest.participants)
@@ -58,10 +66,20 @@ def _load_conflict(params: RequestParams) -> VaultState | None:
     return history.load_state(params.vault.pk) if is_settlement else None
 
 
-def _can_start_proved(params: RequestParams) -> bool:
-    """Return whether every node that may join the vault later could take part in a proved history."""
+def _can_start_proved(params: RequestParams, draft: Draft) -> bool:
+    """Return whether every node and group that may join the vault later can be in a proved history."""
     nodes = selectors.usable_nodes(organisation=params.vault.organisation)
-    return upgrades.is_finished(PROVED_HISTORY_SINCE) and all(map(reads_history, nodes.only("software")))
+    waiting = Group.objects.filter(vault=params.vault, retired_at=None).exclude(pk=draft.target.pk)
+    return (
+        upgrades.is_finished(PROVED_HISTORY_SINCE)
+        and all(map(reads_history, nodes.only("software")))
+        and not any(map(_is_unbound, waiting))
+    )
+
+
+def _is_unbound(group: Group) -> bool:
+    """Return whether the group waits for its first shares under an id that an older release chose (R36)."""
+    return group.status == GroupStatus.NEW and not is_bound_group_id(str(group.vault_id), str(group.pk))
 
 
 def _build_switch(params: RequestParams) -> HistoryLink:

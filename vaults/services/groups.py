@@ -16,7 +16,7 @@ from vaults.services.holder_names import unique_holder_names
 from vaults.services.vaults import check_threshold, lock_vault
 from wire.codec.canonical_json import Json
 from wire.holders.holder_card import HolderCard
-from wire.holders.manifest import Manifest
+from wire.holders.manifest import Manifest, bind_group_id
 from wire.policy.policy_statement import MAX_GROUPS
 
 _ROLE = {GroupType.MAIN: "main", GroupType.SIGNING: "signing", GroupType.RECOVERY: "recovery"}
@@ -69,13 +69,13 @@ def create_group(
             raise invalid(
                 "participants", f"is {participants}, but {len(members)} key_share_holders are listed"
             )
-        group_id = uuid.uuid4()
+        group_id = bind_group_id(str(vault.id), str(uuid.uuid4()))
         # R1 (the limit on service signers) is not checked here. The nodes enforce it, because it protects
         # them against the coordinator.
         manifest = Manifest(
             organisation_id=str(vault.organisation_id),
             vault_id=str(vault.id),
-            group_id=str(group_id),
+            group_id=group_id,
             role=_ROLE[GroupType(type)],
             epoch=1,
             threshold=threshold,

@@ -1,5 +1,6 @@
 """The manifest: the signed roster of one key share holder group (R7)."""
 
+import re
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Annotated
@@ -13,6 +14,17 @@ from wire.holders.holder_card import HolderCard
 ROLES = ("main", "signing", "recovery")
 MAX_PARTICIPANTS = 100
 _TAG = "quorate/manifest/v1"
+_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+
+
+def bind_group_id(vault_id: str, uuid: str) -> str:
+    """Return the UUID with its last 12 digits derived from its other digits and the vault's id (R36)."""
+    return uuid[:24] + tagged_hash("quorate/group-id/v1", vault_id.encode(), uuid[:24].encode()).hex()[:12]
+
+
+def is_bound_group_id(vault_id: str, group_id: str) -> bool:
+    """Return whether every coordinator can store this id, because it is a UUID that no other vault uses."""
+    return bool(_UUID.fullmatch(group_id)) and group_id == bind_group_id(vault_id, group_id)
 
 
 def _parse_holders(fields: FieldReader, name: str) -> tuple[HolderCard, ...]:

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from unittest.mock import patch
+from uuid import UUID
 
 import pytest
 
@@ -16,10 +17,15 @@ from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import code_after_sync, description_of, logged_codes, stored_record
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
+from wire.holders.manifest import bind_group_id
 from wire.intents import erase_proof
 from wire.intents.intent import HistoryLink, LiftedFreeze, NamedSet, RetiredSets
 
 pytestmark = pytest.mark.slow
+
+SIGNING, SPARE, NEW, FRESH, OTHER, INVENTED, TWIN = (
+    bind_group_id(VAULT, str(UUID(int=number << 96, version=4))) for number in range(7)
+)
 
 
 @pytest.fixture(scope="module")
@@ -29,8 +35,8 @@ def templates(tmp_path_factory) -> dict[bool, World]:
     for is_proved in (True, False):
         world = made[is_proved] = World(tmp_path_factory.mktemp("history") / "world", "abcdstfgxy")
         world.keygen("abcd", history=HistoryLink() if is_proved else None)
-        world.run(world.ask.share_to("signing", "st"))
-        world.run(world.ask.share_to("spare", "fg", role="recovery"))
+        world.run(world.ask.share_to(SIGNING, "st"))
+        world.run(world.ask.share_to(SPARE, "fg", role="recovery"))
         world.announce()
         world.close()
     return made
@@ -117,7 +123,7 @@ class Withholding:
         announce(self._world, names)
 
 
-def switch(world, groups=(GROUP, "signing", "spare"), **changes):
+def switch(world, groups=(GROUP, SIGNING, SPARE), **changes):
     held = [world.mailbox.groups[group] for group in groups]
     sets = tuple(NamedSet(x.manifest.group_id, x.manifest.epoch, x.certificate.hash()) for x in held)
     return with_intent(world, change_policy(world, **changes), history=HistoryLink(sets=sets))
@@ -136,7 +142,7 @@ def test_r38_every_holder_follows_a_change_that_the_main_group_has_proved(world)
     announce(world, "abcdstfg")
     assert policies(world, "abcdstfg") == {change.new_policy.hash()}
     assert {status(world, name).tip for name in "abcdstfg"} == {change.digest}
-    assert world.run(world.ask.sign(TEXT, "signing")).state == SUCCEEDED
+    assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
 
 
 @pytest.mark.parametrize("proved_by", ["", "a"])
@@ -145,7 +151,7 @@ def test_r38_identity_keys_of_current_holders_change_no_policy(world, proved_by)
     for name in proved_by:
         world.approve(change, name)
     forge_change(world, change, "bcd")
-    assert code_after_sync(world, world.ask.sign(TEXT, "signing"), "s") == "bad_decree"
+    assert code_after_sync(world, world.ask.sign(TEXT, SIGNING), "s") == "bad_decree"
     assert policies(world, "s") == {world.ask.policy.hash()}
 
 
@@ -157,7 +163,7 @@ def test_r38_a_proof_counts_only_for_its_own_request(world):
     forge_change(world, forged, "ab")
     for vote in world.mailbox.decrees[0]["decisions"]:
         vote["proof"] = real.decisions[vote["node_id"]].proof.hex()
-    assert code_after_sync(world, world.ask.sign(TEXT, "signing"), "s") == "bad_decree"
+    assert code_after_sync(world, world.ask.sign(TEXT, SIGNING), "s") == "bad_decree"
 
 
 @pytest.mark.parametrize("link", ["with a link", "without a link"])
@@ -167,26 +173,26 @@ def test_r38_a_node_that_slept_is_not_deceived_by_former_holders(world, link):
         replace_holder(world, "b", "x", "axcd")
         replace_holder(world, "c", "y", "axyd")
     world.mailbox.tip = world.mailbox.tip if link == "with a link" else b""
-    dealing = world.ask.share_to("invented", "xy", role="recovery")
+    dealing = world.ask.share_to(INVENTED, "xy", role="recovery")
     world.mailbox.entries[dealing.digest] = as_completed(
         world, dealing, invent_set(world, dealing, first.certificate, "bc")
     )
-    recovery = world.ask.recovery_into("new", "xy", "invented")
+    recovery = world.ask.recovery_into(NEW, "xy", INVENTED)
     completed = as_completed(world, recovery, invent_set(world, recovery, first.certificate, "xy"))
     world.mailbox.entries[recovery.digest] = completed
     world.mailbox.decrees.append(completed)
     announce(world, "s")
     assert world.nodes["s"].anchor(VAULT).main_group_id == GROUP
-    assert "invented" not in world.store("s").anchors.groups(VAULT)
+    assert INVENTED not in world.store("s").anchors.groups(VAULT)
 
 
 def test_r38_nobody_activates_a_set_whose_dealer_gave_no_valid_proof(world):
-    request = world.ask.refresh("signing")
+    request = world.ask.refresh(SIGNING)
     world.approve(request)
     with patch.object(ceremony_runner, "prove_dealing", lambda share, statement: bytes(65)):
         world.sync(*"st" * 6)
     assert request.ceremony.reason == "bad_share_proof"
-    assert world.epochs("signing") == {"s": 1, "t": 1}
+    assert world.epochs(SIGNING) == {"s": 1, "t": 1}
 
 
 def test_r38_a_holder_without_its_share_cannot_vote_on_a_change(world):
@@ -195,10 +201,15 @@ def test_r38_a_holder_without_its_share_cannot_vote_on_a_change(world):
     assert code_after_sync(world, change_policy(world, erase_grace=1)) == "no_share"
 
 
+@pytest.mark.parametrize("group_id", [bind_group_id(VAULT, "x" * 36), bind_group_id("another vault", NEW)])
+def test_r36_a_new_group_needs_an_id_that_the_next_coordinator_can_store(world, group_id):
+    assert code_after_sync(world, world.ask.share_to(group_id, "xy")) == "target_mismatch"
+
+
 def test_r38_a_request_must_follow_the_latest_change(world):
-    refresh = world.ask.refresh("signing")
+    refresh = world.ask.refresh(SIGNING)
     assert code_after_sync(world, with_intent(world, refresh, history=None), "s") == "unproved_request"
-    unknown = with_intent(world, world.ask.refresh("signing"), history=HistoryLink(bytes(32)))
+    unknown = with_intent(world, world.ask.refresh(SIGNING), history=HistoryLink(bytes(32)))
     assert code_after_sync(world, unknown, "s") == "unknown_history"
 
 
@@ -241,12 +252,12 @@ def test_a_stored_entry_that_somebody_edited_does_not_count(world):
 
 def test_r39_the_date_of_a_recovery_does_not_matter(world):
     dated = world.nodes["a"].anchor(VAULT).main_since - 1
-    world.run(world.ask.recovery_into("new", "xy", "spare", not_before=dated, expires=dated + DAY))
+    world.run(world.ask.recovery_into(NEW, "xy", SPARE, not_before=dated, expires=dated + DAY))
     announce(world, "abcds")
     world.sync()
-    assert {world.nodes[name].anchor(VAULT).main_group_id for name in "abcdsxy"} == {"new"}
+    assert {world.nodes[name].anchor(VAULT).main_group_id for name in "abcdsxy"} == {NEW}
     assert [active_groups(world, name) for name in "abcd"] == [[]] * 4
-    complete(world, change_policy(world, group_id="new", erase_grace=1), "xy")
+    complete(world, change_policy(world, group_id=NEW, erase_grace=1), "xy")
 
 
 def test_r38_a_recovery_takes_no_holders_from_an_invented_set_of_the_main_group(world):
@@ -254,18 +265,18 @@ def test_r38_a_recovery_takes_no_holders_from_an_invented_set_of_the_main_group(
     invented = world.ask.reshare("bcx")
     invent_set(world, invented, first, "bc")
     world.mailbox.requests.remove(invented)
-    assert code_after_sync(world, world.ask.recovery({"x": "y"}, "spare"), "f") == "target_not_certified"
+    assert code_after_sync(world, world.ask.recovery({"x": "y"}, SPARE), "f") == "target_not_certified"
 
 
 def test_r39_a_recovery_cannot_have_the_live_set_of_another_group_erased(world):
     with Withholding(world, "st") as withheld:
-        world.run(world.ask.refresh("signing"))
-        retires = (RetiredSets(GROUP, 2, world.mailbox.groups["signing"].certificate.hash()),)
+        world.run(world.ask.refresh(SIGNING))
+        retires = (RetiredSets(GROUP, 2, world.mailbox.groups[SIGNING].certificate.hash()),)
     world.names = list("fgxy")
-    world.run(with_intent(world, world.ask.recovery_into("new", "xy", "spare"), retires=retires))
+    world.run(with_intent(world, world.ask.recovery_into(NEW, "xy", SPARE), retires=retires))
     withheld.release("st")
-    assert main_group(world, "s") == "new"
-    assert active_groups(world, "s") == ["signing"]
+    assert main_group(world, "s") == NEW
+    assert active_groups(world, "s") == [SIGNING]
 
 
 def test_r39_a_node_that_has_activated_a_set_refuses_another_attempt_of_the_request(make_world):
@@ -300,17 +311,17 @@ def test_r28_a_removed_holder_that_slept_erases_its_share(world):
 
 def test_r30_a_restored_node_keeps_its_old_share_when_it_learns_of_the_new_set(world):
     backup = world.back_up("s")
-    world.run(world.ask.refresh("signing"))
+    world.run(world.ask.refresh(SIGNING))
     world.restore("s", backup)
     announce(world, "s")
     world.sync("s")
-    assert world.epochs("signing")["s"] == 1
+    assert world.epochs(SIGNING)["s"] == 1
 
 
 def test_r16_an_erase_ends_a_group_on_every_node_and_erases_its_shares(world):
-    erase = world.run(world.ask.erase("signing"))
+    erase = world.run(world.ask.erase(SIGNING))
     announce(world, "sf")
-    assert world.store("f").anchors.is_out_of_use(VAULT, "signing")
+    assert world.store("f").anchors.is_out_of_use(VAULT, SIGNING)
     shown = {
         "documents": world.mailbox.documents(erase),
         "proof": world.mailbox.entries[erase.digest]["certificate"],
@@ -322,18 +333,18 @@ def test_r16_an_erase_ends_a_group_on_every_node_and_erases_its_shares(world):
 
 def test_r16_an_erase_that_was_withheld_until_its_proof_expired_ends_no_group(world, monkeypatch):
     with Withholding(world, "abcd") as withheld:
-        erase = world.run(world.ask.erase("spare"))
+        erase = world.run(world.ask.erase(SPARE))
     monkeypatch.setattr(world.store("f"), "now", lambda: erase.intent.expires + 30 * DAY)
     withheld.release("f")
-    assert not world.store("f").anchors.is_out_of_use(VAULT, "spare")
+    assert not world.store("f").anchors.is_out_of_use(VAULT, SPARE)
 
 
 def test_r16_an_erase_needs_the_entry_of_its_target(world):
     with Withholding(world, "fgxy"):
-        world.run(world.ask.recovery_into("new", "xy", "spare"))
-        new = world.mailbox.groups["new"]
-    world.mailbox.groups["new"] = new
-    assert code_after_sync(world, world.ask.erase("new")) == "target_not_certified"
+        world.run(world.ask.recovery_into(NEW, "xy", SPARE))
+        new = world.mailbox.groups[NEW]
+    world.mailbox.groups[NEW] = new
+    assert code_after_sync(world, world.ask.erase(NEW)) == "target_not_certified"
 
 
 def test_a_backup_has_the_entries_and_the_status(world):
@@ -362,11 +373,11 @@ def test_r39_all_nodes_report_the_same_conflict_and_a_settlement_ends_it(world):
     assert all(
         text in listed for text in ("CONFLICT", f"side {first.hex()[:16]}", f"side {second.hex()[:16]}")
     )
-    assert code_after_sync(world, world.ask.sign(TEXT, "signing"), "s") in (
+    assert code_after_sync(world, world.ask.sign(TEXT, SIGNING), "s") in (
         "history_conflict",
         "unknown_policy",
     )
-    assert code_after_sync(world, world.ask.refresh("signing"), "s") == "history_conflict"
+    assert code_after_sync(world, world.ask.refresh(SIGNING), "s") == "history_conflict"
     settling = settlement(world, second, first)
     assert code_after_sync(world, settling) == ""
     assert "SETTLES A CONFLICT" in description_of(world, "a", settling)
@@ -374,7 +385,7 @@ def test_r39_all_nodes_report_the_same_conflict_and_a_settlement_ends_it(world):
     announce(world, "abcdst")
     assert policies(world, "abcdst") == {settling.new_policy.hash()}
     assert world.store("a").pending_changes.all() == []
-    assert world.run(world.ask.sign(TEXT, "signing")).state == SUCCEEDED
+    assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
 
 
 def test_r39_a_settlement_must_end_the_known_conflict_and_satisfy_every_side(world):
@@ -402,7 +413,7 @@ def test_r39_a_conflict_stops_a_pending_erasure_and_the_old_main_group_can_keep_
     complete(world, change_policy(world, erase_grace=DAY), "ab")
     with Withholding(world, "ab") as withheld:
         change = complete(world, change_policy(world, request_lifetime=2 * DAY), "ab")
-    recovery = world.run(world.ask.recovery_into("new", "xy", "spare"))
+    recovery = world.run(world.ask.recovery_into(NEW, "xy", SPARE))
     announce(world, "c")
     assert active_groups(world, "c") == []
     withheld.release("abcd")
@@ -412,7 +423,7 @@ def test_r39_a_conflict_stops_a_pending_erasure_and_the_old_main_group_can_keep_
     complete(world, settlement(world, change.intent.digest(), recovery.intent.digest()), "ac")
     announce(world, "abcdx")
     assert [active_groups(world, name) for name in "abcd"] == [[GROUP]] * 4
-    assert code_after_sync(world, world.ask.sign(TEXT, "new"), "x") == "source_not_main"
+    assert code_after_sync(world, world.ask.sign(TEXT, NEW), "x") == "source_not_main"
     assert world.run(world.ask.sign(TEXT)).state == SUCCEEDED
 
 
@@ -432,9 +443,9 @@ def test_r39_an_erase_that_arrives_after_its_proof_expired_is_the_same_conflict_
     world, monkeypatch
 ):
     with Withholding(world, "abcd") as withheld:
-        erase = world.run(world.ask.erase("signing"))
+        erase = world.run(world.ask.erase(SIGNING))
     dates = {"not_before": now_ms(), "expires": erase.intent.expires}
-    complete(world, with_intent(world, world.ask.role_change("signing"), **dates), "abst")
+    complete(world, with_intent(world, world.ask.role_change(SIGNING), **dates), "abst")
     withheld.release("s")
     monkeypatch.setattr(world.store("t"), "now", lambda: erase.intent.expires + 30 * DAY)
     announce(world, "t")
@@ -444,32 +455,32 @@ def test_r39_an_erase_that_arrives_after_its_proof_expired_is_the_same_conflict_
 
 def test_r39_a_recovery_group_settles_although_a_withheld_erase_of_it_has_lapsed(world, monkeypatch):
     with Withholding(world, "abcd") as withheld:
-        erase = world.run(world.ask.erase("spare"))
+        erase = world.run(world.ask.erase(SPARE))
     first, second = two_policy_changes(world)
     monkeypatch.setattr(erase_proof, "valid_until", lambda intent: 0)
     withheld.release("fg")
     link = HistoryLink(second, settles=(first, erase.intent.digest()), approvals=2)
-    assert code_after_sync(world, world.ask.recovery_into("new", "xy", "spare", history=link), "f") == ""
+    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE, history=link), "f") == ""
 
 
 def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups_still_sign(world):
     with Withholding(world, "abfg") as withheld:
-        world.run(world.ask.share_to("twin", "fg", role="recovery", eligible=ids(world, "ab")))
+        world.run(world.ask.share_to(TWIN, "fg", role="recovery", eligible=ids(world, "ab")))
     world.names = list("cdxy")
-    world.run(world.ask.share_to("twin", "xy", eligible=ids(world, "cd")))
-    twin = world.mailbox.groups["twin"].certificate.hash()
+    world.run(world.ask.share_to(TWIN, "xy", eligible=ids(world, "cd")))
+    twin = world.mailbox.groups[TWIN].certificate.hash()
     world.names = list("abcdstfgxy")
     withheld.release("abcdstfx")
-    assert code_after_sync(world, world.ask.sign(TEXT, "twin"), "x") in (
+    assert code_after_sync(world, world.ask.sign(TEXT, TWIN), "x") in (
         "history_conflict",
         "source_superseded",
     )
-    assert world.run(world.ask.sign(TEXT, "signing")).state == SUCCEEDED
+    assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
     complete(world, settlement(world, world.mailbox.tip, twin), "ab")
     announce(world, "fx")
-    held = world.store("f").shares.final_of_group("twin")[0]
+    held = world.store("f").shares.final_of_group(TWIN)[0]
     assert (status(world, "f").conflict, held.erase_at) == ("", 0)
-    assert world.store("x").anchors.newest_certificate("twin").encode() == held.certificate
+    assert world.store("x").anchors.newest_certificate(TWIN).encode() == held.certificate
 
 
 # The switch of an older vault
@@ -491,19 +502,19 @@ def test_r39_the_switch_is_final_and_an_offline_recovery_group_still_recovers(un
     assert policies(world, "s") == {switching.new_policy.hash()}
     world.mailbox.decrees.pop()
     world.names = list("fgxy")
-    world.run(world.ask.recovery_into("new", "xy", "spare"))
+    world.run(world.ask.recovery_into(NEW, "xy", SPARE))
     announce(world, "s")
-    assert world.nodes["s"].anchor(VAULT).main_group_id == "new"
+    assert world.nodes["s"].anchor(VAULT).main_group_id == NEW
 
 
 def test_r39_a_switch_must_name_the_live_sets_and_the_holder_learns_what_it_omits(unproved):
-    world, old = unproved, unproved.mailbox.groups["signing"]
-    world.run(world.ask.refresh("signing"))
+    world, old = unproved, unproved.mailbox.groups[SIGNING]
+    world.run(world.ask.refresh(SIGNING))
     world.announce("a")
-    omitting = switch(world, (GROUP, "spare"))
+    omitting = switch(world, (GROUP, SPARE))
     world.sync("a")
     assert "This node also knows signing" in description_of(world, "a", omitting)
-    world.mailbox.groups["signing"] = old
+    world.mailbox.groups[SIGNING] = old
     assert code_after_sync(world, switch(world)) == "target_mismatch"
 
 
@@ -526,7 +537,7 @@ def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share
         switching = complete(world, switch(world), "ab")
     later = complete(world, change_policy(world, erase_grace=1), "cd")
     world.names = list("cdxy")
-    world.approve(world.ask.share_to("fresh", "xy", eligible=ids(world, "cd")))
+    world.approve(world.ask.share_to(FRESH, "xy", eligible=ids(world, "cd")))
 
     def hide_later_rounds(node_id, answer):
         if node_id in ids(world, "xy"):
@@ -537,16 +548,16 @@ def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share
     world.sync(*"cdxy" * 12)
     assert active_groups(world, "x") == []
     world.mailbox.decrees, world.ask.policy = [withheld._entries[switching.digest]], switching.new_policy
-    assert code_after_sync(world, world.ask.share_to("other", "xy"), "x") == "bad_decree"
+    assert code_after_sync(world, world.ask.share_to(OTHER, "xy"), "x") == "bad_decree"
     assert policies(world, "x") == {later.new_policy.hash()}
 
 
 def test_r40_a_switch_that_names_an_invented_set_takes_nothing_from_the_true_holders(unproved):
-    world, first = unproved, unproved.mailbox.groups["spare"].certificate
+    world, first = unproved, unproved.mailbox.groups[SPARE].certificate
     with Withholding(world, "fgxy"):
-        world.run(world.ask.reshare("xy", group_id="spare"))
+        world.run(world.ask.reshare("xy", group_id=SPARE))
     for _ in range(2):
-        invented = world.ask.reshare("fg", group_id="spare")
+        invented = world.ask.reshare("fg", group_id=SPARE)
         shown = as_completed(world, invented, invent_set(world, invented, first, "fg"))
         world.mailbox.requests.remove(invented)
     complete(world, switch(world), "ab")
@@ -555,16 +566,16 @@ def test_r40_a_switch_that_names_an_invented_set_takes_nothing_from_the_true_hol
     announce(world, "xy")
     world.sync("x", "y")
     assert status(world, "x") is not None
-    assert active_groups(world, "x") == ["spare"]
-    assert world.store("x").anchors.newest("spare").epoch == 2
+    assert active_groups(world, "x") == [SPARE]
+    assert world.store("x").anchors.newest(SPARE).epoch == 2
 
 
 def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_share(unproved):
     world = unproved
     world.names = list("abcdstxy")
-    world.run(world.ask.reshare("stx", group_id="signing"))
+    world.run(world.ask.reshare("stx", group_id=SIGNING))
     world.names.remove("t")
-    missed = [world.run(world.ask.reshare("sx", group_id="signing")), world.run(world.ask.refresh("signing"))]
+    missed = [world.run(world.ask.reshare("sx", group_id=SIGNING)), world.run(world.ask.refresh(SIGNING))]
     announce(world, "ab")
     complete(world, switch(world), "ab")
     world.mailbox.entries |= {each.digest: world.mailbox.entry_of(each) for each in missed}
@@ -578,37 +589,37 @@ def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_s
 def test_r39_a_recovery_cannot_have_a_set_erased_that_no_entry_names(unproved):
     world = unproved
     with Withholding(world, "stxy"):
-        world.run(world.ask.reshare("xy", group_id="signing"))
-        retires = (RetiredSets(GROUP, 2, world.mailbox.groups["signing"].certificate.hash()),)
+        world.run(world.ask.reshare("xy", group_id=SIGNING))
+        retires = (RetiredSets(GROUP, 2, world.mailbox.groups[SIGNING].certificate.hash()),)
     complete(world, switch(world), "ab")
     world.names = list("fgcd")
-    world.run(with_intent(world, world.ask.recovery_into("new", "cd", "spare"), retires=retires))
+    world.run(with_intent(world, world.ask.recovery_into(NEW, "cd", SPARE), retires=retires))
     announce(world, "xy")
     world.sync("x", "y")
-    assert main_group(world, "x") == "new"
-    assert active_groups(world, "x") == ["signing"]
+    assert main_group(world, "x") == NEW
+    assert active_groups(world, "x") == [SIGNING]
 
 
 def test_r26_a_ceremony_from_before_the_switch_keeps_its_shares_usable(unproved):
     world = unproved
     with Withholding(world, "st"):
-        world.run(world.ask.refresh("signing"))
-        refreshed = world.mailbox.groups["signing"]
+        world.run(world.ask.refresh(SIGNING))
+        refreshed = world.mailbox.groups[SIGNING]
     complete(world, switch(world), "ab")
     announce(world, "st")
-    world.mailbox.groups["signing"] = refreshed
-    assert world.run(world.ask.sign(TEXT, "signing")).state == SUCCEEDED
-    world.run(world.ask.refresh("signing"))
+    world.mailbox.groups[SIGNING] = refreshed
+    assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
+    world.run(world.ask.refresh(SIGNING))
     announce(world, "a")
-    assert world.store("a").anchors.newest("signing").epoch == 3
+    assert world.store("a").anchors.newest(SIGNING).epoch == 3
 
 
 def test_r39_a_recovery_group_that_was_erased_before_the_switch_needs_the_holders_consent(unproved):
     world = unproved
-    world.run(world.ask.erase("spare"))
-    complete(world, switch(world, (GROUP, "signing")), "ab")
+    world.run(world.ask.erase(SPARE))
+    complete(world, switch(world, (GROUP, SIGNING)), "ab")
     world.names = list("fgxy")
-    recovery = world.run(world.ask.recovery_into("new", "xy", "spare"))
+    recovery = world.run(world.ask.recovery_into(NEW, "xy", SPARE))
     node = world.nodes["a"]
     entries = node.transport.fetch_entries(VAULT, list(world.mailbox.entries))
     assert (

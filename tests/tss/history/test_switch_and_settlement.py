@@ -1,5 +1,7 @@
 """The switch of an older vault to a proved history, and the settlement of a conflict."""
 
+from unittest.mock import patch
+
 import pytest
 from django.utils import timezone
 
@@ -19,6 +21,7 @@ from tests.tss.history.sides import (
 from tests.tss.request_helpers import (
     active_set_hash,
     apply_change,
+    from_main,
     go_offline,
     intent,
     request_error,
@@ -72,6 +75,22 @@ def test_the_switch_names_the_nodes_to_upgrade(keyed, signing_group, unproved, n
     assert shown_history()["nodes_to_upgrade"] == [
         {"tss_node_id": old.node_id, "name": name, "software": "0.4.0"}
     ]
+
+
+def group_of_older_release(coordinator):
+    with patch("vaults.services.groups.bind_group_id", lambda vault_id, uuid: uuid):
+        return coordinator.new_group(signers=coordinator.join("Gina", "Hugo"), type="SigningGroup")
+
+
+def test_a_waiting_group_of_an_older_release_keeps_a_new_vault_unproved(coordinator):
+    group = group_of_older_release(coordinator)
+    assert intent(coordinator.succeeded()).history is None
+    assert coordinator.succeeded(group, **from_main(coordinator)).state == "Succeeded"
+
+
+def test_a_waiting_group_of_an_older_release_cannot_join_a_proved_vault(keyed):
+    error = request_error(keyed, group=group_of_older_release(keyed), **from_main(keyed))
+    assert "create it again" in error.message
 
 
 def test_the_switch_waits_for_the_end_of_the_upgrade(keyed, unproved):

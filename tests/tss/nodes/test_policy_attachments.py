@@ -230,6 +230,17 @@ def test_nodes_restore_the_address_books_that_an_older_dump_lacks(coordinator):
     assert verify(json.dumps(documents), anchor_of(TssRequest.objects.get(type="KeyGen")))[1] is None
 
 
+@pytest.mark.usefixtures("unproved")
+def test_a_switch_is_uploaded_with_the_address_book_of_its_policy(coordinator):
+    dump = transaction.savepoint()
+    lost = adopt(coordinator)
+    coordinator.succeed("PolicyChange", prove_history=True)
+    transaction.savepoint_rollback(dump)
+    coordinator.nodes["Bob"].store.database.execute("DELETE FROM history WHERE digest = ?", (lost.digest,))
+    assert upload_history(coordinator, "Bob") == []
+    assert policies.current_policy(Vault.objects.get()).book == LARGE
+
+
 @pytest.mark.story
 def test_a_node_that_missed_the_vote_fetches_the_address_book_with_the_change(coordinator):
     carol = coordinator.nodes.pop("Carol")

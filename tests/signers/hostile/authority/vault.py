@@ -11,7 +11,8 @@ from uuid import UUID
 from tests.signers.fake_coordinator import Request
 from tests.signers.hostile.facts import RECOVERY, SIGNING
 from tests.signers.hostile.steps.holders import write_backup
-from tests.signers.world import World
+from tests.signers.world import VAULT, World
+from wire.holders.manifest import bind_group_id
 from wire.intents.intent import HistoryLink
 
 HONEST, STRANGERS = "abcdefghij", "xy"
@@ -21,7 +22,7 @@ INSIDER = "d"
 
 def group_id(number: int) -> str:
     """Return a group id that the real coordinator can store."""
-    return str(UUID(int=number + 1, version=4))
+    return bind_group_id(VAULT, str(UUID(int=(number + 1) << 96, version=4)))
 
 
 FIRST_GROUPS = {group_id(0): "abcd", group_id(1): "ef", group_id(2): "gh"}
