@@ -147,4 +147,8 @@ def _find_excuse(scene: Scene) -> str:
     for shares in scene.oracle.sets:
         if sum(shares.hash not in scene.lost[name] for name in shares.members) < THRESHOLD:
             return "restored nodes have lost a group's shares"
+        revoked = {each.old for request in scene.requests for each in request.intent.replaces}
+        able = (name for name in shares.members if scene.world.node_id(name) not in revoked)
+        if scene.oracle.is_forked and sum(shares.hash not in scene.lost[name] for name in able) < THRESHOLD:
+            return "the sides have revoked too many of a group's holders"
     return ""

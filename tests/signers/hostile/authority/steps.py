@@ -63,6 +63,11 @@ def _deal_in_place(scene: Scene, type: str, old: Shares, members: str, **fields)
     return ask._from(type, old.group, roster, **ask._in_place(scene.real_sets[old.hash]), **fields)
 
 
+def _can_be_revoked(scene: Scene, name: str) -> bool:
+    """Return whether the node is in no other group, because a revocation covers the whole vault (R6)."""
+    return sum(name in each.members for each in scene.view.groups.values()) == 1
+
+
 def _unchanged(state: State) -> State:
     return state
 
@@ -79,6 +84,7 @@ def replace_holder(scene: Scene, position: int, revokes: bool, date: str, conduc
     """Let Main replace a holder, whose identity key then goes to the attacker."""
     old = scene.view.main_shares
     leaving, node_id = old.members[position % len(old.members)], scene.world.node_id
+    revokes = revokes and _can_be_revoked(scene, leaving)
     for new in _newcomers(scene, old.members)[:1]:
         replaces = (NodeReplacement(node_id(leaving), node_id(new)),) * revokes
         request = _deal_in_place(scene, "Reshare", old, old.members.replace(leaving, new), replaces=replaces)
@@ -98,7 +104,7 @@ def recover(scene: Scene, in_place: bool, date: str, conduct: Conduct) -> None:
     main, source, ask = scene.view.main_shares, find_group(scene.view, RECOVERY), scene.world.ask
     if source is None or len(members := _newcomers(scene, main.members)[:3]) < 2:
         return
-    if in_place:
+    if in_place and _can_be_revoked(scene, main.members[1]):
         roster = replace(scene.real_sets[main.hash].manifest, role=MAIN)
         scene.world.mailbox.groups[main.group] = replace(scene.real_sets[main.hash], manifest=roster)
         request = ask.recovery({main.members[1]: members[0]}, source.group, main.group)
