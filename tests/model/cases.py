@@ -15,6 +15,7 @@ _DEFAULTS = {
     "history": {"SIGNING": 1, "RECOVERY": 1, "SIGNER": 0, "RESTORES": 0, "REPLAY_EVERY": _NEVER},
 }
 _RELEASED = {"RULES": "RELEASED", "EXCUSE_NODE_BEHIND": 1}
+_RECOVERY_LOST = {"STEPS": 4, "RECOVERY_LOST": 1, "IGNORE_LOCKOUT": 1}
 _CONFLICTS = ("two tips", "overtaken tip", "settlement", "erasure")
 _EVERYTHING = (*_CONFLICTS, "rival sets", "Recovery")
 
@@ -104,6 +105,9 @@ CASES = (
         REPLAY_EVERY=701,
     ),
     _history("restored node", reaches=_EVERYTHING, STEPS=3, RESTORES=1, IGNORE_LOCKOUT=1),
+    _history(
+        "Recovery group is lost", reaches=_CONFLICTS, kinds="PROMOTE ERASE", **_RECOVERY_LOST, REPLAY_EVERY=37
+    ),
     # The documented limits.
     _authority("limit: older vault, node is behind", "authority", RULES="LEGACY"),
     _authority("limit: attacker has t shares", "authority", RULES="PROVED", WITHOUT_ASSUMPTION=1),
@@ -133,8 +137,7 @@ CASES = (
         "without overtaken promotions",
         "no_loss",
         kinds="PROMOTE ERASE",
-        STEPS=4,
-        RECOVERY=0,
+        **_RECOVERY_LOST,
         WITHOUT_ERASED_PROMOTION=1,
     ),
     # The guards only prevent erasures, so this search also covers the same bounds with them.

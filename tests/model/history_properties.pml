@@ -139,6 +139,10 @@ inline find_leaders() {
 inline check_properties() {
     d_step {
         lost = 0; authority = 1; convergence = 1;
+#ifdef RECOVERY_LOST
+        /* The Recovery group loses its shares in the end. An Erase would do the same, but costs a request. */
+        lost = 3 << (2 * (FIRST - 1));
+#endif
         for (v : 0 .. BIT(count - FIRST) - 1) {
             v = (v << FIRST) | (BIT(FIRST) - 1); check_subset(); v = v >> FIRST
         }

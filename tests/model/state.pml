@@ -95,7 +95,7 @@ inline compute_side(tip, settlements) {
         if
         :: HAS(counted, i) && kind[i] == ERASE && !HAS(overruled, i) && !HAS(dropped, target[i]) ->
             erased = erased | BIT(i); retired = retired | BIT(group[i])
-        :: HAS(chain[tip], i) && (kind[i] == RECOVER || kind[i] == REPLACE) ||
+        :: HAS(chain[tip], i) && (kind[i] == RECOVER || kind[i] == REPLACE) && HAS(counted, target[i]) ||
            HAS(dealt, i) && epoch[i] > 1 && (live[group[i]] == i || HAS(obsolete, i)) ->
             obsolete = obsolete | BIT(target[i])
         :: else
