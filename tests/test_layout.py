@@ -18,6 +18,7 @@ NOT_MIRRORED = (
     "model",
     "packages",
     "signers/hostile",
+    "tss/history",
     "windows",
 )
 # Single sign-on has both services and views.

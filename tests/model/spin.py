@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.services.programs import _provide
+from tests.services.programs import provide_spin
 
 MODELS = Path(__file__).parent
 HOLDS, INCOMPLETE = "holds", "incomplete"
@@ -40,7 +40,7 @@ class Result:
 def search(model: str, settings: Mapping[str, object], *, optimise: bool = False) -> Result:
     """Search a model with these macros. Optimising takes longer than a search of 100,000 states."""
     # The package build-essential also brings the headers of the C library.
-    spin, gcc = _provide("spin", "spin", "PATH"), _provide("gcc", "build-essential", "PATH")
+    spin, gcc = provide_spin()
     started = _processor_seconds()
     # Spin runs the C preprocessor by its name.
     preprocessor = f"-P{gcc.folder / 'gcc'} -std=gnu99 -E -x c"

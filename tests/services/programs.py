@@ -131,6 +131,11 @@ def faketime() -> Path:
     return next(program.parent.parent.glob("lib/*/faketime/libfaketimeMT.so.1"))
 
 
+def provide_spin() -> tuple[Programs, Programs]:
+    """Return the model checker Spin, and the C compiler that builds its verifiers."""
+    return _provide("spin", "spin", "PATH"), _provide("gcc", "build-essential", "PATH")
+
+
 def _provide(program: str, package: str, variable: str) -> Programs:
     if found := _find(program, Path("/")):
         return found

@@ -289,7 +289,8 @@ def _find_overtaken(
     side: Side, entries: Mapping[bytes, Entry], dealings: Iterable[Entry]
 ) -> Iterator[tuple[Entry, Entry]]:
     """Yield each unsettled governance entry whose deciders were replaced or erased by an entry that did not
-    know of it, with that entry. An Erase of the Main group overtakes the entry that made the group Main.
+    know of it, with that entry. An Erase also overtakes the entry that made its group Main, if the group is
+    still Main or the Erase did not know of that entry.
     """
     chain, main = side.chain, side.governance.main_group_id
     positions = {entry.digest: position for position, entry in enumerate(chain)}
@@ -305,7 +306,8 @@ def _find_overtaken(
             seen = entries[seen].link.after
         for entry in chain[positions.get(seen, 0) + 1 :]:
             source = entry.intent.source
-            if source is None or source.group_id != target.group_id or entry.digest in settled:
+            if source is None or entry.digest in settled:
                 continue
-            if is_erase or target.epoch > source.epoch:
+            lost_deciders = source.group_id == target.group_id and (is_erase or target.epoch > source.epoch)
+            if lost_deciders or (is_erase and entry.intent.target.group_id == target.group_id):
                 yield entry, other

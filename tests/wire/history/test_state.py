@@ -130,6 +130,17 @@ def test_a_recovery_makes_the_retired_set_and_its_ancestors_obsolete():
     assert side.obsolete == {ROOT.set_hash, refresh.set_hash}
 
 
+def test_a_recovery_retires_no_set_of_another_group():
+    retired = RetiredSets(MAIN, 1, SIGNING.set_hash)
+    assert only_side(new_group(ROOT, SPARE, "new", "main", "Recovery", retires=(retired,))).obsolete == set()
+
+
+def test_r39_an_erase_overtakes_a_promotion_of_its_group_even_if_the_group_is_no_longer_main():
+    promotion = make("RoleChange", ROOT, ROOT, reference(SIGNING), original_main="signing")
+    back = make("RoleChange", promotion, SPARE, reference(ROOT), original_main="signing")
+    assert promotion.digest in state_of(promotion, back, erase(ROOT, ROOT, SIGNING)).conflict
+
+
 def test_a_set_is_obsolete_only_if_known_entries_lead_from_it_to_the_live_set():
     second = reshare(ROOT, SIGNING)
     third = reshare(ROOT, second)
