@@ -68,14 +68,16 @@ def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, root: Inte
     anchors, proved = store.anchors, {entry.set_hash for entry in state.entries.values()}
     if (certificate := anchors.certificate(live.certificate_hash, data_key)) is None:
         return
+    shares = store.shares.final_of_group(live.group_id)
+    held = {parse_certificate(each.certificate).hash(): each.epoch for each in shares}
     # A switch proves only the Main group's set. Former holders may have invented the others that it names.
-    is_hearsay = live.certificate_hash not in proved and live.group_id != root.target.group_id
-    for share in store.shares.final_of_group(live.group_id):
-        own = parse_certificate(share.certificate).hash()
-        if own in proved or own == live.certificate_hash:
-            continue
+    is_hearsay = live.certificate_hash not in {*proved, *held} and live.group_id != root.target.group_id
+    for own in held.keys() - proved - {live.certificate_hash}:
+        if is_hearsay and held[own] <= live.epoch and not anchors.descends(certificate, own, data_key):
+            anchors.unfile([live.certificate_hash], root.vault_id, data_key)
+            return
         # A ceremony from before the switch may have ended after it. Its holders have no other shares (R26).
-        if share.epoch >= live.epoch or (is_hearsay and not anchors.descends(certificate, own, data_key)):
+        if held[own] >= live.epoch:
             return
     anchors.make_newest(certificate, root.vault_id, live.group_id, data_key)
 

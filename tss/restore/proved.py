@@ -151,7 +151,8 @@ class _Follower:
     def _drop_other_sets(self, live: Mapping[str, NamedSet], lines: list[NamedSet]) -> None:
         """Delete the sets that contradict the `live` sets or their predecessors, which are all in `lines`."""
         wanted = {(each.group_id, each.epoch): each.certificate_hash.hex() for each in lines}
-        rows, losing = ShareSet.objects.filter(group__in=list(live)), []
+        proved = live.keys() - sides.list_unproved_groups(self._state)
+        rows, losing = ShareSet.objects.filter(group__in=list(proved)), []
         for key, group_id, epoch, digest in rows.values_list("pk", "group", "epoch", "certificate_hash"):
             newest = live[str(group_id)]
             is_rival = wanted.get((newest.group_id, epoch), digest) != digest
@@ -170,7 +171,8 @@ class _Follower:
             each.intent.type != REFRESH and each.intent.target.group_id == source.group_id
             for each in self._dealt.values()
         )
-        return intent.target.certificate_hash == live.certificate_hash and not is_reshared
+        has_former_holders = is_reshared or source.group_id in self._side.retired
+        return intent.target.certificate_hash == live.certificate_hash and not has_former_holders
 
     def _record(self, dealings: list[Entry]) -> None:
         """Record the requests and share sets of this side that have no rows yet, oldest first."""

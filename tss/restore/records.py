@@ -12,7 +12,7 @@ from django.db.models import F, Max, QuerySet
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tss import freezes, webhook_events
+from tss import freezes, history, webhook_events
 from tss.ceremonies import rounds
 from tss.documents import parse_manifest
 from tss.models import (
@@ -84,7 +84,9 @@ def record_request(actor: Actor, vault: Vault, completed: CompletedRequest) -> T
     unfinished = unfinished.exclude(pk=_session_id(completed.certificate))
     unfinished.update(state=CeremonyState.FAILED, reason=_REASON, finished_at=timezone.now())
     transition(request=request, to=State.SUCCEEDED, actor=actor, reason=_REASON, proven=True)
-    if completed.intent.type == POLICY_CHANGE:
+    # In a proved vault, former holders may have signed a change that has no proofs.
+    is_trusted = completed.intent.history is not None or not history.load_tip(vault.pk)
+    if completed.intent.type == POLICY_CHANGE and is_trusted:
         freezes.lift_freezes(vault, completed.intent)
     notify_nodes.wake_holders(request)
     return request

@@ -34,6 +34,15 @@ def choose_side(state: VaultState, tip: bytes, own_sets: Collection[bytes], choi
     return side
 
 
+def list_unproved_groups(state: VaultState) -> set[str]:
+    """Return the ids of the groups that only a switch names, possibly with an outdated or false set."""
+    entries = state.entries.values()
+    used = [each.intent.source for each in entries]
+    used += [each.intent.target for each in entries if each.set_hash or each.intent.extends_chain]
+    named = {each.group_id for entry in entries for each in entry.link.sets}
+    return named - {each.group_id for each in used if each}
+
+
 def map_dealings(state: VaultState) -> dict[bytes, Entry]:
     """Return the entries that created a share set, by its hash."""
     return {entry.set_hash: entry for entry in state.entries.values() if entry.set_hash}

@@ -16,7 +16,7 @@ from tss.errors import ItemRefused
 from tss.models import ShareSet, TssRequest
 from tss.representation import milliseconds
 from tss.requests import erase_result
-from tss.restore import confirmations, current_rows, proved, records
+from tss.restore import confirmations, current_rows, proved, records, sides
 from tss.restore.confirmations import require_confirmation
 from tss.restore.verification import Upload, load_entry
 from vaults.models import Group, GroupStatus, GroupType, Vault
@@ -166,13 +166,22 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     policies = {each for switch in switches for each in _list_policies(changes, switch.policy.hash())}
     policies |= {switch.policy.predecessor for switch in switches}
     used = _list_used_sets(vault, state, switches)
+    is_unproved_group = bool(set_hash) and intent.target.group_id in sides.list_unproved_groups(state)
+    if is_unproved_group:
+        _drop_contradicted_sets(upload, used)
     if set_hash in used:
         # Proved entries descend from this certificate, which binds the whole request.
         group = _record(vault, upload).target_group
         if intent.target.group_id not in live:
             is_new_recovery = (group.status, group.type) == (GroupStatus.NEW, GroupType.RECOVERY)
             current_rows.update_group(group, group.type, in_use=is_new_recovery or _is_in_use(group))
+    elif is_unproved_group and intent.type in (REFRESH, RESHARE):
+        _check_vouched(upload, _require_named_sets(vault, completed), main)
+        _restore_group_change(vault, upload, main)
     elif intent.type == POLICY_CHANGE and intent.new_policy_hash in policies - {b""}:
+        # Former holders can sign any number of copies of the change.
+        if any(each.new_policy_hash == intent.new_policy_hash for each in changes):
+            raise ItemRefused("unproved_request", "another request has already made this policy change")
         _require_named_sets(vault, completed)
         _record(vault, upload)
     elif (
@@ -195,6 +204,24 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     proved.follow_history(upload.actor, vault)
 
 
+def _drop_contradicted_sets(upload: Upload, named: Collection[bytes]) -> None:
+    """Let the operator choose between the uploaded set and those that the database has of the same group.
+
+    `named` has the sets that the switch names, and their ancestors. The switch does not prove them.
+    """
+    target, set_hash = upload.completed.intent.target, upload.completed.entry.set_hash
+    others = ShareSet.objects.filter(group__pk=target.group_id).exclude(certificate_hash=set_hash.hex())
+    if set_hash in named:
+        others = others.exclude(certificate_hash__in=[each.hex() for each in named])
+        is_contradicted = others.filter(epoch__lte=target.epoch).exists()
+    else:
+        others = others.filter(epoch__gte=target.epoch)
+        is_contradicted = others.exists()
+    if is_contradicted:
+        require_confirmation(upload, None, "the coordinator's database has other share sets of this group")
+        records.drop_sets(others)
+
+
 def _restore_late_dealing(vault: Vault, upload: Upload, main: Group) -> None:
     """Restore a ceremony that replaced a set which the switch names, and that finished after the switch."""
     target = upload.completed.intent.target
@@ -202,6 +229,9 @@ def _restore_late_dealing(vault: Vault, upload: Upload, main: Group) -> None:
     if ShareSet.objects.filter(group__pk=target.group_id, epoch__gte=target.epoch).exists():
         raise ItemRefused("unproved_request", "another request has replaced the target group's share set")
     _check_vouched(upload, source, main)
+    # The database may not know yet that the Recovery group was erased or has other holders.
+    if upload.completed.intent.type == RECOVERY:
+        require_confirmation(upload, parse_manifest(main.manifest), _NOT_BEFORE_SWITCH)
     _record(vault, upload)
 
 

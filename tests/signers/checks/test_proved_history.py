@@ -129,6 +129,15 @@ def switch(world, groups=(GROUP, SIGNING, SPARE), **changes):
     return with_intent(world, change_policy(world, **changes), history=HistoryLink(sets=sets))
 
 
+def hide_rounds_from_x_and_y(world, after):
+    def hide(node_id, answer):
+        if node_id in ids(world, "xy"):
+            answer["messages"] = [each for each in answer["messages"] if each["round"] <= after]
+            answer["ended"], answer["certificates"] = [], []
+
+    world.mailbox.tamper = hide
+
+
 def settlement(world, after, *settles, approvals=2, **changes):
     link = HistoryLink(after, settles=settles, approvals=approvals)
     return with_intent(world, change_policy(world, **changes), history=link)
@@ -538,13 +547,7 @@ def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share
     later = complete(world, change_policy(world, erase_grace=1), "cd")
     world.names = list("cdxy")
     world.approve(world.ask.share_to(FRESH, "xy", eligible=ids(world, "cd")))
-
-    def hide_later_rounds(node_id, answer):
-        if node_id in ids(world, "xy"):
-            answer["messages"] = [each for each in answer["messages"] if each["round"] <= last_round]
-            answer["ended"], answer["certificates"] = [], []
-
-    world.mailbox.tamper = hide_later_rounds
+    hide_rounds_from_x_and_y(world, after=last_round)
     world.sync(*"cdxy" * 12)
     assert active_groups(world, "x") == []
     world.mailbox.decrees, world.ask.policy = [withheld._entries[switching.digest]], switching.new_policy
@@ -566,6 +569,27 @@ def test_r40_a_switch_that_names_an_invented_set_takes_nothing_from_the_true_hol
     announce(world, "xy")
     world.sync("x", "y")
     assert status(world, "x") is not None
+    assert active_groups(world, "x") == [SPARE]
+    assert world.store("x").anchors.newest(SPARE).epoch == 2
+
+
+def test_r40_an_invented_set_gives_way_to_a_share_that_becomes_final_after_the_switch(unproved):
+    world, first = unproved, unproved.mailbox.groups[SPARE].certificate
+    with Withholding(world, "fgxy"):
+        world.approve(world.ask.reshare("xy", group_id=SPARE))
+        hide_rounds_from_x_and_y(world, after=2)
+        world.sync(*"fgxy" * 12)
+    for _ in range(2):
+        invented = world.ask.reshare("fg", group_id=SPARE)
+        invent_set(world, invented, first, "fg")
+        world.mailbox.requests.remove(invented)
+    complete(world, switch(world), "ab")
+    carrier = world.ask.share_to(OTHER, "xy")
+    world.sync("x", "y")
+    world.mailbox.requests.remove(carrier)
+    assert world.store("x").anchors.newest(SPARE).epoch == 3
+    world.mailbox.tamper = None
+    world.sync(*"xy" * 4)
     assert active_groups(world, "x") == [SPARE]
     assert world.store("x").anchors.newest(SPARE).epoch == 2
 
