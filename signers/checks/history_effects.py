@@ -20,6 +20,10 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
     """
     anchors, vault_id = store.anchors, side.chain[0].intent.vault_id
     before = store.history.status(vault_id) or HistoryStatus(vault_id, "", "", "", "")
+    if not before.tip and not any(each.certificate for each in store.shares.of_vault(vault_id)):
+        # Until now, this node knew no holders, so former holders could have shown it any group (R40).
+        shown = (each for each, group_id in anchors.certified_sets(vault_id) if group_id not in side.sets)
+        anchors.unfile(shown, vault_id, data_key)
     for live in side.sets.values():
         # R36: the node does not use a group whose id it knows from another vault.
         with suppress(RefusalError):

@@ -170,7 +170,7 @@ class ProvedHistory:
                 CONFLICT, f"a side of the conflict demands {needed} approvals for this request"
             )
         if state.conflict:
-            side = compute_side(state.entries, link.after, link.settles)
+            side = compute_side(state.entries, link.after, disputed.intersection(link.settles))
             with self._store.database.exclusive_transaction():
                 history_effects.enforce(self._store, self._data_key, self.compute(anchor) or state, side)
 

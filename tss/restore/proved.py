@@ -153,17 +153,25 @@ class _Follower:
         wanted = {(each.group_id, each.epoch): each.certificate_hash.hex() for each in lines}
         proved = live.keys() - sides.list_unproved_groups(self._state)
         rows, losing = ShareSet.objects.filter(group__in=list(proved)), []
-        for key, group_id, epoch, digest in rows.values_list("pk", "group", "epoch", "certificate_hash"):
+        late, columns = set[bytes](), ("pk", "group", "epoch", "certificate_hash")
+        for key, group_id, epoch, digest in rows.order_by("epoch").values_list(*columns):
             newest = live[str(group_id)]
             is_rival = wanted.get((newest.group_id, epoch), digest) != digest
-            if is_rival or (epoch > newest.epoch and not self._is_late_dealing(key, newest)):
+            if epoch > newest.epoch and self._is_late_dealing(key, newest, late):
+                late.add(bytes.fromhex(digest))
+            elif is_rival or epoch > newest.epoch:
                 losing.append(key)
         records.drop_sets(ShareSet.objects.filter(pk__in=losing))
 
-    def _is_late_dealing(self, key: int, live: NamedSet) -> bool:
-        """Return whether the row is an unproved successor of a set that the switch names (R26)."""
+    def _is_late_dealing(self, key: int, live: NamedSet, late: set[bytes]) -> bool:
+        """Return whether the row is an unproved successor of a set that the switch names (R26).
+
+        `late` has the successors found so far. There can be many if the switch was withheld.
+        """
         intent = parse_intent(TssRequest.objects.get(ceremonies__share_set=key).intent)
         named, source = self._side.chain[0].link.sets, intent.source
+        if intent.history is None and source is not None and source.certificate_hash in late:
+            return source.certificate_hash == intent.target.certificate_hash
         if intent.history or source is None or not {live, source.named_set} <= set(named):
             return False
         # Former holders of a Recovery group could invent a Recovery with their identity keys.

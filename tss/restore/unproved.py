@@ -184,7 +184,7 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
             raise ItemRefused("unproved_request", "another request has already made this policy change")
         _require_named_sets(vault, completed)
         _record(vault, upload)
-    elif (
+    elif _continues_named_set(intent, state) or (
         set_hash
         and intent.source
         and {intent.source.certificate_hash, intent.target.certificate_hash} <= named
@@ -202,6 +202,15 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     if _moves_main(intent):
         _retire_former_main(vault, intent, keep={*live, str(main.pk)})
     proved.follow_history(upload.actor, vault)
+
+
+def _continues_named_set(intent: Intent, state: VaultState) -> bool:
+    """Return whether this is a later Refresh or Reshare of a group that has had no entry since the switch."""
+    return intent.type in (REFRESH, RESHARE) and any(
+        live in side.chain[0].link.sets and live.epoch < intent.target.epoch
+        for side in state.sides
+        if (live := side.sets.get(intent.target.group_id))
+    )
 
 
 def _drop_contradicted_sets(upload: Upload, named: Collection[bytes]) -> None:

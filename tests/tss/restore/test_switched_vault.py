@@ -1,18 +1,22 @@
 """After the switch, uploads that have only identity signatures neither block nor take over a vault (R40)."""
 
+import json
 from base64 import b64encode
 from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 from django.db import transaction
 
 from mpc.certificate import Certificate, activated_message, prepared_message
+from signers.checks.proved_history import ProvedHistory
 from signers.coordinator.responses import HistoryDocuments
 from signers.coordinator.transport import FREEZE_PATH, HttpTransport
 from tests.signers.world import now_ms
 from tests.tss.real_vaults import current_main_group, upload_history
 from tests.tss.restore.helpers import (
     add_nodes,
+    assert_vault_works,
     change_policy,
     deal_group,
     only,
@@ -25,7 +29,7 @@ from tests.tss.restore.helpers import (
 )
 from tss import freezes, history
 from tss.documents import load_certificate, parse_intent, parse_manifest, parse_policy
-from tss.models import ShareSet
+from tss.models import HistoryEntry, ShareSet
 from tss.nodes.handlers import handle_freeze
 from vaults.models import Group, Vault
 from wire.ceremonies.ceremony_context import session_context
@@ -127,6 +131,24 @@ def test_a_switch_that_names_an_outdated_set_does_not_hide_the_true_one(site, sw
     sync(site)
     assert active_set(spare).epoch == 3
     site.succeed("Refresh", Group.objects.get(pk=spare))
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_withheld_switch_does_not_hide_the_later_sets_of_the_main_group(unproved_vault, is_restored):
+    site, dump = unproved_vault, transaction.savepoint()
+    with patch.object(ProvedHistory, "add"):
+        switch(site)
+    entry = HistoryDocuments.from_json(json.loads(HistoryEntry.objects.get().content), "entry")
+    transaction.savepoint_rollback(dump)
+    for _ in range(2):
+        site.succeed("Refresh", current_main_group(site))
+    sync(site)
+    if is_restored:
+        transaction.savepoint_rollback(dump)
+    assert send(site, "Carol", entry) == []
+    assert upload_history(site, "Alice") == []
+    assert active_set(current_main_group(site)).epoch == 3
+    assert_vault_works(site)
 
 
 def test_the_operator_chooses_between_a_true_set_and_the_invented_one_that_the_switch_names(site):
