@@ -110,6 +110,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "POST node/v1/enrol": (401, 401, 401, 401, 401),
     "POST node/v1/attachment": (401, 401, 401, 401, 401),
     "POST node/v1/anchor": (401, 401, 401, 401, 401),
+    "POST node/v1/entries": (401, 401, 401, 401, 401),
     "POST node/v1/freeze": (401, 401, 401, 401, 401),
     "POST node/v1/history": (401, 401, 401, 401, 401),
     "POST node/v1/introductions": (401, 401, 401, 401, 401),
