@@ -12,25 +12,28 @@ from mpc.curves import curve_named
 from mpc.keyshare import KeyShare
 from tests.signers.forgeries import sign_approvals
 from tests.signers.holder_actions import change_policy
-from tests.signers.world import GROUP, World
+from tests.signers.world import GROUP, VAULT, World
 from tests.wire.builders import intent as sample_intent
 from wire.codec.canonical_json import canonical_bytes
 from wire.codec.fields import FieldReader, WireError
 from wire.history import proofs
 from wire.history.entry import EntryError, verify_completed
+from wire.holders.manifest import bind_group_id
 from wire.intents.intent import HistoryLink, Intent, NamedSet
 from wire.votes.approval import REJECT
 
 pytestmark = pytest.mark.slow
+
+SIGNING = bind_group_id(VAULT, "00000000-0000-4000-8000-000000000000")
 
 
 @pytest.fixture(scope="module")
 def vault(tmp_path_factory):
     """Return the nodes of a proved vault, and its completed requests by type."""
     world = World(tmp_path_factory.mktemp("entries") / "world", "abcst")
-    requests = [world.keygen("abc", history=HistoryLink()), world.run(world.ask.share_to("signing", "st"))]
+    requests = [world.keygen("abc", history=HistoryLink()), world.run(world.ask.share_to(SIGNING, "st"))]
     world.announce()
-    requests.append(world.run(world.ask.erase("signing")))
+    requests.append(world.run(world.ask.erase(SIGNING)))
     world.approve(change := change_policy(world, erase_grace=1), "a", "b")
     yield world, {each.intent.type: each for each in (*requests, change)}
     world.close()
