@@ -536,7 +536,7 @@ def test_r39_a_switch_must_name_the_live_sets_and_the_holder_learns_what_it_omit
     world.announce("a")
     omitting = switch(world, (GROUP, SPARE))
     world.sync("a")
-    assert "This node also knows signing" in description_of(world, "a", omitting)
+    assert f"This node also knows {SIGNING}" in description_of(world, "a", omitting)
     world.mailbox.groups[SIGNING] = old
     assert code_after_sync(world, switch(world)) == "target_mismatch"
 
