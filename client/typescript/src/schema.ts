@@ -1499,7 +1499,7 @@ export type Vault = {
   created_timestamp: number;
   /** When the private keys were first exported */
   exported_timestamp: number | null;
-  /** Absent in webhook events and in a new vault */
+  /** Absent in webhook events */
   history?: VaultHistory;
   name: string;
   project_id: string | null;
