@@ -19,8 +19,8 @@ from wire.history.state import Entry, VaultState, compute_state
 from wire.intents.intent import HistoryLink, NamedSet
 
 
-def store_entry(vault_id: uuid.UUID, completed: CompletedRequest) -> bool:
-    """Store a verified proved request, and return whether it is new. The caller must lock the vault.
+def store_entry(vault_id: uuid.UUID, completed: CompletedRequest) -> None:
+    """Store a verified proved request, unless it is stored already. The caller must lock the vault.
 
     This does not move the tip, and does not tell the nodes (`tss.sync.policy_updates`).
     """
@@ -34,7 +34,6 @@ def store_entry(vault_id: uuid.UUID, completed: CompletedRequest) -> bool:
     if is_new:
         state = load_state(vault_id)
         Vault.objects.filter(pk=vault_id).update(history_conflict=bool(state and state.conflict))
-    return is_new
 
 
 def load_state(vault_id: uuid.UUID) -> VaultState | None:

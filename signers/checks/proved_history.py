@@ -160,7 +160,7 @@ class ProvedHistory:
         disputed = state.conflict | state.lapsed_erases(intent.source.group_id, self._store.now())
         if not is_receiver and not disputed.issuperset(link.settles):
             raise RefusalError(UNKNOWN_HISTORY, "the request settles a conflict that this node does not know")
-        # The new set of a Recovery does not exist yet, so the digest stands in for its hash.
+        # The new set of a Recovery has no hash yet, so the digest is used as a placeholder.
         settlement = Entry(intent, intent.digest() if intent.makes_shares else b"")
         after = compute_state([*state.entries.values(), settlement])
         if after is None or after.conflict:
