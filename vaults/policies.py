@@ -8,15 +8,15 @@ from uuid import UUID
 
 from foundation.app_settings import app_settings
 from vaults.descriptor_input import extract_descriptors
-from vaults.errors import invalid
+from vaults.errors import invalid, wrong_state
 from vaults.models import PolicyAttachment, Vault
 from vaults.policy_input import normalize_rules
 from wire.codec.fields import WireError
 from wire.intents.intent import ERASE, EXPORT, IMPORT, REQUEST_TYPES
-from wire.policy.address_book import MAX_CONTRACTS, AddressBook
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, MAX_CONTRACTS, AddressBook, AttachedAddressBook
 from wire.policy.attachments import MAX_ATTACHMENT_BYTES, AttachmentLoader, attachment_hash
 from wire.policy.contract_descriptors import ContractDescriptors
-from wire.policy.vault_policy import VaultPolicy, serialize_book
+from wire.policy.vault_policy import VaultPolicy, list_attachment_hashes, serialize_book
 
 # Approvers cannot create requests, because the requester should not also approve (R14). Auditors only read.
 _DEFAULT_CREATORS = ("admin", "operator", "robot")
@@ -108,8 +108,43 @@ def with_descriptors(
 
 
 def current_policy(vault: Vault) -> VaultPolicy:
-    """Return the vault's current policy."""
-    return parse_policy(vault.policy)
+    """Return the vault's current policy. If a restore has lost its address book, that reads as empty."""
+    return _parse_current_policy(vault.policy)
+
+
+class _CurrentAddressBook(AttachedAddressBook):
+    """An attached address book that reads as empty while it is missing.
+
+    The vault's pages and the other vaults' deposits then keep working. Nothing is signed on this basis
+    (`require_book`), and nodes never read a missing address book as empty.
+    """
+
+    def load(self) -> AddressBook:
+        return EMPTY_ADDRESS_BOOK if self.is_missing else super().load()
+
+
+@lru_cache(maxsize=512)
+def _parse_current_policy(text: str) -> VaultPolicy:
+    policy = parse_policy(text)
+    if not policy.attachment_hashes:
+        return policy
+    return replace(policy, book=_CurrentAddressBook(policy.book.hash, _ATTACHMENTS))
+
+
+def require_book(policy: VaultPolicy) -> None:
+    """Raise ServiceError 2029 if the policy names an address book that the database lacks."""
+    if policy.book.is_missing:
+        raise wrong_state(
+            "The vault's address book is missing from the database. Start a node that has it, or request a"
+            " policy change with a new address book (`book`)."
+        )
+
+
+def find_vaults_without_book(vaults: Iterable[Vault]) -> set[UUID]:
+    """Return the ids of those vaults whose address book the database lacks. No address book is loaded."""
+    named = {(each.pk, hash.hex()) for each in vaults for hash in list_attachment_hashes(each.policy)}
+    stored = PolicyAttachment.objects.filter(hash__in=[hash for _, hash in named])
+    return {vault_id for vault_id, _ in named - set(stored.values_list("vault", "hash"))}
 
 
 def apply_changes(
@@ -122,7 +157,7 @@ def apply_changes(
     request body, or "" for the whole body.
 
     Raises ServiceError 2006 with the invalid field. Unknown fields are errors too, so that a misspelled rule
-    is not silently ignored.
+    is not silently ignored. Raises ServiceError 2029 if the address book is missing and is not replaced.
     """
 
     def at(field: str) -> str:
@@ -131,6 +166,10 @@ def apply_changes(
     if unknown := sorted(set(changes) - set(RULES)):
         raise invalid(at(unknown[0]), f"is not a known field; use one of {', '.join(RULES)}")
     typed = {name: changes[name] for name in RULES if changes.get(name) is not None}
+    if "book" not in typed:
+        require_book(policy)
+    elif policy.book.is_missing:
+        policy = replace(policy, book=EMPTY_ADDRESS_BOOK)
     updates = normalize_rules(typed, policy.book, at(""))
     for name in _DURATION_RULES:
         # This detects a value in seconds: whole hours in seconds are rarely also whole minutes in

@@ -178,17 +178,18 @@ def check_attachments(attachments: AttachmentStore, intent: Intent, policies: It
     """Refuse a request that depends on an attachment of its `policies` that this node lacks (R12).
 
     The requests that repair a vault do not read the address book, so they stay possible without it. A request
-    that adopts a policy, which is the last of `policies`, also needs its new descriptors to be valid.
+    that adopts a policy, which is the last of `policies`, also needs its new descriptors to be valid. It does
+    not need the address book that it replaces, which a coordinator could have withheld until it was lost.
     """
-    if intent.type not in (SIGN, POLICY_CHANGE, *KEY_CREATION_TYPES):
-        return
     texts = list(filter(None, policies))
-    books = {
-        text: load_vault_policy(attachments, text).book for text in filter(list_attachment_hashes, texts)
-    }
-    if intent.type != SIGN and texts and texts[-1] in books:
-        with _refuse_bad_policy():
-            books[texts[-1]].check_descriptors(books.get(texts[0]) if len(texts) > 1 else None)
+    if intent.type not in (SIGN, POLICY_CHANGE, *KEY_CREATION_TYPES) or not texts:
+        return
+    for text in filter(list_attachment_hashes, texts if intent.type == SIGN else texts[-1:]):
+        book = load_vault_policy(attachments, text).book
+        if intent.type != SIGN:
+            with _refuse_bad_policy():
+                old = attachments.parse_policy(texts[0]).book if len(texts) > 1 else None
+                book.check_descriptors(None if old is None or old.is_missing else old)
 
 
 def load_vault_policy(attachments: AttachmentStore, text: str) -> VaultPolicy:

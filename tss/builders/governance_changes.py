@@ -3,6 +3,8 @@
 These requests run no ceremony. Nodes learn of an approved change from the documents of later requests.
 """
 
+from dataclasses import replace
+
 from tss import freezes
 from tss.builders.draft import Draft
 from tss.builders.node_versions import all_can_read_named_freezes, check_all_can_read
@@ -68,11 +70,11 @@ def build_policy_change(params: RequestParams) -> Draft:
         )
     active_set = require_active_set(main, params.names.target)
     policy = policies.apply_changes(params.vault_policy, changes, predecessor=params.vault_policy.hash())
-    unchanged = policies.apply_changes(params.vault_policy, {}, predecessor=params.vault_policy.hash())
+    unchanged = replace(params.vault_policy, predecessor=params.vault_policy.hash())
     active = freezes.list_active_freezes(params.vault.pk)
     # A request can name only the freezes that the coordinator knows, so any other must be lifted by its age.
     has_other_purpose = params.prove_history or params.vault.history_conflict
-    lifts_unknown_freeze = policy == unchanged and not active and not has_other_purpose
+    lifts_unknown_freeze = policy.hash() == unchanged.hash() and not active and not has_other_purpose
     if lifts_unknown_freeze and not freezes.is_reported_by_nodes(params.vault):
         raise invalid("policy", "is the same as the current vault policy")
     try:

@@ -12,6 +12,7 @@ from tss.builders.source_holders import build_active_set, choose_source_holders,
 from tss.documents import parse_certificate
 from vaults.errors import as_api_errors, invalid, missing, wrong_state
 from vaults.models import Group, GroupType
+from vaults.policies import require_book
 from vaults.selectors import parse_id
 from wire.ceremonies.ceremony_context import hash_batch_items
 from wire.intents.payloads import decode_batch
@@ -28,6 +29,7 @@ def build_sign(params: RequestParams, rows: SigningRows | None = None) -> Draft:
             params.names.source,
             f"must be omitted for a Sign request; name the group that signs in {params.names.target}",
         )
+    require_book(params.vault_policy)
     rows = rows or load_signing_rows(params)
     group = _choose_signing_group(params, rows.groups)
     active_set = build_active_set(group, rows.active_sets, rows.holders, params.names.target)

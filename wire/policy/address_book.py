@@ -28,7 +28,13 @@ from chains.solana_token_account import (
 from wire.codec.canonical_json import CanonicalError, Json
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Codec, Record, hexadecimal, identifier, integer, list_of
-from wire.policy.attachments import MAX_ATTACHMENT_BYTES, NO_ATTACHMENTS, AttachmentLoader, attachment_hash
+from wire.policy.attachments import (
+    MAX_ATTACHMENT_BYTES,
+    NO_ATTACHMENTS,
+    AttachmentLoader,
+    MissingAttachmentError,
+    attachment_hash,
+)
 from wire.policy.contract_descriptors import MAX_TOTAL_BYTES, ContractDescriptors
 from wire.policy.recipient_names import (
     MAX_NAME_LENGTH,
@@ -290,6 +296,11 @@ class AddressBook(Record):
         return _Index(self.payees, self.tokens, self.contracts)
 
     @property
+    def is_missing(self) -> bool:
+        """Return whether this is an attachment whose content is not available."""
+        return False
+
+    @property
     def loader(self) -> AttachmentLoader:
         """Return the source of the contracts' descriptors."""
         return NO_ATTACHMENTS
@@ -456,7 +467,15 @@ class AttachedAddressBook(AddressBook):
         vars(self).update(hash=hash, is_legacy=False, _loader=loader, _version=version)
 
     def as_of(self, version: int) -> AddressBook:
-        return AttachedAddressBook(self.hash, self._loader, version)
+        return type(self)(self.hash, self._loader, version)
+
+    @property
+    def is_missing(self) -> bool:
+        try:
+            self._loader.load(AddressBook, self.hash)
+        except MissingAttachmentError:
+            return True
+        return False
 
     def __bool__(self) -> bool:
         return True

@@ -146,8 +146,9 @@ class VaultPolicy(Record):
             self._check_calls(f"{self.NAME}.calls")
 
     def to_full_json(self) -> dict[str, Json]:
-        """Return the policy as the REST API shows it, with each attachment in place of its hash."""
-        return self.to_json() | ({"book": self.book.to_json()} if self.book else {})
+        """Return the policy as the REST API shows it, with an available attachment in place of its hash."""
+        is_readable = self.book and not self.book.is_missing
+        return self.to_json() | ({"book": self.book.to_json()} if is_readable else {})
 
     def approvals_for(self, type: str, holders: int) -> int:
         """Return how many of the `holders` source holders must approve a request of this type."""

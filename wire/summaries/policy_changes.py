@@ -8,7 +8,7 @@ from chains import evm_networks
 from chains.amounts import format_amounts, is_within
 from wire.codec.canonical_json import Json
 from wire.intents.intent import POLICY_CHANGE
-from wire.policy.address_book import AddressBook, NamedRecipient
+from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
 from wire.policy.recipient_names import name_appearances
 from wire.policy.vault_policy import SpendingTier, VaultPolicy
 from wire.summaries.documents import ChangeRow, ParsedDocuments
@@ -18,6 +18,14 @@ LOOKALIKE = "WARNING: this address resembles"
 # A summary lists at most this many changes of the address book. `address_book_changes` returns all of them.
 MAX_ADDRESS_BOOK_ROWS = 200
 _NONE = "none"
+_UNCOMPARED_BOOK = ChangeRow(
+    "Address book",
+    "not available here",
+    "replaced as a whole, so every entry is listed as new. The coordinator may be withholding the current"
+    " address book to hide a changed address. Check every entry, and ask the other holders whether it is"
+    " really lost",
+    alarm=True,
+)
 
 
 def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
@@ -74,6 +82,7 @@ def address_book_changes(old: AddressBook, new: AddressBook) -> list[ChangeRow]:
     """
     if old == new:
         return []
+    old = EMPTY_ADDRESS_BOOK if old.is_missing else old
     rows, known_names = [], {key for entry in old.payees for key in name_appearances(entry.name)}
     new_descriptors = {(entry.name, entry.chain): entry.descriptor for entry in new.contracts}
     for label, before, after in (
@@ -103,6 +112,8 @@ def address_book_changes(old: AddressBook, new: AddressBook) -> list[ChangeRow]:
 
 def _summarize_address_book_changes(old: AddressBook, new: AddressBook) -> list[ChangeRow]:
     """Return at most `MAX_ADDRESS_BOOK_ROWS` changes. If there are more, the first row counts them all."""
+    if old != new and old.is_missing:
+        return [_UNCOMPARED_BOOK, *_summarize_address_book_changes(EMPTY_ADDRESS_BOOK, new)]
     rows = address_book_changes(old, new)
     if len(rows) <= MAX_ADDRESS_BOOK_ROWS:
         return rows

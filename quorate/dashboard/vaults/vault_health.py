@@ -11,6 +11,7 @@ from quorate.dashboard.selectors import groups_able_to_sign
 from tss.models import Freeze
 from tss.nodes import backup_status
 from vaults.models import Holder, Vault
+from vaults.policies import find_vaults_without_book
 from vaults.representation import exported_at
 
 
@@ -39,6 +40,13 @@ NO_KEY = Health(
 EXPORTED = Health("bad", "Key exported", "Whoever has the private key can pay without any approval.")
 FROZEN = Health("bad", "Frozen", "Nothing can be signed until the Main group lifts the freeze.")
 CONFLICT = Health("bad", "Conflict", "Payments may be refused until the holders settle the conflict.")
+NO_BOOK = Health(
+    "bad",
+    "Address book missing",
+    "Nothing can be signed until a node uploads the address book, or the holders approve a new one.",
+    "admin:vault_policy",
+    "See the policy",
+)
 OFFLINE = Health("bad", "Cannot sign now", "Too few key holders are online to sign a payment.", *_HOLDERS_TAB)
 REPLACING = Health("warn", "Holder being replaced", "The vault can sign in the meantime.", *_HOLDERS_TAB)
 NO_BACKUPS = Health(
@@ -67,8 +75,9 @@ class HolderBackup:
 
 
 def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
-    """Return the health of each vault by its id, in three queries. Prefetch `root_keys`."""
+    """Return the health of each vault by its id, in at most four queries. Prefetch `root_keys`."""
     frozen = set(Freeze.objects.filter(vault__in=vaults, lifted_at=None).values_list("vault", flat=True))
+    without_book = find_vaults_without_book(vaults)
     signing = set(groups_able_to_sign().filter(vault__in=vaults).values_list("vault", flat=True))
     groups: defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]] = defaultdict(lambda: defaultdict(list))
     holders = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
@@ -80,6 +89,8 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return FROZEN
         if vault.history_conflict:
             return CONFLICT
+        if vault.pk in without_book:
+            return NO_BOOK
         if not vault.root_keys.all():
             return NO_KEY
         if exported_at(vault):
