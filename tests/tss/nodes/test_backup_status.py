@@ -123,7 +123,8 @@ def test_pages_flag_backups_whose_restore_test_is_missing_or_overdue(keyed: Simu
     ShareBackup.objects.filter(node=keyed.signers[1].node_id).update(
         drilled_at=timezone.now() - timedelta(days=91)
     )
-    assert len(re.findall(r'q-tag-bad">3[^<]* ago \(overdue\)', page("nodes"))) == 1
+    # 91 days are two or three whole months, depending on today's date.
+    assert len(re.findall(r'q-tag-bad">[23]\smonths[^<]* ago \(overdue\)', page("nodes"))) == 1
     assert re.search(r'q-warn">\s*<dt>Backups tested</dt>\s*<dd>\s*<a [^>]*>2 of 3<', page("index"))
     shown = backup_status.serialize_backup_status(keyed.vault)["groups"][0]["key_share_holders"]
     assert [each["drill_overdue"] for each in shown] == [False, True, False]
