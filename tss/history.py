@@ -7,6 +7,7 @@ nodes' own function so that it builds only requests that they will accept.
 import json
 import uuid
 from datetime import datetime
+from functools import lru_cache
 from typing import Any
 
 from django.db.models import Exists, OuterRef, Q
@@ -41,12 +42,20 @@ def load_state(vault_id: uuid.UUID) -> VaultState | None:
 
     No signature is checked, because each entry was verified before it was stored.
     """
-    entries = []
-    for text, set_hash in HistoryEntry.objects.filter(vault=vault_id).values_list("content", "set_hash"):
+    rows, parsed = HistoryEntry.objects.filter(vault=vault_id), _get_parsed_entries(vault_id)
+    keys = list(rows.values_list("digest", "set_hash"))
+    new = rows.filter(digest__in=[key[0] for key in keys if key not in parsed])
+    for digest, set_hash, text in new.values_list("digest", "set_hash", "content"):
         content = json.loads(text)
         policy = parse_policy(content["new_policy"] or content["policy"])
-        entries.append(Entry(parse_intent(content["intent"]), bytes.fromhex(set_hash), policy))
-    return compute_state(entries)
+        parsed[digest, set_hash] = Entry(parse_intent(content["intent"]), bytes.fromhex(set_hash), policy)
+    return compute_state(parsed[key] for key in keys)
+
+
+@lru_cache(maxsize=16)
+def _get_parsed_entries(vault_id: uuid.UUID) -> dict[tuple[str, str], Entry]:
+    """Return a vault's cache of entries. The key, a digest and a set hash, fixes an entry's content."""
+    return {}
 
 
 def load_tip(vault_id: uuid.UUID) -> bytes:

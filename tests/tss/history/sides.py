@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from django.db import transaction
 
 from tests.tss.request_helpers import apply_change
+from tests.tss.simulation import drive_ceremony, reload_request
 from tss import history
 from tss.models import HistoryEntry
 from tss.requests.expiry import recheck_requests
@@ -25,6 +26,14 @@ def allow(*types, **rules):
 def recover_into_new_group(keyed, recovery_group):
     group = keyed.new_group(signers=keyed.join("Gina", "Hugo"))
     return {"group": group, "type": "Recovery", "source_group_id": str(recovery_group.id)}
+
+
+def run_key_proof(coordinator, *group, **params):
+    """Complete an Erase or an Export, whose ceremony is a signature, and return the request."""
+    ceremony = coordinator.started(*group, **params)
+    coordinator.sign(ceremony)
+    drive_ceremony(ceremony)
+    return reload_request(ceremony.request)
 
 
 def tip_of(coordinator):

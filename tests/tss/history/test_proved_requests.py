@@ -14,6 +14,7 @@ from tests.tss.history.sides import (
     has_conflict,
     recover_into_new_group,
     report_version,
+    run_key_proof,
     stored_entries,
     tip_of,
 )
@@ -100,11 +101,8 @@ def test_only_governance_entries_move_the_tip_and_a_sign_has_no_link(keyed):
 def test_an_erase_and_an_export_leave_entries(keyed, signing_group):
     tip = change_policy(keyed, **allow("Erase", "Export", export_approvals=2)).digest
     for params in ({"group": signing_group, "type": "Erase"}, export_params(keyed)):
-        ceremony = keyed.started(**params)
-        keyed.sign(ceremony)
-        drive_ceremony(ceremony)
-        assert reload_request(ceremony.request).state == "Succeeded"
-        assert stored_entries()[-1].digest == ceremony.request.digest
+        request = run_key_proof(keyed, **params)
+        assert (request.state, stored_entries()[-1].digest) == ("Succeeded", request.digest)
     state = history.load_state(keyed.vault.pk)
     assert (state.exported, state.sides[0].retired, tip_of(keyed)) == (True, {str(signing_group.id)}, tip)
 

@@ -14,6 +14,7 @@ from tests.tss.history.sides import (
     lost_changes,
     recover_into_new_group,
     report_version,
+    run_key_proof,
     stored_entries,
     tip_of,
     upload,
@@ -26,12 +27,13 @@ from tests.tss.request_helpers import (
     intent,
     request_error,
 )
-from tests.tss.simulation import SYSTEM, drive_ceremony, reload_request
+from tests.tss.simulation import SYSTEM, reload_request
 from tss import proofs, services
 from tss.documents import parse_certificate, parse_intent
 from vaults import representation, upgrades
 from vaults.models import Node, Vault
 from vaults.services import HolderChoice
+from wire.intents import erase_proof
 from wire.intents.intent import HistoryLink
 
 SWITCH = {"type": "PolicyChange", "prove_history": True}
@@ -165,9 +167,7 @@ def test_a_settlement_confirms_a_tip_whose_deciders_were_erased_and_lets_the_era
 ):
     change_policy(keyed, **allow("Erase", "Recovery"))
     with lost_changes() as lost:
-        ceremony = keyed.started(recovery_group, type="Erase")
-        keyed.sign(ceremony)
-        drive_ceremony(ceremony)
+        run_key_proof(keyed, recovery_group, type="Erase")
     params = recover_into_new_group(keyed, recovery_group)
     recovery = keyed.succeeded(**params)
     upload(keyed, lost)
@@ -181,13 +181,23 @@ def test_a_settlement_confirms_a_tip_whose_deciders_were_erased_and_lets_the_era
 def test_a_settlement_overrules_an_erase_of_the_main_group(keyed, signing_group):
     change_policy(keyed, **allow("Erase", "RoleChange"))
     with lost_changes() as lost:
-        ceremony = keyed.started(signing_group, type="Erase")
-        keyed.sign(ceremony)
-        drive_ceremony(ceremony)
+        run_key_proof(keyed, signing_group, type="Erase")
     apply_change(keyed, signing_group, type="RoleChange", original_main="retired")
     upload(keyed, lost)
     request = apply_change(keyed, signing_group, type="PolicyChange", policy={})
     assert (intent(request).history.settles, has_conflict(keyed)) == ((lost[0].intent.digest(),), False)
+
+
+def test_a_recovery_group_overrules_a_lapsed_erase_of_itself(keyed, recovery_group, monkeypatch):
+    change_policy(keyed, **allow("Erase", "Recovery"))
+    with lost_changes() as withheld:
+        run_key_proof(keyed, recovery_group, type="Erase")
+    lost, _ = fork_policy(keyed)
+    monkeypatch.setattr(erase_proof, "valid_until", lambda intent: 0)
+    upload(keyed, withheld)
+    request = keyed.succeeded(**recover_into_new_group(keyed, recovery_group))
+    assert set(intent(request).history.settles) == {lost.intent.digest(), withheld[0].intent.digest()}
+    assert not has_conflict(keyed)
 
 
 def test_new_holders_overrule_a_change_that_their_predecessors_withheld(keyed):

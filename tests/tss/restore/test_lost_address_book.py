@@ -89,7 +89,9 @@ def test_the_coordinator_explains_the_loss_and_the_console_still_works(restored)
 
     assert "Address book missing" in page("vault", restored.vault.pk)
     assert "not available here" in page("request", request.pk)
-    for name in ("vault_policy", "transfers", "vault_receive", "book", "rules"):
+    for name in ("vault_policy", "transfers", "vault_receive"):
         page(name, restored.vault.pk)
+    for name in ("book", "rules"):
+        assert browser.get(reverse(f"desk:{name}", args=[restored.vault.pk])).status_code == 200
     for name in ("index", "vaults", "requests"):
         page(name)

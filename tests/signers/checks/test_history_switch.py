@@ -1,0 +1,198 @@
+"""The switch of an older vault to a proved history, as its nodes check it (R39, R40)."""
+
+import pytest
+
+from signers.errors import RefusalError
+from tests.refusals import refusal_code
+from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.forgeries import as_completed, forge_change, invent_set
+from tests.signers.holder_actions import change_policy
+from tests.signers.node_records import code_after_sync, description_of
+from tests.signers.proved_vaults import (
+    FRESH,
+    NEW,
+    OTHER,
+    SIGNING,
+    SPARE,
+    Withholding,
+    active_groups,
+    announce,
+    complete,
+    hide_rounds_from_x_and_y,
+    ids,
+    main_group,
+    policies,
+    status,
+    switch,
+    templates,
+    unproved,
+    with_intent,
+)
+from tests.signers.sign_requests import TEXT
+from tests.signers.world import GROUP, VAULT
+from wire.intents.intent import RetiredSets
+
+__all__ = ["templates", "unproved"]
+
+pytestmark = pytest.mark.slow
+
+
+def test_r39_the_switch_is_final_and_an_offline_recovery_group_still_recovers(unproved):
+    world = unproved
+    assert "history: not proved" in world.command("a", "changes", "list").output
+    switching = switch(world)
+    assert code_after_sync(world, switching) == ""
+    shown = description_of(world, "a", switching)
+    assert ("SWITCHES TO A PROVED HISTORY" in shown, "Switch to a proved history in" in shown) == (True, True)
+    assert "Vault freeze" not in shown
+    complete(world, switching, "ab")
+    announce(world, "abcdst")
+    assert "history: proved" in world.command("a", "changes", "list").output
+    forge_change(world, with_intent(world, change_policy(world, erase_grace=1), history=None), "abcd")
+    announce(world, "s")
+    assert policies(world, "s") == {switching.new_policy.hash()}
+    world.mailbox.decrees.pop()
+    world.names = list("fgxy")
+    world.run(world.ask.recovery_into(NEW, "xy", SPARE))
+    announce(world, "s")
+    assert world.nodes["s"].anchor(VAULT).main_group_id == NEW
+
+
+def test_r39_a_switch_must_name_the_live_sets_and_the_holder_learns_what_it_omits(unproved):
+    world, old = unproved, unproved.mailbox.groups[SIGNING]
+    world.run(world.ask.refresh(SIGNING))
+    world.announce("a")
+    omitting = switch(world, (GROUP, SPARE))
+    world.sync("a")
+    assert f"This node also knows {SIGNING}" in description_of(world, "a", omitting)
+    world.mailbox.groups[SIGNING] = old
+    assert code_after_sync(world, switch(world)) == "target_mismatch"
+
+
+def test_r39_a_withheld_switch_does_not_undo_later_changes(unproved):
+    world = unproved
+    with Withholding(world, "ab") as withheld:
+        switching = complete(world, switch(world), "ab")
+    later = complete(world, change_policy(world, erase_grace=1), "cd")
+    withheld.release("s")
+    assert (policies(world, "s"), status(world, "s")) == ({later.new_policy.hash()}, None)
+    world.nodes["s"].accept_change(switching.digest)
+    announce(world, "s")
+    assert status(world, "s").tip == switching.digest
+
+
+@pytest.mark.parametrize("last_round", [0, 2], ids=["running", "activated"])
+def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share(unproved, last_round):
+    world = unproved
+    with Withholding(world, "ab") as withheld:
+        switching = complete(world, switch(world), "ab")
+    later = complete(world, change_policy(world, erase_grace=1), "cd")
+    world.names = list("cdxy")
+    world.approve(world.ask.share_to(FRESH, "xy", eligible=ids(world, "cd")))
+    hide_rounds_from_x_and_y(world, after=last_round)
+    world.sync(*"cdxy" * 12)
+    assert active_groups(world, "x") == []
+    world.mailbox.decrees, world.ask.policy = [withheld._entries[switching.digest]], switching.new_policy
+    assert code_after_sync(world, world.ask.share_to(OTHER, "xy"), "x") == "bad_decree"
+    assert policies(world, "x") == {later.new_policy.hash()}
+
+
+def test_r40_a_switch_that_names_an_invented_set_takes_nothing_from_the_true_holders(unproved):
+    world, first = unproved, unproved.mailbox.groups[SPARE].certificate
+    with Withholding(world, "fgxy"):
+        world.run(world.ask.reshare("xy", group_id=SPARE))
+    for _ in range(2):
+        invented = world.ask.reshare("fg", group_id=SPARE)
+        shown = as_completed(world, invented, invent_set(world, invented, first, "fg"))
+        world.mailbox.requests.remove(invented)
+    complete(world, switch(world), "ab")
+    announce(world, "xy")
+    world.mailbox.entries[invented.digest] = shown
+    announce(world, "xy")
+    world.sync("x", "y")
+    assert status(world, "x") is not None
+    assert active_groups(world, "x") == [SPARE]
+    assert world.store("x").anchors.newest(SPARE).epoch == 2
+
+
+def test_r40_an_invented_set_gives_way_to_a_share_that_becomes_final_after_the_switch(unproved):
+    world, first = unproved, unproved.mailbox.groups[SPARE].certificate
+    with Withholding(world, "fgxy"):
+        world.approve(world.ask.reshare("xy", group_id=SPARE))
+        hide_rounds_from_x_and_y(world, after=2)
+        world.sync(*"fgxy" * 12)
+    for _ in range(2):
+        invented = world.ask.reshare("fg", group_id=SPARE)
+        invent_set(world, invented, first, "fg")
+        world.mailbox.requests.remove(invented)
+    complete(world, switch(world), "ab")
+    carrier = world.ask.share_to(OTHER, "xy")
+    world.sync("x", "y")
+    world.mailbox.requests.remove(carrier)
+    assert world.store("x").anchors.newest(SPARE).epoch == 3
+    world.mailbox.tamper = None
+    world.sync(*"xy" * 4)
+    assert active_groups(world, "x") == [SPARE]
+    assert world.store("x").anchors.newest(SPARE).epoch == 2
+
+
+def test_r28_a_holder_that_slept_through_its_removal_and_the_switch_erases_its_share(unproved):
+    world = unproved
+    world.names = list("abcdstxy")
+    world.run(world.ask.reshare("stx", group_id=SIGNING))
+    world.names.remove("t")
+    missed = [world.run(world.ask.reshare("sx", group_id=SIGNING)), world.run(world.ask.refresh(SIGNING))]
+    announce(world, "ab")
+    complete(world, switch(world), "ab")
+    world.mailbox.entries |= {each.digest: world.mailbox.entry_of(each) for each in missed}
+    world.mailbox.tamper_policies = lambda _, news: news.update(certificates=[], groups=[])
+    announce(world, "t")
+    world.sync("t")
+    assert status(world, "t") is not None
+    assert active_groups(world, "t") == []
+
+
+def test_r39_a_recovery_cannot_have_a_set_erased_that_no_entry_names(unproved):
+    world = unproved
+    with Withholding(world, "stxy"):
+        world.run(world.ask.reshare("xy", group_id=SIGNING))
+        retires = (RetiredSets(GROUP, 2, world.mailbox.groups[SIGNING].certificate.hash()),)
+    complete(world, switch(world), "ab")
+    world.names = list("fgcd")
+    world.run(with_intent(world, world.ask.recovery_into(NEW, "cd", SPARE), retires=retires))
+    announce(world, "xy")
+    world.sync("x", "y")
+    assert main_group(world, "x") == NEW
+    assert active_groups(world, "x") == [SIGNING]
+
+
+def test_r26_a_ceremony_from_before_the_switch_keeps_its_shares_usable(unproved):
+    world = unproved
+    with Withholding(world, "st"):
+        world.run(world.ask.refresh(SIGNING))
+        refreshed = world.mailbox.groups[SIGNING]
+    complete(world, switch(world), "ab")
+    announce(world, "st")
+    world.mailbox.groups[SIGNING] = refreshed
+    assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
+    world.run(world.ask.refresh(SIGNING))
+    announce(world, "a")
+    assert world.store("a").anchors.newest(SIGNING).epoch == 3
+
+
+def test_r39_a_recovery_group_that_was_erased_before_the_switch_needs_the_holders_consent(unproved):
+    world = unproved
+    world.run(world.ask.erase(SPARE))
+    complete(world, switch(world, (GROUP, SIGNING)), "ab")
+    world.names = list("fgxy")
+    recovery = world.run(world.ask.recovery_into(NEW, "xy", SPARE))
+    node = world.nodes["a"]
+    entries = node.transport.fetch_entries(VAULT, list(world.mailbox.entries))
+    assert (
+        refusal_code(RefusalError, lambda: node.checks.history.add(node.anchor(VAULT), entries))
+        == "bad_decree"
+    )
+    assert active_groups(world, "a") == [GROUP]
+    node.accept_change(recovery.digest)
+    node.checks.history.add(node.anchor(VAULT), entries)
+    assert active_groups(world, "a") == []

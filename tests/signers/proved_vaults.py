@@ -1,0 +1,131 @@
+"""A proved and an unproved vault on real nodes, and helpers that change it, or withhold its entries."""
+
+from dataclasses import replace
+from uuid import UUID
+
+import pytest
+
+from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.holder_actions import change_policy
+from tests.signers.world import GROUP, VAULT, World
+from wire.holders.manifest import bind_group_id
+from wire.intents.intent import HistoryLink, NamedSet
+
+SIGNING, SPARE, NEW, FRESH, OTHER, INVENTED, TWIN = (
+    bind_group_id(VAULT, str(UUID(int=number << 96, version=4))) for number in range(7)
+)
+
+
+@pytest.fixture(scope="module")
+def templates(tmp_path_factory) -> dict[bool, World]:
+    """Return a proved and an unproved vault: Main is 2 of a to d, Signing is s, t, and Recovery is f, g."""
+    made = {}
+    for is_proved in (True, False):
+        world = made[is_proved] = World(tmp_path_factory.mktemp("history") / "world", "abcdstfgxy")
+        world.keygen("abcd", history=HistoryLink() if is_proved else None)
+        world.run(world.ask.share_to(SIGNING, "st"))
+        world.run(world.ask.share_to(SPARE, "fg", role="recovery"))
+        world.announce()
+        world.close()
+    return made
+
+
+@pytest.fixture
+def world(templates, tmp_path):
+    made = templates[True].copied(tmp_path / "proved")
+    yield made
+    made.close()
+
+
+@pytest.fixture
+def unproved(templates, tmp_path):
+    made = templates[False].copied(tmp_path / "unproved")
+    yield made
+    made.close()
+
+
+def announce(world, names):
+    for name in names:
+        world.nodes[name].policy_sync._paused_until = 0
+    world.announce(*names)
+
+
+def status(world, name="a"):
+    return world.store(name).history.status(VAULT)
+
+
+def policies(world, names):
+    return {world.nodes[name].anchor(VAULT).policy_hash for name in names}
+
+
+def main_group(world, name):
+    return world.nodes[name].anchor(VAULT).main_group_id
+
+
+def active_groups(world, name):
+    return [each.group_id for each in world.store(name).shares.active()]
+
+
+def ids(world, names):
+    return tuple(map(world.node_id, names))
+
+
+def with_intent(world, request, **changes):
+    world.mailbox.requests[-1] = changed = replace(request, intent=replace(request.intent, **changes))
+    return changed
+
+
+def complete(world, change, names):
+    world.approve(change, *names)
+    assert change.state == SUCCEEDED
+    world.ask.policy = change.new_policy or world.ask.policy
+    return change
+
+
+class Withholding:
+    """A block whose results the coordinator hides from everybody else until `release` is called."""
+
+    def __init__(self, world, names):
+        self._world, self._names = world, names
+
+    def __enter__(self):
+        box = self._world.mailbox
+        self._before = (
+            dict(box.entries),
+            list(box.decrees),
+            box.tip,
+            dict(box.groups),
+            self._world.ask.policy,
+        )
+        self._everybody, self._world.names = self._world.names, list(self._names)
+        return self
+
+    def __exit__(self, *error):
+        box = self._world.mailbox
+        self._entries = box.entries
+        box.entries, box.decrees, box.tip, box.groups, self._world.ask.policy = self._before
+        self._world.names = self._everybody
+
+    def release(self, names):
+        self._world.mailbox.entries = self._entries | self._world.mailbox.entries
+        announce(self._world, names)
+
+
+def switch(world, groups=(GROUP, SIGNING, SPARE), **changes):
+    held = [world.mailbox.groups[group] for group in groups]
+    sets = tuple(NamedSet(x.manifest.group_id, x.manifest.epoch, x.certificate.hash()) for x in held)
+    return with_intent(world, change_policy(world, **changes), history=HistoryLink(sets=sets))
+
+
+def hide_rounds_from_x_and_y(world, after):
+    def hide(node_id, answer):
+        if node_id in ids(world, "xy"):
+            answer["messages"] = [each for each in answer["messages"] if each["round"] <= after]
+            answer["ended"], answer["certificates"] = [], []
+
+    world.mailbox.tamper = hide
+
+
+def settlement(world, after, *settles, approvals=2, **changes):
+    link = HistoryLink(after, settles=settles, approvals=approvals)
+    return with_intent(world, change_policy(world, **changes), history=link)
