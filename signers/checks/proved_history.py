@@ -17,6 +17,7 @@ from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
+from signers.store.tables.anchors import holders_of
 from signers.store.tables.history import HistoryStatus
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
@@ -126,15 +127,17 @@ class ProvedHistory:
             count_votes(intent, completed.manifest, completed.policy, completed.approvers, exclusions)
         # A switch that was withheld must not undo the changes that were made without it in the meantime.
         is_switch = not completed.entry.link.after and store.history.status(anchor.vault_id) is None
-        starts_here = (intent.policy_hash, intent.target.group_id) == (
-            anchor.policy_hash,
-            anchor.main_group_id,
-        )
+        main = anchor.main_group_id
+        starts_here = (intent.policy_hash, intent.target.group_id) == (anchor.policy_hash, main)
+        known = store.anchors.newest_certificate(main)
+        if known is not None and known.statement.context.epoch > intent.source.epoch:
+            starts_here &= holders_of(known).keys() == set(completed.manifest.node_ids)
         # The coordinator decides when a ceremony ends, so a share that is on its way counts too.
         is_holder = store.shares.of_vault(anchor.vault_id) or store.sessions.running_in_vault(anchor.vault_id)
         if is_switch and not starts_here and is_holder:
             raise RefusalError(
-                "bad_decree", "the switch to a proved history starts from another policy or Main group"
+                "bad_decree",
+                "the switch to a proved history starts from another policy or other Main holders",
             )
 
     def enforce(self, anchor: TrustAnchor) -> None:

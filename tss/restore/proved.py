@@ -22,12 +22,17 @@ from vaults.errors import wrong_state
 from vaults.models import Group, GroupType, Vault
 from wire.history.state import Entry, Side, VaultState
 from wire.intents import erase_proof
-from wire.intents.intent import CONVERTED, ERASE, EXPORT, REFRESH, ROLE_CHANGE, NamedSet
+from wire.intents.intent import CONVERTED, ERASE, EXPORT, RECOVERY, REFRESH, ROLE_CHANGE, NamedSet
 
 
 def restore_entry(vault: Vault, upload: Upload) -> None:
     """Store a verified entry of the vault, which the caller has locked. Raises ItemRefused."""
     intent = upload.completed.intent
+    if upload.completed.entry.link.sets and not history.load_tip(vault.pk):
+        # The vault may have gone on without a withheld switch. The holders in the database cannot confirm it,
+        # because they may be the former holders who kept it.
+        doubt = "the request is a switch to a proved history: ask the current Main holders if it is in force"
+        confirmations.require_confirmation(upload, None, doubt)
     if intent.extends_chain and not _is_continued(vault, intent.digest()):
         confirmations.check_not_ended_otherwise(upload)
         _check_deciders_not_erased(vault, upload)
@@ -169,18 +174,12 @@ class _Follower:
         `late` has the successors found so far. There can be many if the switch was withheld.
         """
         intent = parse_intent(TssRequest.objects.get(ceremonies__share_set=key).intent)
-        named, source = self._side.chain[0].link.sets, intent.source
-        if intent.history is None and source is not None and source.certificate_hash in late:
-            return source.certificate_hash == intent.target.certificate_hash
-        if intent.history or source is None or not {live, source.named_set} <= set(named):
-            return False
-        # Former holders of a Recovery group could invent a Recovery with their identity keys.
-        is_reshared = any(
-            each.intent.type != REFRESH and each.intent.target.group_id == source.group_id
-            for each in self._dealt.values()
-        )
-        has_former_holders = is_reshared or source.group_id in self._side.retired
-        return intent.target.certificate_hash == live.certificate_hash and not has_former_holders
+        continues = intent.target.certificate_hash in {live.certificate_hash, *late}
+        # Former holders of a Recovery group may have invented a Recovery for a database that did not know of
+        # their replacement. Nodes upload a true one again, which then needs a confirmation.
+        is_doubted = intent.type == RECOVERY and not history.load_tip(self._vault.pk)
+        is_named = live in self._side.chain[0].link.sets
+        return intent.history is None and is_named and continues and not is_doubted
 
     def _record(self, dealings: list[Entry]) -> None:
         """Record the requests and share sets of this side that have no rows yet, oldest first."""

@@ -18,7 +18,7 @@ from tss.sync import policy_updates
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Vault
-from wire.intents.intent import KEY_CREATION_TYPES
+from wire.intents.intent import KEY_CREATION_TYPES, SHARING_TYPES
 
 # An unproved request is easiest to believe while its signers are still the holders. So those that take power
 # away from holders come after those that may use it.
@@ -95,7 +95,10 @@ def _restore_locked(vault: Vault, upload: Upload) -> None:
 def _find_stored(digests: Collection[str]) -> set[str]:
     """Return those of the digests whose entry or successful result the database has."""
     sets = ShareSet.objects.filter(ceremony__request__digest__in=digests)
-    done = TssRequest.objects.filter(digest__in=digests, state=State.SUCCEEDED)
+    # A dealing whose share set was dropped can be restored again.
+    done = TssRequest.objects.filter(digest__in=digests, state=State.SUCCEEDED).exclude(
+        type__in=SHARING_TYPES
+    )
     return {
         *HistoryEntry.objects.filter(digest__in=digests).values_list("digest", flat=True),
         *done.values_list("digest", flat=True),

@@ -165,12 +165,13 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     changes = [parse_intent(each.intent) for each in proofs.load_governance_changes(vault.pk)]
     policies = {each for switch in switches for each in _list_policies(changes, switch.policy.hash())}
     policies |= {switch.policy.predecessor for switch in switches}
-    used = _list_used_sets(vault, state, switches)
+    used = _list_used_sets(vault, state, switches, named)
     is_unproved_group = bool(set_hash) and intent.target.group_id in sides.list_unproved_groups(state)
     if is_unproved_group:
         _drop_contradicted_sets(upload, used)
-    if set_hash in used:
-        # Proved entries descend from this certificate, which binds the whole request.
+    is_proved = set_hash in _list_used_sets(vault, state, switches, ())
+    if is_proved or (set_hash in used and not _exceeds_live_set(completed, state)):
+        # Entries descend from this certificate, which binds the whole request.
         group = _record(vault, upload).target_group
         if intent.target.group_id not in live:
             is_new_recovery = (group.status, group.type) == (GroupStatus.NEW, GroupType.RECOVERY)
@@ -184,11 +185,7 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
             raise ItemRefused("unproved_request", "another request has already made this policy change")
         _require_named_sets(vault, completed)
         _record(vault, upload)
-    elif _continues_named_set(intent, state) or (
-        set_hash
-        and intent.source
-        and {intent.source.certificate_hash, intent.target.certificate_hash} <= named
-    ):
+    elif _continues_named_set(intent, state):
         _restore_late_dealing(vault, upload, main)
     elif intent.policy_hash in policies and _may_precede(intent, used, live, switches):
         _require_named_sets(vault, completed)
@@ -204,9 +201,21 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     proved.follow_history(upload.actor, vault)
 
 
+def _exceeds_live_set(completed: CompletedRequest, state: VaultState) -> bool:
+    """Return whether the request's set would take the place of its group's live set.
+
+    A switch can name an invented set, or its successor, under the id of another group.
+    """
+    target = completed.intent.target
+    live = filter(None, (side.sets.get(target.group_id) for side in state.sides))
+    return any(
+        target.epoch >= each.epoch and completed.entry.set_hash != each.certificate_hash for each in live
+    )
+
+
 def _continues_named_set(intent: Intent, state: VaultState) -> bool:
-    """Return whether this is a later Refresh or Reshare of a group that has had no entry since the switch."""
-    return intent.type in (REFRESH, RESHARE) and any(
+    """Return whether this is a later dealing to a group that has had no entry since the switch."""
+    return intent.type in (REFRESH, RESHARE, RECOVERY) and any(
         live in side.chain[0].link.sets and live.epoch < intent.target.epoch
         for side in state.sides
         if (live := side.sets.get(intent.target.group_id))
@@ -235,12 +244,13 @@ def _restore_late_dealing(vault: Vault, upload: Upload, main: Group) -> None:
     """Restore a ceremony that replaced a set which the switch names, and that finished after the switch."""
     target = upload.completed.intent.target
     source = _require_named_sets(vault, upload.completed)
-    if ShareSet.objects.filter(group__pk=target.group_id, epoch__gte=target.epoch).exists():
-        raise ItemRefused("unproved_request", "another request has replaced the target group's share set")
+    rivals = ShareSet.objects.filter(group__pk=target.group_id, epoch__gte=target.epoch)
+    # This leaves a rival of the same epoch to the operator.
     _check_vouched(upload, source, main)
     # The database may not know yet that the Recovery group was erased or has other holders.
     if upload.completed.intent.type == RECOVERY:
         require_confirmation(upload, parse_manifest(main.manifest), _NOT_BEFORE_SWITCH)
+    records.drop_sets(rivals)
     _record(vault, upload)
 
 
@@ -344,8 +354,10 @@ def _list_policies(changes: list[Intent], newest: bytes) -> set[bytes]:
     return found
 
 
-def _list_used_sets(vault: Vault, state: VaultState, switches: list[CompletedRequest]) -> set[bytes]:
-    """Return the hashes of the sets that the entries name, and of their known ancestors."""
+def _list_used_sets(
+    vault: Vault, state: VaultState, switches: list[CompletedRequest], others: Collection[bytes]
+) -> set[bytes]:
+    """Return the hashes of the entries' source and target sets, of `others`, and of their ancestors."""
     rows = ShareSet.objects.filter(group__vault=vault).values_list("certificate_hash", "previous_hash")
     sources = {bytes.fromhex(digest): bytes.fromhex(previous) for digest, previous in rows}
     named = {key: each for switch in switches for key, each in switch.named.items()}
@@ -354,7 +366,7 @@ def _list_used_sets(vault: Vault, state: VaultState, switches: list[CompletedReq
         each for entry in state.entries.values() for each in (entry.intent.source, entry.intent.target)
     )
     found = set[bytes]()
-    for each in (*named, *(reference.certificate_hash for reference in references if reference)):
+    for each in (*others, *(reference.certificate_hash for reference in references if reference)):
         while each and each not in found:
             found.add(each)
             each = sources.get(each, b"")

@@ -81,6 +81,17 @@ def test_r39_a_withheld_switch_does_not_undo_later_changes(unproved):
     assert status(world, "s").tip == switching.digest
 
 
+def test_r39_a_withheld_switch_does_not_bring_back_former_main_holders(unproved):
+    world = unproved
+    with Withholding(world, "ab") as withheld:
+        complete(world, switch(world), "ab")
+    reshared = world.run(world.ask.reshare("adx", eligible=ids(world, "cd")))
+    world.mailbox.entries[reshared.digest] = world.mailbox.entry_of(reshared)
+    announce(world, "f")
+    withheld.release("f")
+    assert (world.store("f").anchors.newest(GROUP).epoch, status(world, "f")) == (2, None)
+
+
 @pytest.mark.parametrize("last_round", [0, 2], ids=["running", "activated"])
 def test_r39_a_withheld_switch_undoes_nothing_on_a_node_that_waits_for_its_share(unproved, last_round):
     world = unproved

@@ -25,6 +25,7 @@ from tests.signers.cli.running import run_ok
 from tests.signers.world import ASK_POLICY, CHEAP, SECRET, now_ms
 from tests.tss.real_vaults import PAYMENT, SIGN, coordinator, current_main_group, record_on, upload_history
 from tests.tss.request_helpers import anchor_of
+from tests.tss.restore.helpers import vault_history
 from tests.tss.simulation import SYSTEM
 from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import many_recipients
@@ -234,9 +235,11 @@ def test_nodes_restore_the_address_books_that_an_older_dump_lacks(coordinator):
 def test_a_switch_is_uploaded_with_the_address_book_of_its_policy(coordinator):
     dump = transaction.savepoint()
     lost = adopt(coordinator)
-    coordinator.succeed("PolicyChange", prove_history=True)
+    switch = coordinator.succeed("PolicyChange", prove_history=True)
     transaction.savepoint_rollback(dump)
     coordinator.nodes["Bob"].store.database.execute("DELETE FROM history WHERE digest = ?", (lost.digest,))
+    assert upload_history(coordinator, "Bob") == ["not_yet"]
+    vault_history(coordinator, "--accept", switch.digest)
     assert upload_history(coordinator, "Bob") == []
     assert policies.current_policy(Vault.objects.get()).book == LARGE
 

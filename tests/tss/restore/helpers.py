@@ -86,10 +86,18 @@ def erase_grace(coordinator):
 
 def upload(coordinator, name, *requests, stored_on=""):
     """Upload these requests, each in its own call, and return the coordinator's error codes."""
+    entries = (stored_entry(coordinator, stored_on or name, request) for request in requests)
+    return [code for documents in entries for code in send(coordinator, name, documents)]
+
+
+def stored_entry(coordinator, name, request):
+    [documents] = coordinator.nodes[name].store.history.get([request.digest])
+    return documents
+
+
+def send(coordinator, name, documents):
     transport = coordinator.nodes[name].transport
-    for request in requests:
-        [documents] = coordinator.nodes[stored_on or name].store.history.get([request.digest])
-        transport.history([], [documents])
+    transport.history([], [documents])
     codes = [error["code"] for error in transport.refused]
     transport.refused.clear()
     return codes
@@ -110,6 +118,13 @@ def vault_history(coordinator, *options):
     output = StringIO()
     call_command("vault_history", str(coordinator.vault.id), *options, stdout=output)
     return json.loads(output.getvalue())
+
+
+def restore_switch(coordinator, name, documents):
+    """Upload a switch, accept it as the operator, and upload it again."""
+    assert send(coordinator, name, documents) == ["not_yet"]
+    vault_history(coordinator, "--accept", documents.digest)
+    assert send(coordinator, name, documents) == []
 
 
 def assert_vault_works(coordinator):

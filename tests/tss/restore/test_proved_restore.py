@@ -20,7 +20,9 @@ from tests.tss.restore.helpers import (
     erase_grace,
     only,
     reshare,
+    restore_switch,
     settle,
+    stored_entry,
     succeed_with_consent,
     sync,
     unproved_vault,
@@ -104,11 +106,14 @@ def test_a_dump_from_before_the_switch_is_restored_with_or_without_the_unproved_
         coordinator, "PolicyChange", policy={"erase_grace": 2000}, prove_history=True
     )
     transaction.savepoint_rollback(dump)
+    assert set(upload_history(coordinator, "Carol")) == {"not_yet"}
+    [waiting] = vault_history(coordinator)["unconfirmed"]
+    vault_history(coordinator, "--accept", waiting["digest"])
     assert upload_history(coordinator, "Carol") == []
     assert (tip_and_conflict(coordinator), erase_grace(coordinator)) == ((switch.digest, False), 2000)
 
     transaction.savepoint_rollback(dump)
-    assert upload(coordinator, "Alice", switch) == []
+    restore_switch(coordinator, "Alice", stored_entry(coordinator, "Alice", switch))
     assert (current_main_group(coordinator).epoch, erase_grace(coordinator)) == (3, 2000)
     assert_vault_works(coordinator)
     assert upload_history(coordinator, "Bob") == []
@@ -133,7 +138,8 @@ def test_an_unproved_change_beside_the_switch_does_not_outlast_it(unproved_vault
     for name in FIRST_PAIR:
         assert upload(coordinator, name, unproved) == ["unproved_request"]
     transaction.savepoint_rollback(dump)
-    assert upload(coordinator, "Alice", unproved) + upload(coordinator, "Carol", switch) == []
+    assert upload(coordinator, "Alice", unproved) == []
+    restore_switch(coordinator, "Carol", stored_entry(coordinator, "Carol", switch))
     assert erase_grace(coordinator) == 2000
 
 

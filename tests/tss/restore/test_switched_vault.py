@@ -1,116 +1,52 @@
 """After the switch, uploads that have only identity signatures neither block nor take over a vault (R40)."""
 
-import json
-from base64 import b64encode
+import uuid
 from dataclasses import replace
-from unittest.mock import patch
 
 import pytest
 from django.db import transaction
 
-from mpc.certificate import Certificate, activated_message, prepared_message
-from signers.checks.proved_history import ProvedHistory
-from signers.coordinator.responses import HistoryDocuments
+from mpc.certificate import Certificate
 from signers.coordinator.transport import FREEZE_PATH, HttpTransport
 from tests.signers.world import now_ms
 from tests.tss.real_vaults import current_main_group, upload_history
 from tests.tss.restore.helpers import (
-    add_nodes,
-    assert_vault_works,
     change_policy,
     deal_group,
     only,
     reshare,
+    restore_switch,
+    send,
+    stored_entry,
     succeed_with_consent,
     sync,
     unproved_vault,
     upload,
     vault_history,
 )
+from tests.tss.restore.switches import (
+    SPARE_HOLDERS,
+    active_set,
+    forge,
+    invent,
+    invent_dealing,
+    roster_and_certificate,
+    site,
+    switch,
+)
 from tss import freezes, history
-from tss.documents import load_certificate, parse_intent, parse_manifest, parse_policy
-from tss.models import HistoryEntry, ShareSet
+from tss.documents import parse_intent, parse_manifest
+from tss.models import ShareSet, TssRequest
 from tss.nodes.handlers import handle_freeze
-from vaults.models import Group, Vault
-from wire.ceremonies.ceremony_context import session_context
-from wire.intents.intent import GroupReference, LiftedFreeze, NamedSet, RetiredSets
-from wire.votes.approval import APPROVE, NodeApproval
+from tss.restore import records, verification
+from vaults import services
+from vaults.actors import Actor
+from vaults.models import Group, Node, Vault
+from wire.intents.intent import LiftedFreeze, NamedSet
 
-__all__ = ["unproved_vault"]
+__all__ = ["site", "unproved_vault"]
 
 pytestmark = pytest.mark.story
-SPARE_HOLDERS = ("Dave", "Erin")
-
-
-@pytest.fixture
-def site(unproved_vault):
-    add_nodes(unproved_vault, *SPARE_HOLDERS)
-    return unproved_vault
-
-
-def active_set(group):
-    return ShareSet.objects.get(group=group, active=True)
-
-
-def reference_to(share_set, roster=None):
-    return GroupReference.of(
-        roster or parse_manifest(share_set.manifest), bytes.fromhex(share_set.certificate_hash)
-    )
-
-
-def switch(site):
-    with only(site, "Alice", "Bob", "Carol"):
-        return succeed_with_consent(site, "PolicyChange", policy={"erase_grace": 2000}, prove_history=True)
-
-
-def forge(site, names, intent, **texts):
-    """Return a completed request that these nodes have approved with their identity keys alone."""
-    identities = [site.nodes[name].identity for name in names]
-    votes = [
-        NodeApproval(intent.digest(), APPROVE, each.node_id, now_ms()).signed_by(each.sign).to_json()
-        for each in identities
-    ]
-    fields = {"intent": intent.encode().decode(), "decisions": votes, "new_policy": "", "certificate": ""}
-    return HistoryDocuments.from_json(fields | texts, "entry")
-
-
-def invent_dealing(site, type, source, target, like):
-    """Return a request in which Dave and Erin deal the next set of `target` to themselves."""
-    dealers, policy = parse_manifest(source.manifest), Vault.objects.get().policy
-    roster = replace(parse_manifest(target.manifest), epoch=target.epoch + 1, holders=dealers.holders)
-    intent = replace(
-        parse_intent(like.intent),
-        type=type,
-        request_id="7" * 32,
-        eligible=dealers.node_ids,
-        policy_hash=parse_policy(policy).hash(),
-        source=reference_to(source),
-        target=reference_to(target, roster),
-        retires=(RetiredSets(roster.group_id, target.epoch, bytes.fromhex(target.certificate_hash)),),
-    )
-    context = session_context(intent, roster, dealers, 1, list(dealers.node_ids))
-    statement = replace(load_certificate(source.certificate_hash).statement, context=context)
-    keys = {node.identity.node_id: node.identity.sign for node in site.nodes.values()}
-    signers = [keys[each.node_id] for each in context.participants]
-    prepared = tuple(sign(prepared_message(statement)) for sign in signers)
-    activated = tuple(sign(activated_message(statement, prepared)) for sign in signers)
-    return forge(
-        site,
-        SPARE_HOLDERS,
-        intent,
-        manifest=roster.encode().decode(),
-        source_manifest=source.manifest,
-        policy=policy,
-        certificate=b64encode(Certificate(statement, prepared, activated).encode()).decode(),
-    )
-
-
-def send(site, name, documents):
-    transport = site.nodes[name].transport
-    transport.history([], [documents])
-    codes = [error["code"] for error in transport.refused]
-    transport.refused.clear()
-    return codes
 
 
 @pytest.mark.parametrize("switch_comes_first", [False, True])
@@ -127,28 +63,11 @@ def test_a_switch_that_names_an_outdated_set_does_not_hide_the_true_one(site, sw
     if not switch_comes_first:
         transaction.savepoint_rollback(dump)
     assert upload_history(site, "Dave") == []
-    assert upload(site, "Alice", switched) == []
+    if not switch_comes_first:
+        restore_switch(site, "Alice", stored_entry(site, "Alice", switched))
     sync(site)
     assert active_set(spare).epoch == 3
     site.succeed("Refresh", Group.objects.get(pk=spare))
-
-
-@pytest.mark.parametrize("is_restored", [False, True])
-def test_a_withheld_switch_does_not_hide_the_later_sets_of_the_main_group(unproved_vault, is_restored):
-    site, dump = unproved_vault, transaction.savepoint()
-    with patch.object(ProvedHistory, "add"):
-        switch(site)
-    entry = HistoryDocuments.from_json(json.loads(HistoryEntry.objects.get().content), "entry")
-    transaction.savepoint_rollback(dump)
-    for _ in range(2):
-        site.succeed("Refresh", current_main_group(site))
-    sync(site)
-    if is_restored:
-        transaction.savepoint_rollback(dump)
-    assert send(site, "Carol", entry) == []
-    assert upload_history(site, "Alice") == []
-    assert active_set(current_main_group(site)).epoch == 3
-    assert_vault_works(site)
 
 
 def test_the_operator_chooses_between_a_true_set_and_the_invented_one_that_the_switch_names(site):
@@ -205,3 +124,33 @@ def test_former_holders_cannot_lift_a_freeze_with_a_copy_of_an_old_change(site, 
     )
     assert send(site, "Alice", copy) == ([] if is_lost else ["unproved_request"])
     assert freezes.list_active_freezes(site.vault.pk)
+
+
+def test_a_switch_cannot_carry_an_invented_main_set_under_the_id_of_another_group(site):
+    first = active_set(current_main_group(site))
+    like = reshare(site, *SPARE_HOLDERS)
+    sync(site)
+    true, old = active_set(current_main_group(site)), parse_manifest(first.manifest)
+    former = tuple(old.card_of(site.nodes[name].identity.node_id) for name in ("Alice", "Bob"))
+    spare = replace(old, group_id=str(uuid.uuid4()), role="recovery", holders=former)
+    dealing = invent(site, like, "KeyGenFromKeyGroup", roster_and_certificate(first), spare)
+    source, roster = (spare, Certificate.parse(dealing.certificate)), replace(old, epoch=3, holders=former)
+    recovery = invent(site, like, "Recovery", source, roster, bytes.fromhex(true.certificate_hash))
+
+    dump, vault, alice = transaction.savepoint(), Vault.objects.get(), Node.objects.get(pk=former[0].node_id)
+    decoy = replace(spare, group_id=str(uuid.uuid4()), role="signing")
+    services.restore_group(vault=vault, type="SigningGroup", manifest=decoy)
+    for documents, group in ((dealing, spare), (recovery, decoy)):
+        completed = verification.parse_upload(alice, documents.to_json()).completed
+        request = records.record_request(Actor.of_node(alice), vault, completed)
+        row = records.record_set(request, completed.certificate, completed.texts["manifest"])
+        ShareSet.objects.filter(pk=row.pk).update(group=group.group_id, active=True, superseded_at=None)
+        TssRequest.objects.filter(pk=request.pk).update(type="Refresh")
+    with only(site, *SPARE_HOLDERS):
+        switched = succeed_with_consent(site, "PolicyChange", policy={}, prove_history=True)
+    transaction.savepoint_rollback(dump)
+
+    restore_switch(site, "Dave", stored_entry(site, "Dave", switched))
+    send(site, "Alice", dealing)
+    assert send(site, "Alice", recovery) == ["not_yet"]
+    assert active_set(current_main_group(site)) == true
