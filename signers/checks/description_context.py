@@ -1,6 +1,7 @@
 """The facts from this node's store that the description of a request needs (`wire/summaries/`)."""
 
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 
 from mpc.certificate import Certificate
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments
@@ -38,6 +39,21 @@ def parse_documents(
 
 def load_context(store: NodeStore, intent: Intent) -> VaultContext:
     """Return what only the store can tell about a request: a freeze that it lifts, or other quorums."""
+    return replace(_load_for_type(store, intent), earlier_policy=_load_earlier_policy(store, intent))
+
+
+def _load_earlier_policy(store: NodeStore, intent: Intent) -> VaultPolicy | None:
+    """Return a policy that a settlement overrules, if possible one that this node's holder has decided on.
+
+    The policy that the node enforces would not do, because the coordinator chooses which side arrives first.
+    """
+    entries = store.history.get([each.hex() for each in intent.history.settles] if intent.history else [])
+    entries.sort(key=lambda each: store.requests.own_decision(each.digest, store.card().node_id) is None)
+    policies = (store.attachments.parse_policy(each.new_policy or each.policy) for each in entries)
+    return next((each for each in policies if each.hash() != intent.policy_hash), None)
+
+
+def _load_for_type(store: NodeStore, intent: Intent) -> VaultContext:
     if intent.type == POLICY_CHANGE:
         freezes = store.freezes.active(intent.vault_id)
         lifts_freeze = any(freeze.is_lifted_by(intent) for freeze in freezes)

@@ -166,8 +166,8 @@ def _warn_of_history(store: NodeStore, intent: Intent) -> Iterator[str]:
         overruled = ", ".join(each.hex()[:16] for each in link.settles[:8])
         yield (
             f"SETTLES A CONFLICT: the vault continues from change {link.after.hex()[:16]}, with the policy"
-            f" and the groups of this request, and ends the dispute about {overruled}. `changes list` shows"
-            " the sides. Agree on this with the holders of all sides first."
+            f" and the groups of this request, and ends the dispute about {overruled}. The Vaults page and"
+            " `changes list` show the sides. Agree on this with the holders of all sides first."
         )
 
 

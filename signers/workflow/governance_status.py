@@ -58,7 +58,7 @@ def history_status(store: NodeStore, vault_id: str) -> str:
             " the nodes, and switch the vault to a proved history on its page in the console"
         )
     if status.conflict:
-        return f"CONFLICT: {describe_conflict(status)}"
+        return f"in CONFLICT, because {describe_conflict(status)}"
     return f"proved, and its latest change is {status.tip[:16]}"
 
 
@@ -67,16 +67,18 @@ def list_sides(store: NodeStore, vault_id: str) -> list[str]:
     status = store.history.status(vault_id)
     stored = store.history.get(list(store.history.entries(vault_id))) if status and status.conflict else []
     state = compute_state(map(parse_entry, stored))
-    return [_describe_side(side) for side in state.sides] if state else []
+    applied = status.applied if status else ""
+    return [_describe_side(side, applied) for side in state.sides] if state else []
 
 
-def _describe_side(side: Side) -> str:
+def _describe_side(side: Side, applied: str) -> str:
     governance, last = side.governance, side.chain[-1].intent
     rivals = "".join(
         f", disputed set {key.hex()[:16]} of group {group}" for key, group in side.rivals.items()
     )
+    own = ", which this node followed before the conflict" if side.tip.hex() == applied else ""
     return (
-        f"side {side.tip.hex()[:16]} ({last.type} request {last.request_id}): policy"
+        f"side {side.tip.hex()[:16]} ({last.type} request {last.request_id}{own}): policy"
         f" {governance.policy_hash.hex()[:16]}, Main group {governance.main_group_id}{rivals}"
     )
 

@@ -13,7 +13,7 @@ from signers.workflow.approval_notification import build_notification
 from signers.workflow.request_description import ShownRequest, describe_request
 from wire.intents.intent import Intent
 from wire.summaries.descriptor_previews import add_previews
-from wire.summaries.documents import ChangeRow, VaultContext
+from wire.summaries.documents import ChangeRow
 from wire.summaries.effects import summarize_effects
 from wire.summaries.policy_changes import address_book_changes
 from wire.summaries.titles import intent_title
@@ -64,8 +64,9 @@ def list_address_book_changes(
     With `previews`, each new descriptor comes with its preview.
     """
     with refuse_on_error():
-        documents = parse_documents(record.documents(), VaultContext(), store.attachments.loader)
-        rows = address_book_changes(documents.policy.book, (documents.new_policy or documents.policy).book)
+        context = load_context(store, Intent.parse(record.intent.encode()))
+        old, new = parse_documents(record.documents(), context, store.attachments.loader).compared_policies
+        rows = address_book_changes(old.book, new.book)
         return list(add_previews(rows, store.attachments.loader)) if previews else rows
 
 

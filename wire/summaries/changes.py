@@ -61,6 +61,8 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
             before = "frozen" if documents.context.lifts_freeze else "possibly frozen by another holder"
             yield ChangeRow("Vault freeze", before, "lifted", alarm=True)
         return
+    if documents.context.earlier_policy is not None:
+        yield from policy_changes(documents)
     old_quorum = _quorum_before(documents)
     after = f"{manifest.threshold} of {manifest.participants}"
     if old_quorum is not None:
@@ -102,11 +104,11 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
 def _list_history_changes(intent: Intent) -> Iterable[ChangeRow]:
     link = intent.history or HistoryLink()
     if link.sets:
-        yield ChangeRow("Changes of the vault need proofs of key shares", "no", "yes, for ever")
-    for each in link.sets:
         yield ChangeRow(
-            f"Live shares of group {short_id(each.group_id)}", "not proved", f"epoch {each.epoch}"
+            "Changes of the vault need proofs of key shares", "no", "yes, and this cannot be undone"
         )
+    for each in link.sets:
+        yield ChangeRow(f"Group {short_id(each.group_id)}", f"epoch {each.epoch}", "stays in use")
     if link.settles:
         yield ChangeRow("Vault history", "in conflict", f"continues from {link.after.hex()[:16]}", alarm=True)
 
@@ -141,7 +143,7 @@ def _find_blocked(group: GroupQuorum, policy: VaultPolicy) -> set[str]:
 
 def _list_recovery_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield an alarm if a stricter policy prevents a Recovery. Nobody can undo that once Main is lost."""
-    old, new = documents.policy, documents.new_policy or documents.policy
+    old, new = documents.compared_policies
     what = "A Recovery group can recover the vault"
     if old.creators.get(RECOVERY) and not new.creators.get(RECOVERY):
         yield ChangeRow(what, "yes", "no, because nobody may request a Recovery", alarm=True)

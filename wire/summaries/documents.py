@@ -49,12 +49,14 @@ class VaultContext:
     `old_main` is the quorum of the Main group that a Recovery or RoleChange replaces, or None if it is
     unknown. `lifts_freeze` means that the request lifts a freeze that is in force. `vault_name` is the name
     that a holder has confirmed on their node. `recovery` has the voters of each known Recovery group.
+    `earlier_policy` is that of a side which the request overrules, if it differs from the request's policy.
     """
 
     old_main: GroupQuorum | None = None
     lifts_freeze: bool = False
     vault_name: str = ""
     recovery: tuple[GroupQuorum, ...] = ()
+    earlier_policy: VaultPolicy | None = None
 
 
 @dataclass(frozen=True)
@@ -90,6 +92,11 @@ class ParsedDocuments:
     @property
     def book(self) -> AddressBook:
         return verified_book(self.intent, self.policy)
+
+    @property
+    def compared_policies(self) -> tuple[VaultPolicy, VaultPolicy]:
+        """Return the policy that the request replaces or overrules, and the policy after the request."""
+        return self.context.earlier_policy or self.policy, self.new_policy or self.policy
 
     @property
     def current_roster(self) -> Manifest | None:

@@ -82,6 +82,7 @@ def _describe_role_change(documents: ParsedDocuments) -> str:
 def _describe_policy_change(documents: ParsedDocuments) -> str:
     if purpose := describe_history_change(documents.intent):
         policy = "stays the same" if keeps_policy(documents.intent, documents.policy) else "also changes"
+        policy = "differs from that of the overruled side" if documents.context.earlier_policy else policy
         return f"{purpose} in {documents.vault_phrase}. Its policy {policy}."
     if keeps_policy(documents.intent, documents.policy):
         return f"Lift the freeze of {documents.vault_phrase}. Its policy stays the same."

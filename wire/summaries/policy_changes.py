@@ -30,7 +30,7 @@ _UNCOMPARED_BOOK = ChangeRow(
 
 def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield the differences between the current policy and the new policy."""
-    policy, new_policy = documents.policy, documents.new_policy or documents.policy
+    policy, new_policy = documents.compared_policies
     old, new = policy.to_json(), new_policy.to_json()
     for name in (*old, *(name for name in new if name not in old)):
         before, after = old.get(name), new.get(name)
@@ -80,7 +80,7 @@ def address_book_changes(old: AddressBook, new: AddressBook) -> list[ChangeRow]:
 
     A new or changed entry is an alarm, because nodes may then pay a new address or count amounts differently.
     """
-    if old == new:
+    if old == new or new.is_missing:
         return []
     old = EMPTY_ADDRESS_BOOK if old.is_missing else old
     rows, known_names = [], {key for entry in old.payees for key in name_appearances(entry.name)}
@@ -112,6 +112,10 @@ def address_book_changes(old: AddressBook, new: AddressBook) -> list[ChangeRow]:
 
 def _summarize_address_book_changes(old: AddressBook, new: AddressBook) -> list[ChangeRow]:
     """Return at most `MAX_ADDRESS_BOOK_ROWS` changes. If there are more, the first row counts them all."""
+    if old != new and new.is_missing:
+        return [
+            ChangeRow("Address book", "as before", "another one, which is not available here", alarm=True)
+        ]
     if old != new and old.is_missing:
         return [_UNCOMPARED_BOOK, *_summarize_address_book_changes(EMPTY_ADDRESS_BOOK, new)]
     rows = address_book_changes(old, new)

@@ -65,6 +65,23 @@ def test_r39_all_nodes_report_the_same_conflict_and_a_settlement_ends_it(world):
     assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
 
 
+@pytest.mark.parametrize("reader", ["a", "f"], ids=["PolicyChange", "Recovery"])
+def test_r10_a_settlement_shows_how_its_policy_differs_from_the_overruled_one(world, reader):
+    first, second = two_policy_changes(world)
+    announce(world, "f")
+    if reader == "a":
+        request = settlement(world, second, first)
+    else:
+        request = world.ask.recovery_into(
+            NEW, "xy", SPARE, history=HistoryLink(second, settles=(first,), approvals=2)
+        )
+    assert code_after_sync(world, request, reader) == ""
+    shown = " ".join(description_of(world, reader, request).split())
+    assert "erased (milliseconds): 1 -> 2" in shown
+    assert "policy stays the same" not in shown
+    assert "which this node followed" in world.command(reader, "changes", "list").output
+
+
 def test_r39_a_settlement_must_end_the_known_conflict_and_satisfy_every_side(world):
     root = world.mailbox.tip
     first, second = two_policy_changes(world, export_approvals=3)
