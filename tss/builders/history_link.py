@@ -32,6 +32,7 @@ def check_history_allows(params: RequestParams) -> None:
 def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | None:
     """Return the intent's `history`, or None if the request is not proved. Raises ServiceError 2029."""
     if params.type == RequestType.SIGN:
+        _check_every_side_allows(params, draft)
         return None
     if draft.source is None:
         return HistoryLink() if _can_start_proved(params, draft) else None
@@ -58,6 +59,20 @@ def count_approvals_to_settle(params: RequestParams, holders: int) -> int:
     """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
     state = _load_conflict(params)
     return state.approvals_to_settle(params.type, holders) if state else 0
+
+
+def _check_every_side_allows(params: RequestParams, draft: Draft) -> None:
+    """Raise ServiceError 2029 for a Sign whose policy and share set a side of a conflict does not allow."""
+    state = history.load_state(params.vault.pk) if params.vault.history_conflict else None
+    if state is None or draft.source is None:
+        return
+    used = (params.vault_policy.hash(), draft.source.active_set.reference().certificate_hash)
+    if not all(used in side.usable for side in state.sides):
+        raise wrong_state(
+            "The vault's history has a conflict, and its sides disagree on the vault policy or on this "
+            "group's key shares. Nodes refuse to sign until the conflict is settled. To settle it, create a "
+            "PolicyChange, which may leave the policy unchanged."
+        )
 
 
 def _load_conflict(params: RequestParams) -> VaultState | None:

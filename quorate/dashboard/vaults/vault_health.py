@@ -39,7 +39,11 @@ NO_KEY = Health(
 )
 EXPORTED = Health("bad", "Key exported", "Whoever has the private key can pay without any approval.")
 FROZEN = Health("bad", "Frozen", "Nothing can be signed until the Main group lifts the freeze.")
-CONFLICT = Health("bad", "Conflict", "Payments may be refused until the holders settle the conflict.")
+CONFLICT = Health(
+    "bad",
+    "Conflict",
+    "The holders must settle a conflict. If the sides have different policies, nothing can be signed.",
+)
 NO_BOOK = Health(
     "bad",
     "Address book missing",

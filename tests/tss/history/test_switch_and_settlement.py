@@ -3,6 +3,8 @@
 from unittest.mock import patch
 
 import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from tests.tss.history.sides import (
@@ -114,7 +116,7 @@ def test_a_switch_that_names_an_outdated_set_ends_and_can_be_resubmitted(keyed, 
     assert again.new_policy == request.new_policy
 
 
-def test_a_conflict_stops_all_requests_but_signs_and_settlements(keyed, signing_group):
+def test_a_conflict_stops_all_requests_but_settlements_if_the_policies_differ(keyed, signing_group):
     with lost_changes() as lost:
         change_policy(keyed, erase_grace=1000)
     change_policy(keyed, erase_grace=2000)
@@ -124,7 +126,28 @@ def test_a_conflict_stops_all_requests_but_signs_and_settlements(keyed, signing_
     assert "conflict" in reload_request(waiting).state_reason
     error = request_error(keyed, type="Refresh")
     assert (error.code, "To settle it, create a PolicyChange" in error.message) == (2029, True)
-    keyed.request(signing_group, type="Sign", batch=BATCH)
+    error = request_error(keyed, group=signing_group, type="Sign", batch=BATCH)
+    assert (error.code, "refuse to sign" in error.message) == (2029, True)
+
+
+@pytest.mark.parametrize("disputed", ["MainGroup", "SigningGroup"])
+def test_only_a_group_whose_share_set_is_in_dispute_cannot_sign(keyed, signing_group, disputed):
+    group = keyed.group if disputed == "MainGroup" else signing_group
+    with lost_changes() as lost:
+        keyed.succeeded(group, type="Refresh")
+    keyed.succeeded(group, type="Refresh")
+    upload(keyed, lost)
+    assert has_conflict(keyed)
+    if group == signing_group:
+        assert request_error(keyed, group=signing_group, type="Sign", batch=BATCH).code == 2029
+    else:
+        keyed.request(signing_group, type="Sign", batch=BATCH)
+
+
+def test_a_sign_reads_no_entries_without_a_conflict(keyed):
+    with CaptureQueriesContext(connection) as queries:
+        keyed.request(type="Sign", batch=BATCH)
+    assert not [each for each in queries if "tss_historyentry" in each["sql"]]
 
 
 def test_a_settlement_overrules_the_other_tip_and_satisfies_its_policy(keyed):
