@@ -74,7 +74,10 @@ def build_policy_change(params: RequestParams) -> Draft:
     active = freezes.list_active_freezes(params.vault.pk)
     # A request can name only the freezes that the coordinator knows, so any other must be lifted by its age.
     has_other_purpose = params.prove_history or params.vault.history_conflict
-    lifts_unknown_freeze = policy.hash() == unchanged.hash() and not active and not has_other_purpose
+    changes_no_rule = policy.hash() == unchanged.hash()
+    lifts_unknown_freeze = changes_no_rule and not active and not has_other_purpose
+    # A mere switch or settlement lifts nothing, because a conflict is a good reason to freeze a vault.
+    lifted = [] if changes_no_rule and has_other_purpose else active
     if lifts_unknown_freeze and not freezes.is_reported_by_nodes(params.vault):
         raise invalid("policy", "is the same as the current vault policy")
     try:
@@ -104,7 +107,7 @@ def build_policy_change(params: RequestParams) -> Draft:
         expected=get_expected_keys(active_set),
         new_policy=policy.encode().decode(),
         new_policy_hash=policy.hash(),
-        lifts=tuple(freeze.reference() for freeze in active) if by_name else None,
+        lifts=tuple(freeze.reference() for freeze in lifted) if by_name else None,
     )
 
 

@@ -8,6 +8,7 @@ from quorate.dashboard import account_urls
 from quorate.dashboard.onboarding.node_setup import card_passkey_ids, current_report, node_page_url
 from quorate.dashboard.permissions import Viewer
 from tss import freezes
+from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Freeze, RequestType, TssRequest
 from vaults.models import Vault
 from vaults.scopes import VOTING_ROLES
@@ -47,7 +48,7 @@ def load_freeze_panel(viewer: Viewer, vault: Vault) -> FreezePanel:
         may_request = vault.organisation_id in viewer.works_in
         return FreezePanel(
             active_freeze=freeze,
-            unfreeze_request_id=lifting.values_list("pk", flat=True).first() or "",
+            unfreeze_request_id=next((each.pk for each in lifting if _lifts_a_freeze(each)), ""),
             unfreeze_url=reverse("desk:unfreeze", args=[vault.pk]) if may_request else "",
         )
     nodes = freezes.select_freezing_nodes(Vault.objects.filter(pk=vault.pk))
@@ -62,3 +63,8 @@ def load_freeze_panel(viewer: Viewer, vault: Vault) -> FreezePanel:
         read_only=bool(own) and not voting,
         node_is_old=not any(map(current_report, own)),
     )
+
+
+def _lifts_a_freeze(change: TssRequest) -> bool:
+    intent = parse_intent(change.intent)
+    return bool(intent.lifts) or not intent.names_freezes

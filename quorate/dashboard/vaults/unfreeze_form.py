@@ -21,6 +21,9 @@ def unfreeze(request: HttpRequest, vault_id: str) -> HttpResponse:
     def create(values: dict[str, Any]) -> TssRequest:
         if freezes.find_active_freeze(vault.pk) is None:
             raise wrong_state("This vault is not frozen.")
+        if vault.history_conflict:
+            # The request would be a settlement, which lifts no freeze.
+            raise wrong_state("Settle the conflict in the vault's history first. Then lift the freeze.")
         return ctx.create_request(
             vault, RequestType.POLICY_CHANGE, policy={}, description=values["description"]
         )

@@ -2,14 +2,17 @@
 
 from contextlib import contextmanager
 
+from tests.signers.world import ASK_POLICY, now_ms
 from tests.tss.history.sides import has_conflict, lost_changes, tip_of, upload
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group
 from tests.tss.simulation import SYSTEM, run_job
-from tss import services
+from tss import freezes, services
 from tss.job_queue import JobKind
 from tss.models import HistoryEntry
 from tss.sync.policy_updates import announce_governance_change
+from vaults.models import Node
 from vaults.services import HolderChoice
+from wire.votes.freeze import SignedFreeze
 
 __all__ = ["coordinator"]
 
@@ -39,6 +42,22 @@ def statuses(coordinator):
     """Return the different tips and conflicts that the nodes know."""
     rows = (node.store.history.status(str(coordinator.vault.id)) for node in coordinator.nodes.values())
     return {(each.tip, bool(each.conflict)) if each else None for each in rows}
+
+
+def freeze(coordinator):
+    """Freeze the vault on Alice's node and on the coordinator, and return the signed freeze."""
+    node = coordinator.nodes["Alice"]
+    signed = SignedFreeze(str(coordinator.vault.id), node.store.card(), now_ms(), "").signed_by(
+        node.identity.sign
+    )
+    node.updates.accept_freeze(signed)
+    services.freeze_vault(actor=SYSTEM, node=Node.objects.get(pk=node.identity.node_id), word=signed)
+    return signed
+
+
+def assert_frozen(coordinator, signed):
+    assert freezes.list_active_freezes(coordinator.vault.pk) == [signed]
+    assert all(node.store.freezes.active(signed.vault_id) == [signed] for node in coordinator.nodes.values())
 
 
 def approve_by_hand(coordinator, request):
@@ -92,7 +111,7 @@ def test_a_new_holder_fetches_all_entries(coordinator):
     assert set(held) == set(HistoryEntry.objects.values_list("digest", flat=True))
 
 
-def test_the_main_group_settles_a_conflict_and_signs_again(coordinator):
+def test_the_main_group_settles_a_conflict_lifts_a_freeze_separately_and_signs_again(coordinator):
     withheld = coordinator.ask("PolicyChange", policy={"erase_grace": 1000})
     sync_all(coordinator)
     with lost_changes() as lost:
@@ -104,7 +123,20 @@ def test_the_main_group_settles_a_conflict_and_signs_again(coordinator):
     announce_governance_change(coordinator.vault.pk)
     sync_all(coordinator)
     assert {conflict for _, conflict in statuses(coordinator)} == {True}
+    signed = freeze(coordinator)
     settlement = coordinator.ask("PolicyChange", policy={})
     approve_by_hand(coordinator, settlement)
     assert (statuses(coordinator), has_conflict(coordinator)) == ({(settlement.digest, False)}, False)
+    assert_frozen(coordinator, signed)
+    approve_by_hand(coordinator, coordinator.ask("PolicyChange", policy={}))
     coordinator.succeed("Sign", batch=SIGN)
+
+
+def test_a_switch_keeps_a_freeze(coordinator, unproved):
+    for name in coordinator.nodes:
+        (coordinator.folder / name / "policy.toml").write_text(ASK_POLICY)
+    signed = freeze(coordinator)
+    switch = coordinator.ask("PolicyChange", prove_history=True)
+    approve_by_hand(coordinator, switch)
+    assert statuses(coordinator) == {(switch.digest, False)}
+    assert_frozen(coordinator, signed)
