@@ -1,6 +1,7 @@
 """Management command that shows what holds up a vault's restore, and lets the operator decide."""
 
 import re
+from collections.abc import Iterable
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
@@ -19,7 +20,8 @@ from wire.intents.intent import Intent
 class Command(BaseCommand):
     help = (
         "Show the sides of a conflict in a vault's history, and the uploaded requests that wait for a "
-        "confirmation. The options change only the coordinator's database; the nodes decide for themselves."
+        "confirmation. The options change only the coordinator's database; the nodes decide for themselves. "
+        "The first 16 hex digits of a hash or digest are enough."
     )
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -39,9 +41,11 @@ class Command(BaseCommand):
         vault = find_by_id(vaults, options["vault"], f"The vault {options['vault']} does not exist.")
         with as_command_errors():
             if options["follow"] is not None:
-                proved.follow_side(actor=shell_actor(), vault=vault, choice=_parse_hash(options["follow"]))
+                choice = bytes.fromhex(_complete_hash(options["follow"], _list_choices(vault)))
+                proved.follow_side(actor=shell_actor(), vault=vault, choice=choice)
             if options["accept"] is not None:
-                digest = _parse_hash(options["accept"]).hex()
+                waiting = UnconfirmedUpload.objects.filter(vault=vault).values_list("digest", flat=True)
+                digest = _complete_hash(options["accept"], waiting)
                 confirmations.accept_upload(actor=shell_actor(), vault=vault, digest=digest)
         state = history.load_state(vault.pk)
         print_json(
@@ -54,12 +58,22 @@ class Command(BaseCommand):
         )
 
 
-def _parse_hash(text: str) -> bytes:
-    if not re.fullmatch("[0-9a-fA-F]{64}", text.strip()):
-        raise CommandError(
-            "A hash or digest has 64 hex digits. Run the command without options to list them."
-        )
-    return bytes.fromhex(text.strip())
+def _complete_hash(text: str, known: Iterable[str]) -> str:
+    """Return a full hash unchanged, or else the only known hash that starts with `text`."""
+    prefix, advice = text.strip().lower(), "Run the command without options to list them."
+    if not re.fullmatch("[0-9a-f]{16,64}", prefix):
+        raise CommandError(f"Give the first 16 to 64 hex digits of a hash or digest. {advice}")
+    matches = {prefix} if len(prefix) == 64 else {each for each in known if each.startswith(prefix)}
+    if len(matches) != 1:
+        amount = "More than one" if matches else "No"
+        raise CommandError(f"{amount} hash or digest that you can choose starts with {prefix}. {advice}")
+    return matches.pop()
+
+
+def _list_choices(vault: Vault) -> list[str]:
+    """Return the tips and the rival share sets that the database can follow."""
+    state = history.load_state(vault.pk)
+    return [key.hex() for side in (state.sides if state else ()) for key in (side.tip, *side.rivals)]
 
 
 def _list_sides(vault: Vault, state: VaultState) -> list[dict[str, Any]]:
