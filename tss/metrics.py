@@ -26,6 +26,7 @@ from tss.models import (
     TssRequest,
 )
 from tss.nodes import backup_status
+from vaults.models import Vault
 from vaults.selectors import groups_in_use
 from wire.ceremonies.envelope import ROUND_MESSAGE
 
@@ -37,12 +38,13 @@ _BUCKETS = (0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 3600.0
 
 
 def collect() -> Iterator[Metric]:
-    """Yield the metrics for heartbeats, jobs, requests, signing, backups, decisions and ceremony phases."""
+    """Yield the metrics for heartbeats, jobs, requests, signing, backups, conflicts, decisions and phases."""
     yield _collect_heartbeats()
     yield from _collect_jobs()
     yield from _collect_requests()
     yield from _collect_signing()
     yield from _collect_backups()
+    yield _collect_conflicts()
     yield _collect_decisions()
     yield _collect_phases()
 
@@ -145,6 +147,14 @@ def _collect_backups() -> Iterator[Metric]:
         "quorate_drills_overdue",
         "Number of nodes with key shares whose restore test is overdue.",
         counts["late"],
+    )
+
+
+def _collect_conflicts() -> Metric:
+    return GaugeMetricFamily(
+        "quorate_vaults_in_conflict",
+        "Number of vaults whose history has a conflict that the holders must settle.",
+        Vault.objects.filter(history_conflict=True).count(),
     )
 
 

@@ -75,6 +75,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} enrolled nodes ({{ $labels.kind }}) have been offline for 15 minutes."
+      - alert: QuorateVaultConflict
+        expr: quorate_vaults_in_conflict > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The history of a vault has a conflict, which can stop its payments. See the vault's Overview tab.
       - alert: QuorateKeyNotRecoverable
         expr: quorate_vaults{recoverable="no"} > 0
         for: 1d

@@ -187,6 +187,17 @@ tests:
               summary: Deposits on a chain are reported late. A vault's Receive tab shows the reason.
   - interval: 1m
     input_series:
+      - {series: 'quorate_vaults_in_conflict{instance="stuck"}', values: "1x70"}
+      - {series: 'quorate_vaults_in_conflict{instance="healthy"}', values: "0x70"}
+    alert_rule_test:
+      - alertname: QuorateVaultConflict
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: critical}
+            exp_annotations:
+              summary: The history of a vault has a conflict, which can stop its payments. See the vault's Overview tab.
+  - interval: 1m
+    input_series:
       - {series: 'quorate_vaults_allocation_stopped{instance="stuck"}', values: "1x70"}
       - {series: 'quorate_vaults_allocation_stopped{instance="healthy"}', values: "0x70"}
     alert_rule_test:
