@@ -35,7 +35,7 @@ from tss.models import (
 from tss.nodes import backup_status
 from tss.representation import tallies_or_empty
 from tss.vote_tally import Tally, get_holder_decisions
-from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
+from vaults.models import Group, GroupType, Holder, Node, NodeKind, PolicyAttachment, Vault
 from vaults.representation import is_online
 from vaults.selectors import groups_in_use
 from wire.codec.canonical_json import CanonicalError
@@ -204,6 +204,7 @@ def groups_able_to_sign() -> "QuerySet[Group]":
 class HealthSummary:
     """The summary tiles at the top of the overview page.
 
+    * `can_sign` counts the vaults with enough holders online, no conflict and no missing address book.
     * `recoverable` counts the vaults whose key can be restored from the backups of enough holders.
     * `holders` counts the nodes with a share of a vault's key, and `holders_tested` those of them that have
       passed a restore test recently.
@@ -257,7 +258,7 @@ def health(viewer: Viewer) -> HealthSummary:
     )
     return HealthSummary(
         vaults=vaults(groups_in_use()),
-        can_sign=vaults(groups_able_to_sign()),
+        can_sign=_count_ready_to_sign(viewer),
         recoverable=vaults(backup_status.select_recoverable_groups()),
         holders=len(restore_tests),
         holders_tested=sum(not backup_status.is_restore_test_overdue(at) for at in restore_tests.values()),
@@ -271,6 +272,15 @@ def health(viewer: Viewer) -> HealthSummary:
         endpoints=endpoints["all"],
         endpoints_working=endpoints["all"] - endpoints["failing"],
     )
+
+
+def _count_ready_to_sign(viewer: Viewer) -> int:
+    rows = Vault.objects.filter(pk__in=groups_able_to_sign().values("vault"), history_conflict=False)
+    # Only an address book that the policy names by its hash can be missing. The test is made in SQL, so that
+    # the page loads no policies.
+    stored = PolicyAttachment.objects.filter(vault=OuterRef("pk"), vault__policy__contains=F("hash"))
+    rows = rows.filter(~Q(policy__contains='"book":{"hash":') | Exists(stored))
+    return viewer.filter_visible(rows, "organisation").count()
 
 
 @dataclass(frozen=True)
