@@ -23,6 +23,7 @@ from quorate.dashboard.vaults.vault_forms import require_vault_member
 from tss.models import OPEN_STATES, RequestType
 from vaults import policies
 from vaults.models import Vault
+from wire.policy.vault_policy import VaultPolicy
 from wire.typed_input import normalize_text, remove_invisible
 
 PAGE_SIZE = 50
@@ -124,6 +125,7 @@ def show_table(request: HttpRequest, vault_id: str) -> HttpResponse:
         vault=vault,
         draft=draft,
         table=table,
+        is_missing=_is_missing(table, draft.policy),
         tabs=[(each, len(draft[each].rows)) for each in TABLES],
         query=query,
         page=page,
@@ -132,6 +134,11 @@ def show_table(request: HttpRequest, vault_id: str) -> HttpResponse:
         can_edit=ctx.has_scope(CREATE_REQUEST_SCOPE),
         **pending_change_context(vault),
     )
+
+
+def _is_missing(table: Table, policy: VaultPolicy) -> bool:
+    """Return whether the database lacks the table's rows. The tiers are not part of the address book."""
+    return table is not TIERS and policy.book.is_missing
 
 
 def _search(draft: Draft, table: Table, query: str) -> list[Edit]:
@@ -185,6 +192,9 @@ def undo_edit(ctx: MemberContext, draft: Draft, edit_id: str) -> None:
 def export_table(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Download one table as it is in force, without any draft."""
     _, vault = require_vault_member(request, vault_id, READ_SCOPE)
-    table = chosen_table(request)
-    rows = export_rows(table, table.rows_of(policies.current_policy(vault)))
+    table, policy = chosen_table(request), policies.current_policy(vault)
+    if _is_missing(table, policy):
+        messages.error(request, "The address book cannot be exported while it is missing from the database.")
+        return HttpResponseRedirect(table_url(vault, table))
+    rows = export_rows(table, table.rows_of(policy))
     return csv_response(table.name, [column.headings[0] for column in table.columns], rows)
