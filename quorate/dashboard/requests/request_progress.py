@@ -110,7 +110,7 @@ def _list_steps(
     succeeded = state == State.SUCCEEDED
     if state == State.AWAITING_APPROVAL:
         vote = Step(vote_label, CURRENT, _describe_missing_approvals(tallies))
-    elif succeeded or (has_ceremony and all(tally.won for tally in tallies)):
+    elif succeeded or state == State.APPROVED or (has_ceremony and all(tally.won for tally in tallies)):
         vote = Step(vote_label, DONE)
     else:
         vote = Step(vote_label, STOPPED, label_for(state))
