@@ -34,6 +34,11 @@ def list_follow_ups(viewer: Viewer, request: TssRequest, explanation: Explanatio
     items = [*_backups(viewer, request), *_other_groups(explanation, may_act=may_act)]
     if request.type in KEY_CREATION_TYPES:
         items += _first_steps(request, may_act=may_act)
+    if (link := parse_intent(request.intent).history) and link.sets:
+        text = (
+            "Make new backups of the nodes and the database, and rotate the key shares of the other groups."
+        )
+        items.append(FollowUp("Back up the proved history", text))
     return (*items, *(_erasure(request, erasure) for erasure in explanation["erasure"]))
 
 

@@ -1,21 +1,31 @@
-"""The forms that ask a vault's Main group to prove the vault's history, or to settle a conflict in it."""
+"""The forms that ask a vault's Main group to switch to a proved history, or to settle a conflict."""
 
 from typing import Any
 
-from django.http import HttpRequest, HttpResponse
+from django.contrib import messages
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.forms.base import form_view
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
+from quorate.dashboard.vaults.history_panel import find_open_request
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from tss.models import RequestType, TssRequest
-from vaults.errors import wrong_state
+from vaults.models import Vault
+
+_FINAL = "This cannot be undone."
 
 
 @form_view
 def prove_history(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create the PolicyChange that changes no rule, and switches the vault to a proved history."""
     ctx, vault = require_vault_member(request, vault_id)
+    if vault.history_tip:
+        return _redirect_to_vault(request, vault, "The history of this vault is already proved.")
+    if not vault.root_keys.exists():
+        return _redirect_to_vault(request, vault, "This vault has no key yet, so it has no history.")
+    if request_id := find_open_request(vault):
+        return _redirect_to_request(request, request_id)
 
     def create(values: dict[str, Any]) -> TssRequest:
         return ctx.create_request(
@@ -26,10 +36,12 @@ def prove_history(request: HttpRequest, vault_id: str) -> HttpResponse:
         ctx,
         RequestForm(ctx.post_data),
         create,
-        title=f"Prove the history of {vault.name}",
-        lead="The holders of the Main group must approve this. Afterwards, every change of the vault needs "
-        "proofs of key shares, and nodes of older releases can no longer take part. This cannot be undone. "
-        "The vault policy stays the same, and other open requests must be created again.",
+        title="Switch to a proved history",
+        lead=f"The holders of the Main group of {vault.name} must approve this. Afterwards, every change of "
+        "the vault needs proofs of key shares, and nodes of older releases can no longer take part. The "
+        "vault policy and any freeze stay as they are. Other open requests, including payments that are "
+        "not signed yet, must be created again.",
+        caution=_FINAL,
         back=reverse("admin:vault", args=[vault.id]),
     )
 
@@ -38,10 +50,12 @@ def prove_history(request: HttpRequest, vault_id: str) -> HttpResponse:
 def settle_conflict(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create the PolicyChange that changes no rule, and settles a conflict for the database's side."""
     ctx, vault = require_vault_member(request, vault_id)
+    if not vault.history_conflict:
+        return _redirect_to_vault(request, vault, "The history of this vault has no conflict.")
+    if request_id := find_open_request(vault):
+        return _redirect_to_request(request, request_id)
 
     def create(values: dict[str, Any]) -> TssRequest:
-        if not vault.history_conflict:
-            raise wrong_state("The history of this vault has no conflict.")
         return ctx.create_request(
             vault, RequestType.POLICY_CHANGE, policy={}, description=values["description"]
         )
@@ -53,6 +67,17 @@ def settle_conflict(request: HttpRequest, vault_id: str) -> HttpResponse:
         title=f"Settle the conflict in {vault.name}",
         lead="This keeps the policy and the key holders that the console shows, and overrules the changes "
         "that contradict them. The holders of the Main group must approve it on their own nodes' pages. A "
-        "confirmation code is not enough.",
+        "confirmation code is not enough. A frozen vault stays frozen.",
+        caution=_FINAL,
         back=reverse("admin:vault", args=[vault.id]),
     )
+
+
+def _redirect_to_vault(request: HttpRequest, vault: Vault, message: str) -> HttpResponse:
+    messages.warning(request, message)
+    return HttpResponseRedirect(reverse("admin:vault", args=[vault.id]))
+
+
+def _redirect_to_request(request: HttpRequest, request_id: str) -> HttpResponse:
+    messages.warning(request, "This request is already open, so no second request was created.")
+    return HttpResponseRedirect(reverse("admin:request", args=[request_id]))

@@ -6,14 +6,27 @@ from dataclasses import dataclass
 from django.urls import reverse
 
 from quorate.dashboard.permissions import Viewer
+from tss import history
 from tss.documents import parse_intent
-from tss.models import OPEN_STATES, TssRequest
+from tss.models import OPEN_STATES, ShareSet, TssRequest
+from tss.restore.sides import map_dealings
+from tss.restore.verification import load_entry
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
-from vaults.models import Vault
+from vaults.models import Node, Vault
 from vaults.representation import list_nodes_to_upgrade
 from vaults.responses import OutdatedNode
 from wire.intents.intent import PROVED_HISTORY_SINCE
+
+
+@dataclass(frozen=True)
+class ConflictSide:
+    """A side of a conflict, or a share set in dispute. `type` and `approvers` are of its last change."""
+
+    hash: str
+    type: str
+    approvers: Sequence[str]
+    is_followed: bool
 
 
 @dataclass(frozen=True)
@@ -29,6 +42,7 @@ class HistoryPanel:
     form_url: str = ""
     old_nodes: Sequence[OutdatedNode] = ()
     is_upgrading: bool = False
+    sides: Sequence[ConflictSide] = ()
     version: str = PROVED_HISTORY_SINCE
 
 
@@ -38,12 +52,41 @@ def load_history_panel(viewer: Viewer, vault: Vault) -> HistoryPanel | None:
         return HistoryPanel()
     if not vault.root_keys.all():
         return None
-    changes = TssRequest.objects.filter(vault=vault, type__in=GOVERNING_TYPES, state__in=OPEN_STATES)
-    links = ((each.pk, parse_intent(each.intent).history) for each in changes)
-    request_id = next((key for key, link in links if link and (link.sets or link.settles)), "")
+    request_id = find_open_request(vault)
     form = "desk:settle_conflict" if vault.history_conflict else "desk:prove_history"
     form_url = reverse(form, args=[vault.pk]) if vault.organisation_id in viewer.works_in else ""
     if vault.history_conflict:
-        return HistoryPanel(request_id, form_url)
+        return HistoryPanel(request_id, form_url, sides=_list_sides(vault))
     old_nodes = list_nodes_to_upgrade(selectors.groups_with_nodes(vault))
     return HistoryPanel(request_id, form_url, old_nodes, not upgrades.is_finished(PROVED_HISTORY_SINCE))
+
+
+def find_open_request(vault: Vault) -> str:
+    """Return the id of the vault's open switch or settlement, or "" if there is none."""
+    changes = TssRequest.objects.filter(vault=vault, type__in=GOVERNING_TYPES, state__in=OPEN_STATES)
+    links = ((each.pk, parse_intent(each.intent).history) for each in changes)
+    return next((key for key, link in links if link and (link.sets or link.settles)), "")
+
+
+def _list_sides(vault: Vault) -> list[ConflictSide]:
+    """Return the sides of the vault's conflict, and then the share sets that are in dispute."""
+    if (state := history.load_state(vault.pk)) is None:
+        return []
+    dealt = map_dealings(state)
+    rivals = {key: dealt[key].digest for side in state.sides for key in side.rivals}
+    # If only share sets are in dispute, the one tip is not a choice.
+    tips = {side.tip: side.tip for side in state.sides if len(state.sides) > 1 or not rivals}
+    entries = {key.hex(): load_entry(digest) for key, digest in (tips | rivals).items()}
+    stored = ShareSet.objects.filter(group__vault=vault, certificate_hash__in=entries)
+    followed = {vault.history_tip, *stored.values_list("certificate_hash", flat=True)}
+    nodes = Node.objects.filter(pk__in={node_id for each in entries.values() for node_id in each.approvers})
+    names = dict(nodes.values_list("pk", "name"))
+    return [
+        ConflictSide(
+            hash=key,
+            type=entry.intent.type,
+            approvers=sorted(names.get(node_id, node_id) for node_id in entry.approvers),
+            is_followed=key in followed,
+        )
+        for key, entry in entries.items()
+    ]

@@ -38,7 +38,9 @@ def test_each_form_opens_only_for_the_roles_that_may_use_it(
     found, before = urls_of_forms(keyed, request), database_snapshot()
     for name, address in found.items():
         answers = {who: browser.get(address) for who, browser in (("ada", ada), ("olga", olga), ("rob", rob))}
-        allowed = {who for who, answer in answers.items() if answer.status_code == 200}
+        # A proved vault without a conflict has nothing to switch or settle, so these forms lead back to it.
+        status = 302 if name in ("prove_history", "settle_conflict") else 200
+        allowed = {who for who, answer in answers.items() if answer.status_code == status}
         wanted = (
             {"ada"}
             | ({"olga"} if name not in ADMINISTRATORS else set())

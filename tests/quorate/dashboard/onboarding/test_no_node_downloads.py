@@ -38,7 +38,7 @@ def test_no_page_or_email_offers_a_software_download(keyed, ada, ann, smtp, swee
     assert_offers_no_program(smtp.wait_for("ben@example.com").get_content(), "invitation")
     ben = recently_logged_in("ben@example.com")
     responses += ben.post(forms["own_node"]), ben.get("/account/passkeys"), ben.get(reverse("admin:setup"))
-    responses += [*map(ada.get, forms.values()), *map(ann.get, page_urls(request))]
+    responses += [*(ada.get(url, follow=True) for url in forms.values()), *map(ann.get, page_urls(request))]
     for response in responses:
         assert response.status_code == 200
         assert_offers_no_program(b"".join(response).decode(), response.request["PATH_INFO"])
