@@ -6,6 +6,7 @@ nodes' own function so that it builds only requests that they will accept.
 
 import json
 import uuid
+from collections.abc import Iterable
 from datetime import datetime
 from functools import lru_cache
 from typing import Any
@@ -82,15 +83,22 @@ def load_chain(vault_id: uuid.UUID, tip: bytes, since: datetime) -> list[dict[st
     return chain[::-1]
 
 
-def load_disputed(vault_id: uuid.UUID) -> list[dict[str, Any]]:
-    """Return the entries that show the vault's conflict in their wire form, with the chains of all sides."""
+def load_disputed(vault_id: uuid.UUID, kept: Iterable[bytes]) -> list[dict[str, Any]]:
+    """Return the wire form of the entries that show the vault's conflict, and of the `kept` dealings."""
     state = load_state(vault_id)
     if state is None or not state.conflict:
         return []
     digests = {each.digest.hex() for side in state.sides for each in side.chain}
     digests |= {by.digest.hex() for side in state.sides for _, by in side.overtaken}
+    digests |= {each.hex() for each in kept}
     sets = [each.hex() for each in state.conflict]
     rows = HistoryEntry.objects.filter(Q(digest__in=digests) | Q(set_hash__in=sets), vault=vault_id)
+    return list(map(json.loads, rows.order_by("pk").values_list("content", flat=True)))
+
+
+def load_dealings(vault_id: uuid.UUID, set_hashes: Iterable[str]) -> list[dict[str, Any]]:
+    """Return the wire form of the entries that created these share sets."""
+    rows = HistoryEntry.objects.filter(vault=vault_id, set_hash__in=set(set_hashes) - {""})
     return list(map(json.loads, rows.order_by("pk").values_list("content", flat=True)))
 
 

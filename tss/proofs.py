@@ -13,9 +13,9 @@ from typing import Any
 import msgspec
 
 from tss.approval_cache import get_approvals
-from tss.documents import parse_intent, parse_manifest
+from tss.documents import parse_certificate, parse_intent, parse_manifest
 from tss.errors import ItemRefused
-from tss.history import load_chain, load_disputed, select_unproved
+from tss.history import load_chain, load_dealings, load_disputed, select_unproved
 from tss.models import RequestType, ShareSet, TssRequest
 from tss.vault_state import select_governance_changes
 from vaults.models import Node
@@ -80,7 +80,8 @@ def build_documents(
         changes = load_chain(request.vault_id, link.after, since)
     if link and link.settles:
         shown = {each["intent"] for each in changes}
-        changes += [each for each in load_disputed(request.vault_id) if each["intent"] not in shown]
+        disputed = load_disputed(request.vault_id, link.keeps)
+        changes += [each for each in disputed if each["intent"] not in shown]
     return _assemble_documents(request, changes, verified)
 
 
@@ -99,6 +100,10 @@ def _assemble_documents(
     intent = parse_intent(request.intent)
     intents = [intent, *(parse_intent(change["intent"]) for change in changes)]
     chain = load_certificates_for(intents, verified.sets) if intent.source else ()
+    if _has_gap(chain, verified):
+        # A restore has lost an earlier set, whose entry was withheld. An entry proves its set by itself.
+        dealings = load_dealings(request.vault_id, collect_certificate_hashes([intent]))
+        changes = [*changes, *(each for each in dealings if each not in changes)]
     return {
         **serialize_documents(request),
         # Nodes before 0.3.0 skip fields that they do not know.
@@ -106,6 +111,13 @@ def _assemble_documents(
         "certificates": [to_base64(certificate) for certificate in chain],
         "decrees": changes,
     }
+
+
+def _has_gap(chain: Iterable[bytes], verified: VerifiedHistory) -> bool:
+    """Return whether a certificate's predecessor is neither in the chain nor verified."""
+    certificates = list(map(parse_certificate, chain))
+    known = {"", *verified.sets, *(each.hash().hex() for each in certificates)}
+    return any(each.statement.context.previous_certificate_hash.hex() not in known for each in certificates)
 
 
 def serialize_governance_change(request: TssRequest) -> dict[str, Any]:

@@ -385,6 +385,7 @@ HISTORY = sparse_record(
     {"after": hexadecimal(32, optional=True)},
     sets=list_of(record(group_id=IDENTIFIER, epoch=integer(1), certificate_hash=hexadecimal(32)), limit=256),
     settles=list_of(hexadecimal(32), limit=4096),
+    keeps=list_of(hexadecimal(32), limit=4096),
     approvals=COUNT,
 )
 

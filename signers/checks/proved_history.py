@@ -161,7 +161,11 @@ class ProvedHistory:
         # A receiver of new shares has no authority, and may know too little to see the conflict.
         is_receiver = intent.makes_shares and self._store.card().node_id not in intent.eligible
         disputed = state.conflict | state.lapsed_erases(intent.source.group_id, self._store.now())
-        if not is_receiver and not disputed.issuperset(link.settles):
+        groups = {group_id for side in state.sides for group_id in side.rivals.values()}
+        dealings = (each for each in state.entries.values() if each.set_hash)
+        keepable = {each.digest for each in dealings if each.intent.target.group_id in groups}
+        is_known = {*link.settles} <= {*disputed, link.after} and keepable.issuperset(link.keeps)
+        if not is_receiver and not (state.conflict and is_known):
             raise RefusalError(UNKNOWN_HISTORY, "the request settles a conflict that this node does not know")
         # The new set of a Recovery has no hash yet, so the digest is used as a placeholder.
         settlement = Entry(intent, intent.digest() if intent.makes_shares else b"")
@@ -173,7 +177,8 @@ class ProvedHistory:
                 CONFLICT, f"a side of the conflict demands {needed} approvals for this request"
             )
         if state.conflict:
-            side = compute_side(state.entries, link.after, disputed.intersection(link.settles))
+            settles = {*disputed, link.after}.intersection(link.settles)
+            side = compute_side(state.entries, link.after, settles, link.keeps)
             with self._store.database.exclusive_transaction():
                 history_effects.enforce(self._store, self._data_key, self.compute(anchor) or state, side)
 

@@ -29,7 +29,7 @@ int voters;
 short view, offered, offered_sets, saved[2 * SLOTS];
 bool is_valid;
 
-hidden int k, m, n, s, g, v, is_accepted, is_decider, over, drop, all_over, all_drops, all_sides;
+hidden int k, m, n, s, g, v, is_accepted, is_decider, over, keep, all_over, all_keeps, all_sides;
 hidden int all_tips, side, lost, can_lead, must_lead, goals, histories;
 hidden int authority, no_loss, no_lockout, convergence, recovery;
 
@@ -66,7 +66,7 @@ inline complete_request() {
 
 inline clear_request() {
     kind[count] = 0; after[count] = 0; source[count] = 0; target[count] = 0; group[count] = 0;
-    epoch[count] = 0; overrules[count] = 0; drops[count] = 0; chain[count] = 0; policy[count] = 0;
+    epoch[count] = 0; overrules[count] = 0; keeps[count] = 0; chain[count] = 0; policy[count] = 0;
     main_group[count] = 0; former_mains[count] = 0; holder[2 * count] = 0; holder[2 * count + 1] = 0;
     recovery_groups = recovery_groups & ALL
 }
@@ -78,7 +78,7 @@ inline check_request(entries) {
     :: !IS_SETTLEMENT(count) -> is_accepted = !IN_CONFLICT && tips == BIT(after[count])
     :: else ->
         is_accepted = HAS(sides, after[count]) &&
-            !(is_decider && ((overrules[count] & ~disputed) || (drops[count] & ~disputed_sets)));
+            !(is_decider && ((overrules[count] & ~disputed) || (keeps[count] & ~keepable)));
         if
         :: is_accepted ->
             compute_state((entries | BIT(count)));
@@ -189,19 +189,19 @@ inline collect_vote() {
     promoted[node] = promoted[node] | (kind[count] == PROMOTE && HOLDS(node, target[count]) -> BIT(count) : 0)
 }
 
-/* A settlement lists every tip, and any Erase entries and sets, of a conflict among some entries. */
+/* A settlement overrules every tip and any Erase entries, and keeps any sets, of a conflict among some entries. */
 inline choose_settlement() {
     choose_subset(view, ALL & ~(chain[after[count]] | (BIT(FIRST) - 1)));
     d_step {
         view = view | chain[after[count]] | (BIT(FIRST) - 1);
         compute_state(view);
         is_valid = IN_CONFLICT && counted == view && HAS(sides, after[count]);
-        overrules[count] = disputed & tips; offered = disputed & ~tips; offered_sets = disputed_sets
+        overrules[count] = disputed & tips; offered = disputed & ~tips; offered_sets = keepable
     };
     if
     :: is_valid ->
         choose_subset(view, offered); overrules[count] = overrules[count] | view;
-        choose_subset(view, offered_sets); drops[count] = view;
+        choose_subset(view, offered_sets); keeps[count] = view;
         is_valid = IS_SETTLEMENT(count)
     :: else
     fi

@@ -7,7 +7,7 @@ inline print_entries() {
     printf("HISTORY %d\n", recovery_groups);
     for (m : 0 .. count - 1) {
         printf("ENTRY %d %d %d %d %d %d %d %d %d\n", kind[m], after[m], source[m], target[m], group[m],
-            epoch[m], overrules[m], drops[m], former_mains[m])
+            epoch[m], overrules[m], keeps[m], former_mains[m])
     }
 }
 
@@ -104,7 +104,7 @@ inline check_subset() {
 /* An honest coordinator has shown all entries to all nodes. This tries the request of set `s` after `side`. */
 inline try_to_lead() {
     kind[count] = (IS_RECOVERY(s) -> RECOVER : POLICY); after[count] = side; source[count] = s;
-    overrules[count] = over; drops[count] = drop;
+    overrules[count] = over; keeps[count] = keep;
     counted = ALL; compute_side(side, (chain[side] | BIT(count)));
     target[count] = live[main_group[side]]; complete_request();
     is_decider = 1; check_request(ALL);
@@ -116,7 +116,7 @@ inline try_to_lead() {
  * request after which the vault has a Main group with shares and no conflict (`can_lead`). */
 inline find_leaders() {
     compute_state(ALL);
-    all_sides = sides; all_tips = disputed & tips; all_over = disputed & ~tips; all_drops = disputed_sets;
+    all_sides = sides; all_tips = disputed & tips; all_over = disputed & ~tips; all_keeps = keepable;
     can_lead = 0; must_lead = 0;
     for (side : 0 .. count - 1) {
         for (s : 0 .. (HAS(all_sides, side) -> count - 1 : -1)) {
@@ -124,11 +124,11 @@ inline find_leaders() {
             :: MAKES_SET(s) && (group[s] == main_group[side] || IS_RECOVERY(s)) ->
                 counted = ALL; compute_side(side, chain[side]);
                 must_lead = must_lead | (live[group[s]] == s && !HAS(retired, group[s]) -> BIT(s) : 0);
-                v = 0; drop = 0;
+                v = 0; keep = 0;
                 do
                 :: over = all_tips | v; try_to_lead();
-                    drop = NEXT_SUBSET(drop, all_drops); v = (drop -> v : NEXT_SUBSET(v, all_over));
-                    if :: HAS(can_lead, s) || !drop && !v -> break :: else fi
+                    keep = NEXT_SUBSET(keep, all_keeps); v = (keep -> v : NEXT_SUBSET(v, all_over));
+                    if :: HAS(can_lead, s) || !keep && !v -> break :: else fi
                 od
             :: else
             fi

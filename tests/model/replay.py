@@ -41,7 +41,7 @@ class ModelEntry(NamedTuple):
     group: int
     epoch: int
     overrules: int
-    drops: int
+    keeps: int
     former_mains: int
 
 
@@ -114,7 +114,8 @@ def _build_entries(history: History, chance: random.Random) -> list[Entry]:
             previous = old.certificate_hash if each.epoch > 1 else b""
             target = replace(_refer_to(history, index), certificate_hash=previous)
         settles = [built[other].digest for other in _members(each.overrules)]
-        settles += [_hash("set", other) for other in _members(each.drops)]
+        keeps = tuple(built[other].digest for other in _members(each.keeps))
+        after = built[each.after].digest if index else b""
         intent = replace(
             template,
             request_id=f"{chance.randrange(10**32):032}",
@@ -125,7 +126,7 @@ def _build_entries(history: History, chance: random.Random) -> list[Entry]:
             retires=(RetiredSets(old.group_id, old.epoch, old.certificate_hash),) * (type in _RETIRING),
             policy_hash=_hash("policy", before),
             new_policy_hash=_hash("policy", index) if type == intents.POLICY_CHANGE else b"",
-            history=HistoryLink(built[each.after].digest if index else b"", settles=tuple(settles)),
+            history=HistoryLink(after, settles=tuple(settles or [after] * bool(keeps)), keeps=keeps),
         )
         if type == intents.ROLE_CHANGE:
             is_retired = each.former_mains & ~history.entries[each.after].former_mains

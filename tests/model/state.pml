@@ -27,7 +27,7 @@ byte source[SLOTS];               /* The set that decides or deals. */
 byte target[SLOTS];               /* The set that is replaced, promoted, erased or retired. */
 byte group[SLOTS], epoch[SLOTS];  /* The set that is created, or else the target. */
 short overrules[SLOTS];           /* The entries in `settles`. */
-short drops[SLOTS];               /* The share sets in `settles`. */
+short keeps[SLOTS];               /* The share sets in `keeps`. */
 
 /* The fold along `after` depends on no other entries, so it is stored with each entry. */
 short chain[SLOTS], former_mains[SLOTS];
@@ -37,9 +37,10 @@ byte main_group[SLOTS], policy[SLOTS];
  * must not be read after a nondeterministic choice. */
 hidden int counted, tips, sides, disputed, disputed_sets;                /* The results of compute_state. */
 hidden int dealt, rivals, erased, retired, obsolete, live[SLOTS];  /* Those of compute_side. */
+hidden int line, w, keepable;
 hidden int i, j, each, level, is_found, peers, kept, dropped, overruled, named, settled, overtaken, governing;
 
-#define IS_SETTLEMENT(e) (overrules[e] || drops[e])
+#define IS_SETTLEMENT(e) (overrules[e] || keeps[e])
 #define IN_CONFLICT (disputed || disputed_sets)
 
 inline find_dealt_sets(settlements) {
@@ -63,11 +64,26 @@ inline find_dealt_sets(settlements) {
                     :: else
                     fi
                 }
-                /* The newest settlement decides first, and drops a set only in favour of a rival. */
+                /* The newest settlement that keeps a set of this or a later epoch decides. */
                 j = SLOTS - 1;
                 do
                 :: j > 0 && (kept & (kept - 1)) ->
-                    kept = (HAS(settlements, j) && (kept & ~drops[j]) -> kept & ~drops[j] : kept); j--
+                    line = 0; w = (HAS(settlements, j) && keeps[j] -> SLOTS - 1 : 0);
+                    do
+                    :: w > 0 ->
+                        if
+                        :: HAS(counted, w) && group[w] == group[i] &&
+                           (HAS(keeps[j], w) && epoch[w] >= level || HAS(line, w)) ->
+                            line = line | BIT(w) | (epoch[w] > 1 -> BIT(target[w]) : 0)
+                        :: else
+                        fi;
+                        w--
+                    :: else -> break
+                    od;
+                    if
+                    :: line && !(line & dropped) -> kept = kept & line; j = 0
+                    :: else -> j--
+                    fi
                 :: else -> break
                 od;
                 is_found = is_found & ~peers; dropped = dropped | (peers & ~kept); dealt = dealt | kept;
@@ -168,5 +184,14 @@ inline compute_state(entries) {
         fi;
         each--
     :: else -> break
-    od
+    od;
+    /* A settlement can keep a rival, or a later set of its group. */
+    keepable = disputed_sets;
+    for (i : 1 .. (disputed_sets -> SLOTS - 1 : 0)) {
+        for (j : 1 .. SLOTS - 1) {
+            keepable = keepable | (HAS(disputed_sets, j) && HAS(counted, i) && MAKES_SET(i) &&
+                group[i] == group[j] && epoch[i] > epoch[j] -> BIT(i) : 0)
+        }
+    }
+    skip
 }

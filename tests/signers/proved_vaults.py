@@ -126,6 +126,6 @@ def hide_rounds_from_x_and_y(world, after):
     world.mailbox.tamper = hide
 
 
-def settlement(world, after, *settles, approvals=2, **changes):
-    link = HistoryLink(after, settles=settles, approvals=approvals)
+def settlement(world, after, *settles, approvals=2, keeps=(), **changes):
+    link = HistoryLink(after, settles=settles or (after,), approvals=approvals, keeps=keeps)
     return with_intent(world, change_policy(world, **changes), history=link)

@@ -6,6 +6,7 @@ from tss import history
 from tss.builders.draft import Draft
 from tss.builders.params import RequestParams
 from tss.models import RequestType, ShareSet
+from tss.restore import sides
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.errors import wrong_state
@@ -50,9 +51,11 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
         return HistoryLink(after=tip)
     approvals = state.approvals_to_settle(params.type, draft.source.active_set.manifest.participants)
     lapsed = state.lapsed_erases(draft.source.active_set.manifest.group_id, to_milliseconds(timezone.now()))
-    # If only the tip is in dispute, its deciders' successors confirm it.
+    # If only the tip or share sets are in dispute, the settlement confirms the tip.
     settles = sorted({*_list_overruled(params, state), *lapsed}) or [tip]
-    return HistoryLink(after=tip, settles=tuple(settles), approvals=approvals)
+    return HistoryLink(
+        after=tip, settles=tuple(settles), approvals=approvals, keeps=_list_kept(params, state)
+    )
 
 
 def count_approvals_to_settle(params: RequestParams, holders: int) -> int:
@@ -116,9 +119,8 @@ def _build_switch(params: RequestParams) -> HistoryLink:
 
 
 def _list_overruled(params: RequestParams, state: VaultState) -> tuple[bytes, ...]:
-    """Return the entries and share sets in dispute that are not on the database's side."""
-    own_sets = ShareSet.objects.filter(group__vault=params.vault).values_list("certificate_hash", flat=True)
-    kept = {bytes.fromhex(each) for each in (params.vault.history_tip, *own_sets)}
+    """Return the entries in dispute that are not on the database's side."""
+    kept = {bytes.fromhex(params.vault.history_tip)}
     main = params.active_main()
     # An Erase stands unless the vault would be left without its Main group.
     kept |= {
@@ -126,4 +128,15 @@ def _list_overruled(params: RequestParams, state: VaultState) -> tuple[bytes, ..
         for digest, entry in state.entries.items()
         if entry.intent.type == RequestType.ERASE and entry.intent.target.group_id != str(main and main.pk)
     }
-    return tuple(sorted(state.conflict - kept))
+    return tuple(sorted((state.conflict & state.entries.keys()) - kept))
+
+
+def _list_kept(params: RequestParams, state: VaultState) -> tuple[bytes, ...]:
+    """Return the digest of the database's live set for each group that has rival sets on its side."""
+    hashes = ShareSet.objects.filter(group__vault=params.vault).values_list("certificate_hash", flat=True)
+    chosen = sides.choose_side(
+        state, bytes.fromhex(params.vault.history_tip), set(map(bytes.fromhex, hashes))
+    )
+    groups = {each for side in state.sides if side.tip == chosen.tip for each in side.rivals.values()}
+    dealt = sides.map_dealings(state)
+    return tuple(sorted(dealt[chosen.sets[each].certificate_hash].digest for each in groups))

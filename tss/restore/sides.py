@@ -23,14 +23,14 @@ def choose_side(state: VaultState, tip: bytes, own_sets: Collection[bytes], choi
 
     side, dealt = max(state.sides, key=rank), map_dealings(state)
     chosen = {each.certificate_hash for each in walk_back(dealt, choice)}
-    losers = set[bytes]()
+    winners = set[bytes]()
     while side.rivals:
         slots = {key: (dealt[key].intent.target.epoch, group) for key, group in side.rivals.items()}
         # The earliest epoch comes first, because a losing set takes its successors with it.
         first = min(slots.values())
         rivals = sorted(key for key, slot in slots.items() if slot == first)
-        losers |= set(rivals) - {max(rivals, key=lambda key: (key in chosen, key in own_sets))}
-        side = compute_side(state.entries, side.tip, losers)
+        winners.add(dealt[max(rivals, key=lambda key: (key in chosen, key in own_sets))].digest)
+        side = compute_side(state.entries, side.tip, keeps=winners)
     return side
 
 

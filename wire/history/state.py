@@ -191,14 +191,17 @@ def compute_state(entries: Iterable[Entry]) -> VaultState | None:
     return VaultState(counted, tuple(sides.values()), frozenset(conflict)) if tips else None
 
 
-def compute_side(entries: Mapping[bytes, Entry], tip: bytes, settles: Collection[bytes] = ()) -> Side:
-    """Return the state at a governance entry. `settles` is what a settlement after it would overrule."""
+def compute_side(
+    entries: Mapping[bytes, Entry], tip: bytes, settles: Collection[bytes] = (), keeps: Collection[bytes] = ()
+) -> Side:
+    """Return the state at a governance entry. `settles` and `keeps` are those of a settlement after it."""
     chain = list_chain(entries, tip)
-    settlements = [set(each) for each in (settles, *(entry.link.settles for entry in chain[::-1])) if each]
+    overruled_entries = {*settles, *(digest for entry in chain for digest in entry.link.settles)}
+    choices = [each for each in (keeps, *(entry.link.keeps for entry in chain[::-1])) if each]
     governance = _start(chain[0].intent)
     for entry in chain[1:]:
         governance = apply(governance, entry.intent) or governance
-    dealt, rivals, dropped = _find_dealt_sets(entries.values(), settlements)
+    dealt, rivals, dropped = _find_dealt_sets(entries, choices)
     sets = {each.group_id: each for each in chain[0].link.sets}
     # The sets are in the order of their epochs, so the last one of each group stays.
     for entry in dealt.values():
@@ -210,7 +213,7 @@ def compute_side(entries: Mapping[bytes, Entry], tip: bytes, settles: Collection
         for digest, entry in entries.items()
         if entry.intent.type == ERASE
         and entry.intent.target.certificate_hash not in dropped
-        and not any(digest in each for each in settlements)
+        and digest not in overruled_entries
     )
     # A Recovery into a new group retires the old Main group only on its own side.
     retiring = [each.intent.target.certificate_hash for each in replaced]
@@ -224,7 +227,7 @@ def compute_side(entries: Mapping[bytes, Entry], tip: bytes, settles: Collection
     obsolete = _with_ancestors(retiring, dealt)
     recovered = {each.intent.target.group_id for each in dealt.values() if each.intent.type == RECOVERY}
     overruled = frozenset(recovered - {governance.main_group_id, *governance.former_mains})
-    side = Side(tuple(chain), governance, sets, rivals, obsolete, erased, overruled, bool(settlements))
+    side = Side(tuple(chain), governance, sets, rivals, obsolete, erased, overruled, bool(overruled_entries))
     return replace(side, overtaken=tuple(_find_overtaken(side, entries, dealt.values())))
 
 
@@ -251,24 +254,33 @@ def _find_counted(entries: Iterable[Entry]) -> dict[bytes, Entry]:
 
 
 def _find_dealt_sets(
-    entries: Iterable[Entry], settlements: Iterable[set[bytes]]
+    entries: Mapping[bytes, Entry], choices: Iterable[Collection[bytes]]
 ) -> tuple[dict[bytes, Entry], dict[bytes, str], set[bytes]]:
     """Return the entries of the sets that are not dropped, by hash and in the order of their epochs.
 
-    Also return the group of each set that has a rival, and the dropped sets. `settlements` is newest first. A
-    set counts whichever side it was dealt on, because its holders have erased their older shares.
+    Also return the group of each set that has a rival, and the dropped sets. `choices` has the `keeps` of the
+    settlements, newest first. A set counts whichever side it was dealt on, because its holders have erased
+    their older shares.
+
+    A settlement names the set that continues and not its rivals, which need not be the same for everybody:
+    former holders can complete any failed ceremony of their time, even a second one of the same request.
     """
+    by_hash = {entry.set_hash: entry for entry in entries.values() if entry.set_hash}
     by_epoch = defaultdict[tuple[int, str], dict[bytes, Entry]](dict)
-    for entry in entries:
-        if entry.set_hash:
-            by_epoch[entry.intent.target.epoch, entry.intent.target.group_id][entry.set_hash] = entry
+    for key, entry in by_hash.items():
+        by_epoch[entry.intent.target.epoch, entry.intent.target.group_id][key] = entry
+    kept = [[entries[each] for each in digests if each in entries] for digests in choices]
     dealt: dict[bytes, Entry] = {}
     rivals, dropped = dict[bytes, str](), set[bytes]()
-    for (_, group_id), sets in sorted(by_epoch.items()):
+    for (epoch, group_id), sets in sorted(by_epoch.items()):
         left = {key for key, entry in sets.items() if entry.intent.target.certificate_hash not in dropped}
-        for settled in settlements:
-            # A set is dropped only in favour of a rival.
-            left = left - settled or left
+        for winners in kept if len(left) > 1 else ():
+            own = (each for each in winners if each.intent.target.group_id == group_id)
+            line = _with_ancestors((x.set_hash for x in own if x.intent.target.epoch >= epoch), by_hash)
+            # If an entry of the winner's line is missing, none of the rivals is known to belong to it.
+            if line and not line & dropped:
+                left &= line
+                break
         dropped |= sets.keys() - left
         dealt |= {key: sets[key] for key in sorted(left)}
         rivals |= dict.fromkeys(left if len(left) > 1 else (), group_id)

@@ -190,13 +190,16 @@ class HistoryLink(Record):
 
     `after` is the digest of the latest governance entry, and is empty for a root: a first key, or the
     PolicyChange that switches an older vault to proved entries. That switch names the live `sets`. A
-    settlement lists what it overrules in `settles`, and needs at least `approvals` of its source holders.
+    settlement lists the entries that it overrules in `settles`, or else repeats `after` there. For each group
+    with rival share sets, `keeps` has the digest of the request whose set continues. The settlement needs at
+    least `approvals` of its source holders.
     """
 
     after: OptionalHash = b""
     sets: Annotated[tuple[NamedSet, ...], replace(list_of(NamedSet, MAX_NAMED_SETS), sparse=True)] = ()
     settles: Annotated[tuple[bytes, ...], _SETTLED] = ()
     approvals: Annotated[int, replace(integer(high=MAX_PARTICIPANTS), sparse=True)] = 0
+    keeps: Annotated[tuple[bytes, ...], _SETTLED] = ()
 
 
 @dataclass(frozen=True)

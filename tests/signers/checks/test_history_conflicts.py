@@ -103,6 +103,10 @@ def test_r39_a_settlement_must_end_the_known_conflict_and_satisfy_every_side(wor
     complete(world, settling, "a")
 
 
+def test_r39_a_vault_without_a_conflict_has_nothing_to_settle(world):
+    assert code_after_sync(world, settlement(world, world.mailbox.tip)) == "unknown_history"
+
+
 def test_r39_a_conflict_stops_a_pending_erasure_and_the_old_main_group_can_keep_its_shares(world):
     complete(world, change_policy(world, erase_grace=DAY), "ab")
     with Withholding(world, "ab") as withheld:
@@ -159,10 +163,9 @@ def test_r39_a_recovery_group_settles_although_a_withheld_erase_of_it_has_lapsed
 
 def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups_still_sign(world):
     with Withholding(world, "abfg") as withheld:
-        world.run(world.ask.share_to(TWIN, "fg", role="recovery", eligible=ids(world, "ab")))
+        true = world.run(world.ask.share_to(TWIN, "fg", role="recovery", eligible=ids(world, "ab")))
     world.names = list("cdxy")
     world.run(world.ask.share_to(TWIN, "xy", eligible=ids(world, "cd")))
-    twin = world.mailbox.groups[TWIN].certificate.hash()
     world.names = list("abcdstfgxy")
     withheld.release("abcdstfx")
     assert code_after_sync(world, world.ask.sign(TEXT, TWIN), "x") in (
@@ -170,7 +173,12 @@ def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups
         "source_superseded",
     )
     assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
-    complete(world, settlement(world, world.mailbox.tip, twin), "ab")
+    tip, kept = world.mailbox.tip, true.intent.digest()
+    assert code_after_sync(world, settlement(world, tip)) == "history_conflict"
+    assert code_after_sync(world, settlement(world, tip, keeps=(kept, tip))) == "unknown_history"
+    settling = complete(world, settlement(world, tip, keeps=(kept,)), "ab")
+    shown = " ".join(description_of(world, "a", settling).split())
+    assert f"Group {TWIN} continues with epoch 1, which is held by {world.node_id('f')}" in shown
     announce(world, "fx")
     held = world.store("f").shares.final_of_group(TWIN)[0]
     assert (status(world, "f").conflict, held.erase_at) == ("", 0)

@@ -173,13 +173,14 @@ def test_a_recovery_that_settles_asks_enough_holders_even_if_they_are_offline(ke
     assert not has_conflict(keyed)
 
 
-def test_a_settlement_drops_only_the_rival_of_the_database_s_set(keyed):
+def test_a_settlement_keeps_the_database_s_set(keyed):
     with lost_changes() as lost:
         keyed.succeeded(type="Refresh")
     kept = keyed.succeeded(type="Refresh")
     upload(keyed, lost)
     request = keyed.request(type="PolicyChange", policy={})
-    assert intent(request).history.settles == (lost[0].certificate.hash(),)
+    link = intent(request).history
+    assert (link.settles, link.keeps) == ((link.after,), (bytes.fromhex(kept.digest),))
     assert {kept.digest, lost[0].digest} < set(digests_in(request))
     keyed.start_job(keyed.approve(request))
     assert not has_conflict(keyed)

@@ -23,6 +23,7 @@ from tests.chains.evm_builders import transaction as evm_transaction
 from tests.signers import backup_files
 from tests.signers.cli.running import run_ok
 from tests.signers.world import ASK_POLICY, CHEAP, SECRET, now_ms
+from tests.tss.large_books import LARGE, OTHER, withhold
 from tests.tss.real_vaults import PAYMENT, SIGN, coordinator, current_main_group, record_on, upload_history
 from tests.tss.request_helpers import anchor_of
 from tests.tss.restore.helpers import vault_history
@@ -40,17 +41,13 @@ from vaults.models import Node, PolicyAttachment, Vault
 from vaults.services import create_vault
 from verifier.quorate_verify import verify
 from wire.intents.intent import Intent
-from wire.policy.address_book import AddressBook, NamedRecipient
+from wire.policy.address_book import AddressBook
 from wire.policy.attachments import MAX_ATTACHMENT_BYTES
 
 __all__ = ["coordinator"]
 
 pytestmark = pytest.mark.slow
 
-LARGE = replace(
-    BOOK, payees=(*many_recipients(300), NamedRecipient("株式会社サンプル", "chain 1", PAYEE_TEXT))
-)
-OTHER = replace(LARGE, payees=(*LARGE.payees[:-1], replace(LARGE.payees[-1], address=USDC_TEXT)))
 TIERS = [{"above": {"ETH": "5", "USDC": "100"}, "approvals": 3}]
 
 
@@ -71,10 +68,6 @@ def restore_from_backup(coordinator, name, *, with_attachments=False):
     backup_restore.restore_node(contents, store, SECRET, folder, CHEAP).resume_rules()
     store.close()
     return coordinator.open(name)
-
-
-def withhold(vault_id, hash):
-    raise TransportError("refused_by_coordinator", "no such attachment", 404)
 
 
 @pytest.mark.paired

@@ -8,7 +8,7 @@ import pytest
 from django.core.management import call_command
 
 from foundation.audit import throttle
-from tests.tss.real_nodes import CoordinatorWithRealNodes
+from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
 from tests.tss.real_vaults import SIGN, current_main_group
 from vaults import policies, row_counts, selectors
 from vaults.models import Group, Vault
@@ -36,6 +36,13 @@ def sync(coordinator, *names):
     for _ in range(2):
         for name in names or coordinator.nodes:
             coordinator.nodes[name].sync_once(0)
+
+
+def filter_responses(patch, change):
+    real = InProcessTransport.sync
+    patch.setattr(
+        InProcessTransport, "sync", lambda self, *args: change(real(self, *args), self._identity.node_id)
+    )
 
 
 def add_nodes(coordinator, *names):

@@ -6,7 +6,6 @@ import pytest
 from django.db import transaction
 
 from signers.coordinator.responses import EndedCeremony
-from tests.tss.real_nodes import InProcessTransport
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.request_helpers import create_member
 from tests.tss.restore.helpers import (
@@ -16,6 +15,7 @@ from tests.tss.restore.helpers import (
     change_policy,
     deal_group,
     erase_grace,
+    filter_responses,
     reshare,
     succeed_with_consent,
     sync,
@@ -38,13 +38,6 @@ pytestmark = pytest.mark.slow
 
 def refresh(coordinator):
     return coordinator.succeed("Refresh", current_main_group(coordinator))
-
-
-def filter_responses(patch, change):
-    real = InProcessTransport.sync
-    patch.setattr(
-        InProcessTransport, "sync", lambda self, *args: change(real(self, *args), self._identity.node_id)
-    )
 
 
 def omit_own_approvals(coordinator, patch):

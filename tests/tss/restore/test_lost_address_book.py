@@ -10,7 +10,7 @@ from signers.workflow import request_status
 from tests.chains.evm_builders import BOOK
 from tests.quorate.dashboard.conftest import browser_of
 from tests.signers.world import ASK_POLICY
-from tests.tss.nodes.test_policy_attachments import LARGE, OTHER, withhold
+from tests.tss.large_books import LARGE, OTHER, withhold
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group, record_on, upload_history
 from tests.tss.request_helpers import create_member
 from tests.tss.restore.helpers import add_nodes, assert_vault_works, only, reshare, sync

@@ -21,14 +21,14 @@ def reference(made: Entry, **changes):
     return replace(made.intent.target, certificate_hash=made.set_hash, **changes)
 
 
-def make(type, after, source, target, *settles, **changes) -> Entry:
+def make(type, after, source, target, *settles, keeps=(), **changes) -> Entry:
     """Return an entry that follows `after`. Its date goes back in time, which must not matter."""
     fields = {
         "policy_hash": after.intent.new_policy_hash or after.intent.policy_hash,
         "retires": (),
         "replaces": (),
     }
-    link = HistoryLink(after.digest, settles=settles)
+    link = HistoryLink(after.digest, settles=settles, keeps=keeps)
     made = replace(
         intent(type),
         **(fields | changes),
@@ -52,6 +52,17 @@ def reshare(after, before, type="Reshare", **changes) -> Entry:
 
 def change_policy(after, source, *settles) -> Entry:
     return make("PolicyChange", after, source, reference(source), *settles, new_policy_hash=new_hash())
+
+
+def keep(after, *winners) -> Entry:
+    keeps = tuple(each.digest for each in winners)
+    return make(
+        "PolicyChange", after, ROOT, reference(ROOT), after.digest, keeps=keeps, new_policy_hash=new_hash()
+    )
+
+
+def live_set(*entries) -> bytes:
+    return only_side(*entries).sets["signing"].certificate_hash
 
 
 def recover(after, source, old) -> Entry:
@@ -188,23 +199,50 @@ def test_a_settlement_drops_a_rival_set_with_its_successors_and_its_erase():
     assert state.conflict == {kept.set_hash, lost.set_hash}
     assert {set_hash for _, set_hash in state.sides[0].usable} == {ROOT.set_hash, SPARE.set_hash}
     assert (
-        compute_side(state.entries, ROOT.digest, [lost.set_hash]).sets["signing"].certificate_hash
+        compute_side(state.entries, ROOT.digest, keeps=[kept.digest]).sets["signing"].certificate_hash
         == kept.set_hash
     )
-    settled = state_of(*entries, change_policy(ROOT, ROOT, lost.set_hash))
+    settled = state_of(*entries, keep(ROOT, kept))
     (side,) = settled.sides
     assert (side.retired, side.obsolete, settled.revoked) == (set(), {SIGNING.set_hash}, {"old"})
 
 
-def test_a_set_without_a_rival_cannot_be_dropped():
-    assert (
-        only_side(change_policy(ROOT, ROOT, SPARE.set_hash)).sets["spare"].certificate_hash == SPARE.set_hash
-    )
+def test_keeping_a_set_drops_neither_its_successors_nor_the_rivals_of_a_later_epoch_or_another_group():
+    kept, lost = reshare(ROOT, SIGNING), reshare(ROOT, SIGNING)
+    later, spare = [reshare(ROOT, kept) for _ in range(2)], [reshare(ROOT, SPARE) for _ in range(2)]
+    settlement = keep(ROOT, kept)
+    assert live_set(kept, lost, later[0], settlement) == later[0].set_hash
+    assert state_of(kept, lost, *later, *spare, settlement).conflict == {x.set_hash for x in later + spare}
+
+
+@pytest.mark.parametrize("gap", [0, 1, 2])
+def test_a_settlement_drops_all_rivals_of_a_line_whose_entries_are_missing(gap):
+    line = [SIGNING]
+    for _ in range(3):
+        line.append(reshare(ROOT, line[-1]))
+    known = [*line[1 + gap :], reshare(ROOT, SIGNING), reshare(ROOT, SIGNING)]
+    assert state_of(*known).conflict
+    assert live_set(*known, keep(ROOT, line[-1])) == line[-1].set_hash
+
+
+def test_a_settlement_holds_for_either_certificate_of_a_request_and_for_rivals_that_come_later():
+    kept, lost = reshare(ROOT, SIGNING), reshare(ROOT, SIGNING)
+    twin, settlement = replace(kept, set_hash=new_hash()), keep(ROOT, kept)
+    assert live_set(twin, lost, settlement) == twin.set_hash
+    assert live_set(kept, lost, settlement, reshare(ROOT, SIGNING)) == kept.set_hash
+
+
+def test_an_earlier_settlement_says_nothing_about_the_line_that_a_later_one_keeps():
+    first, second = reshare(ROOT, SIGNING), reshare(ROOT, SIGNING)
+    successor, rivals = reshare(ROOT, first), [reshare(ROOT, second) for _ in range(2)]
+    earlier = keep(ROOT, successor)
+    state = state_of(first, second, successor, *rivals, earlier, keep(earlier, second))
+    assert state.conflict == {each.set_hash for each in rivals}
 
 
 def test_two_opposite_settlements_are_a_conflict_in_which_each_side_keeps_its_set():
     first, second = reshare(ROOT, SIGNING), reshare(ROOT, SIGNING)
-    state = state_of(first, second, *(change_policy(ROOT, ROOT, each.set_hash) for each in (first, second)))
+    state = state_of(first, second, *(keep(ROOT, each) for each in (first, second)))
     assert {side.sets["signing"].certificate_hash for side in state.sides} == {
         first.set_hash,
         second.set_hash,

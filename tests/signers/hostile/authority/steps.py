@@ -169,9 +169,17 @@ def settle(scene: Scene, conduct: Conduct) -> None:
     view = scene.view
     reveal(scene, view.main_shares.members, False)
     if conflict := frozenset().union(*(scene.observe(name).conflict for name in view.main_shares.members)):
-        kept = {view.tip, *(each.hash for each in view.groups.values())}
-        settles = tuple(map(bytes.fromhex, sorted(conflict - kept) or [view.tip]))
-        _change_policy(scene, conduct, after=bytes.fromhex(view.tip), settles=settles, approvals=2)
+        overruled = conflict - {view.tip, *scene.real_sets}
+        groups = {scene.real_sets[each].manifest.group_id for each in conflict & scene.real_sets.keys()}
+        kept = (scene.real_sets[each.hash] for each in view.groups.values() if each.group in groups)
+        _change_policy(
+            scene,
+            conduct,
+            after=bytes.fromhex(view.tip),
+            settles=tuple(map(bytes.fromhex, sorted(overruled) or [view.tip])),
+            keeps=tuple(each.certificate.statement.context.digest for each in kept),
+            approvals=2,
+        )
         scene.counts["settlements"] += scene.view is not view
 
 
