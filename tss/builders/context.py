@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from django.db.models import Count, F, Q, QuerySet
+from django.db.models import Count, F, Func, IntegerField, Q, QuerySet
 
 from foundation.db import Batched, CompiledQuery, gather, run_batched
 from tss.builders.params import RequestParams
@@ -30,8 +30,9 @@ class SigningRows(NamedTuple):
 class CreationContext:
     """The locked vault of a new request.
 
-    `unerased_sets` has the manifest of each share set, and how many holders have erased it. `histories` has
-    what each node has verified, by node id. `signing` is empty unless the request is a Sign.
+    `unerased_sets` has the manifest of each share set, and how many holders have erased it. For a Sign, it
+    has only the sets in use. `histories` has what each node has verified, by node id. `signing` is empty
+    unless the request is a Sign.
     """
 
     vault: VaultState
@@ -49,7 +50,9 @@ def lock_and_load_context(params: RequestParams) -> CreationContext:
 
     def lock_and_read_sets() -> Batched[list[list[Any]]]:
         locks = lock_vault_shared_sql(vault_id) if is_sign else ()
-        rows = yield [*locks, _UNERASED_SETS.bind(vault=vault_id), _PROVED_SETS.bind(vault=vault_id)]
+        # A Sign changes no share set, and its cost must not grow with the vault's age.
+        sets = _SETS_IN_USE if is_sign else _UNERASED_SETS
+        rows = yield [*locks, sets.bind(vault=vault_id), _PROVED_SETS.bind(vault=vault_id)]
         return rows[len(locks) :]
 
     if not is_sign:
@@ -102,6 +105,12 @@ def _select_unerased_sets(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
     return sets.filter(erased__lt=F("ceremony__participants")).values_list("manifest", "erased")
 
 
+def _select_sets_in_use(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
+    """Select the manifest of each active share set of the vault, which no holder has erased."""
+    sets = ShareSet.objects.filter(group__vault=vault, active=True)
+    return sets.values_list("manifest", Func(template="0", output_field=IntegerField()))
+
+
 _GROUPS = CompiledQuery(_select_groups)
 _ACTIVE_SET = CompiledQuery(
     lambda vault, named: ShareSet.objects.filter(group=_select_signing_group(vault, named), active=True)
@@ -114,6 +123,7 @@ _HOLDERS = CompiledQuery(
     )
 )
 _UNERASED_SETS = CompiledQuery(_select_unerased_sets)
+_SETS_IN_USE = CompiledQuery(_select_sets_in_use)
 _PROVED_SETS = CompiledQuery(
     lambda vault: ProvedSet.objects.filter(group__vault=vault).values_list(
         "node", "share_set__certificate_hash", "decrees_until"

@@ -3,8 +3,8 @@
 `bin/campaign years` simulates one.
 """
 
+import cProfile
 import statistics
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -104,21 +104,25 @@ def proof_pages(
 
 @dataclass(frozen=True)
 class Cost:
-    """The medians of several Signs: `carried` bytes of traffic, and `seconds` of total CPU time."""
+    """The medians of several Signs: `carried` bytes of traffic, and `calls` of functions in all parties.
+
+    Unlike a time, these do not depend on what else the machine does during a long run.
+    """
 
     carried: float
-    seconds: float
+    calls: float
 
 
 def cost_of_signing(coordinator: CoordinatorWithRealNodes, times: int = 15) -> Cost:
     """Measure signing. The first Sign after a change carries the new proofs and is not counted."""
-    carried, seconds = [], []
+    carried, calls = [], []
     for _ in range(times + 1):
-        before, began = _carried(coordinator), time.process_time()
-        coordinator.succeed("Sign", batch=PAYMENT)
+        before = _carried(coordinator)
+        with cProfile.Profile() as profile:
+            coordinator.succeed("Sign", batch=PAYMENT)
         carried.append(_carried(coordinator) - before)
-        seconds.append(time.process_time() - began)
-    return Cost(statistics.median(carried[1:]), statistics.median(seconds[1:]))
+        calls.append(sum(each.callcount for each in profile.getstats()))
+    return Cost(statistics.median(carried[1:]), statistics.median(calls[1:]))
 
 
 def _carried(coordinator: CoordinatorWithRealNodes) -> int:
@@ -174,7 +178,7 @@ def test_signing_cost_stays_flat_and_nodes_can_join_after_2000_refreshes(
     # Who was always there.
     old = cost_of_signing(vault)
     for name, cost in (("new", young), ("old", old)):
-        print(f"{name} vault: a Sign takes {cost.carried:.0f} bytes, {1000 * cost.seconds:.0f} ms")
+        print(f"{name} vault: a Sign takes {cost.carried:.0f} bytes, {cost.calls:.0f} calls")
 
     # From the old backup: not before the Refresh that R30 asks for, in which it only receives.
     carol = restore(vault, "Carol", backup)
@@ -191,10 +195,10 @@ def test_signing_cost_stays_flat_and_nodes_can_join_after_2000_refreshes(
     assert vault.run(join(vault, "Dora")).state == State.SUCCEEDED
     assert sign(vault, "Alice", "Dora") == State.SUCCEEDED
     assert old.carried < 1.2 * young.carried
-    assert old.seconds < 1.2 * young.seconds
+    assert old.calls < 1.05 * young.calls
 
 
-def test_a_sign_reads_no_entries(vault: CoordinatorWithRealNodes) -> None:
+def test_a_sign_reads_no_entries_and_no_erased_sets(vault: CoordinatorWithRealNodes) -> None:
     refresh_quickly(vault)
     vault.succeed("PolicyChange", policy={"erase_grace": 1000})
     # With this Sign, the nodes confirm what they have verified.
@@ -203,6 +207,7 @@ def test_a_sign_reads_no_entries(vault: CoordinatorWithRealNodes) -> None:
         vault.succeed("Sign", batch=PAYMENT)
     assert any("tss_tssrequest" in each["sql"] for each in queries)
     assert not any("tss_historyentry" in each["sql"] for each in queries)
+    assert not any('COUNT("tss_setstatement"' in each["sql"] for each in queries)
 
 
 @pytest.mark.campaign
@@ -214,6 +219,6 @@ def test_signing_cost_stays_flat_after_1000_proved_refreshes(vault: CoordinatorW
         refresh_quickly(vault)
     old = cost_of_signing(vault)
     for name, cost in (("1 Refresh", young), ("1,000 Refreshes", old)):
-        print(f"after {name}: a Sign takes {cost.carried:.0f} bytes, {1000 * cost.seconds:.0f} ms")
+        print(f"after {name}: a Sign takes {cost.carried:.0f} bytes, {cost.calls:.0f} calls")
     assert old.carried < 1.2 * young.carried
-    assert old.seconds < 1.2 * young.seconds
+    assert old.calls < 1.05 * young.calls
