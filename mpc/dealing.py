@@ -69,6 +69,7 @@ from mpc.dealing_messages import (
     Hello,
     Prepared,
     collect_dealer_proofs,
+    collect_share_proofs,
     parse_activated,
     parse_deal,
     parse_hello,
@@ -128,7 +129,8 @@ class Dealing:
     """One participant's state machine for a dealing (see `mpc.protocol.Machine`).
 
     Create it with `start` or `from_bytes`. If a dealer of a reshare sets `prove` before round 1 arrives, its
-    `prepared` message carries the proof that this function makes for the new statement.
+    `prepared` message carries the proof that this function makes for the new statement. If a receiver sets it
+    before round 2 arrives, its `activated` message does.
     """
 
     context: SessionContext
@@ -403,7 +405,7 @@ class Dealing:
         prepared = check_prepared(context, self._statement, messages)
         transcript = next_transcript(context, self._transcript, ROUND_PREPARED, bodies)
         signature = self._sign_and_verify(activated_message(self._statement, prepared))
-        body = Activated(transcript, signature).encode()
+        body = Activated(transcript, signature, self.prove(self._statement) if self.prove else b"").encode()
         return self._advance(bodies, transcript, body, _DealingSecrets(), self._statement)
 
     def _receive_activated(self, bodies: Mapping[int, bytes]) -> Step:
@@ -416,7 +418,8 @@ class Dealing:
         check_activated(context, self._transcript, self._statement, prepared, messages)
         activated = tuple(message.signature for message in messages.values())
         self.round = FINISHED
-        return Step(certificate=Certificate(self._statement, prepared, activated))
+        proofs = collect_share_proofs(context, self._bodies[ROUND_PREPARED], bodies)
+        return Step(certificate=Certificate(self._statement, prepared, activated), proofs=proofs)
 
     # ------------------------------------------------------------------------------------ helpers
 

@@ -133,13 +133,18 @@ class Complaint:
 
 @dataclass(frozen=True)
 class Activated:
-    """The message of round 3, which confirms that the sender holds all prepared signatures (R25)."""
+    """The message of round 3, which confirms that the sender holds all prepared signatures (R25).
+
+    `proof` is a receiver's proof of its new share, if the application asks for one and verifies it.
+    """
 
     echo: bytes
     signature: bytes
+    proof: bytes = b""
 
     def encode(self) -> bytes:
-        return Writer().fixed(self.echo, HASH_SIZE).fixed(self.signature, SIGNATURE_SIZE).done()
+        writer = Writer().fixed(self.echo, HASH_SIZE).fixed(self.signature, SIGNATURE_SIZE)
+        return (writer.variable(self.proof, share_proof.MAX_SIZE, "proof") if self.proof else writer).done()
 
 
 def parse_hello(context: SessionContext, sender: int, body: bytes) -> Hello:
@@ -215,9 +220,23 @@ def parse_activated(context: SessionContext, sender: int, body: bytes) -> Activa
     """Parse the round 3 message of `sender`. Raises `MalformedMessage`."""
 
     def read(reader: Reader) -> Activated:
-        return Activated(reader.fixed(HASH_SIZE, "echo"), reader.fixed(SIGNATURE_SIZE, "signature"))
+        echo, signature = reader.fixed(HASH_SIZE, "echo"), reader.fixed(SIGNATURE_SIZE, "signature")
+        may_prove = context.has_source and sender in context.receiver_indices
+        if not may_prove or len(body) == HASH_SIZE + SIGNATURE_SIZE:
+            return Activated(echo, signature)
+        if proof := reader.variable(share_proof.MAX_SIZE, "proof"):
+            return Activated(echo, signature, proof)
+        raise EncodingError("proof", "is empty")
 
     return _parse(sender, body, read)
+
+
+def collect_share_proofs(
+    context: SessionContext, prepared: Mapping[int, bytes], activated: Mapping[int, bytes]
+) -> tuple[bytes, ...]:
+    """Return the dealers' proofs and then the receivers' proofs, from the bodies of rounds 2 and 3."""
+    received = (parse_activated(context, each, activated[each]).proof for each in context.receiver_indices)
+    return (*collect_dealer_proofs(context, prepared), *received)
 
 
 def session_key_for(context: SessionContext, hello: Hello, receiver: int, dealer: int) -> bytes:

@@ -38,12 +38,14 @@ class Step:
 
     The runner must send `outgoing`. Before it does, it must durably store the `pending` share and its ECDSA
     `pairs`, whether or not the pairs are finished (R25). A `certificate` means that the run has succeeded.
+    It comes with the participants' unverified share `proofs`, which are empty unless they were asked for.
     """
 
     outgoing: tuple[Outgoing, ...] = ()
     pending: KeyShare | None = None
     pairs: PendingPairs | None = None
     certificate: Certificate | None = None
+    proofs: tuple[bytes, ...] = ()
 
 
 class Machine(Protocol):

@@ -138,7 +138,7 @@ class HistoryDocuments(_RequestTexts):
 
     `certificate` is the encoded final certificate of a request that made shares, or the proof of an Erase. It
     is empty for other requests. An entry of a proved history also has the certificates that it names in
-    `named`, and the dealers' share proofs in `proofs` (`wire/history/entry.py`).
+    `named`, and a dealing's share proofs in `proofs` (`wire/history/entry.py`).
     """
 
     certificate: _Certificate = b""

@@ -44,7 +44,7 @@ from wire.ceremonies.abort import Abort
 from wire.ceremonies.envelope import Envelope
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.history.proofs import find_unproved_dealer, prove_dealing
+from wire.history.proofs import find_unproved_dealer, prove_dealing, prove_holding
 from wire.intents.intent import ExpectedKey
 
 DEADLINE_MS = 10 * 60 * 1000  # R15
@@ -166,7 +166,7 @@ class CeremonyRunner(NodePart):
                 if fresh
                 else f"this node already has certified shares of epoch {target.epoch} or later",
             )
-        # R39: entries are named by their digest, so a request must never create two sets that nodes hold.
+        # R39: entries are named by their digest, so a request must never get two certificates.
         records = map(self._store.sessions.get, self._ceremonies.to_be_void(ceremony))
         if ceremony.intent.history and ceremony.context.digest.hex() in (
             each.digest for each in records if each
@@ -240,6 +240,9 @@ class CeremonyRunner(NodePart):
         is_proved = ceremony.intent.history is not None and ceremony.source is not None
         if is_proved and record.round == ROUND_DEAL and (share := self._own_share(ceremony)):
             machine.prove = partial(prove_dealing, share)
+        held = self._store.shares.of_session(record.session_id)
+        if is_proved and record.round == ROUND_PREPARED and held is not None:
+            machine.prove = partial(prove_holding, self.lifecycle.open_pending(held))
         try:
             step = machine.receive({sender: envelope.body for sender, envelope in envelopes.items()})
         except ProtocolAbort as error:
@@ -280,9 +283,9 @@ class CeremonyRunner(NodePart):
                 if pairs:
                     self._store.shares.add_pending_pairs(record.session_id, pairs)
             elif step.certificate is not None:
-                self.lifecycle.adopt(record, ceremony, step.certificate)
+                self.lifecycle.adopt(record, ceremony, step.certificate, step.proofs)
                 self._store.sessions.finish(record.session_id, machine.round)
-            elif self._store.shares.of_session(record.session_id) is not None:
+            elif held is not None:
                 self._activate(ceremony, record.session_id)
             self._ceremonies.queue(record.session_id, ceremony, step)
         if step.certificate is not None:

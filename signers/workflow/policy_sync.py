@@ -105,7 +105,8 @@ class PolicySync(NodePart):
             has_held_share = any(share.certificate for share in store.shares.of_vault(vault_id))
             if has_held_share and (vault_id in announced or self._is_outdated(vault_id)):
                 self._due[vault_id] = None
-        self._started = True
+        self._due |= dict.fromkeys(sorted(self._lifecycle.awaiting_entry))
+        self._lifecycle.awaiting_entry, self._started = set(), True
 
     def _is_outdated(self, vault_id: str) -> bool:
         """Return whether the vault's last delivered statement is missing or no longer describes this node."""

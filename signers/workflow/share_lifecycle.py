@@ -1,6 +1,6 @@
 """The life cycle of share sets: adoption, abandonment, retirement, erasure and quarantine (R25, R26, R30)."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -16,12 +16,13 @@ from signers.store.tables import share_set_rules
 from signers.store.tables.anchors import holders_of
 from signers.store.tables.requests import REFUSED, SUCCEEDED
 from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, FINISHED, SessionRecord
-from signers.store.tables.shares import Quarantine, share_associated_data
+from signers.store.tables.shares import Quarantine, ShareRecord, share_associated_data
 from signers.store.tables.waiting_keys import import_name
 from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony
 from signers.workflow.context import NodeContext, NodePart
 from wire.ceremonies.ceremony_handshake import ShareSetNote
 from wire.ceremonies.share_set_statement import ABANDONED, ERASED, SignedSetStatement
+from wire.history.proofs import find_unproved_receiver
 from wire.intents.intent import ExpectedKey, Intent
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
@@ -47,6 +48,8 @@ class ShareLifecycle(NodePart):
         # not verify.
         self._examined: set[bytes] = set()
         self._unproved: set[bytes] = set()
+        # A set of each of these vaults has a certificate, and waits for the download of its entry.
+        self.awaiting_entry: set[str] = set()
 
     # Adoption
 
@@ -63,22 +66,28 @@ class ShareLifecycle(NodePart):
             raise
         self._ceremonies.forget(record.session_id)
 
-    def adopt(self, record: SessionRecord, ceremony: LiveCeremony, certificate: Certificate) -> None:
+    def adopt(
+        self,
+        record: SessionRecord,
+        ceremony: LiveCeremony,
+        certificate: Certificate,
+        proofs: Sequence[bytes] = (),
+    ) -> None:
         """Verify a session's final certificate and make its share set usable, in the caller's transaction
         (R25, R26).
 
-        Raises InvalidCertificate, or SessionAbort if the certificate belongs to another session or comes too
-        late.
+        A proved dealing also needs its share `proofs` or its stored entry, so that the node can prove every
+        set that it adopts (R38). Raises InvalidCertificate, or SessionAbort if these are missing, or if the
+        certificate belongs to another session or comes too late.
         """
         certificate.verify()
         if certificate.statement.context != ceremony.context:
             raise SessionAbort("foreign_certificate", "the certificate belongs to another session")
         intent = ceremony.intent
-        proofs = (
-            self._ceremonies.load_machine(record, ceremony).dealer_proofs
-            if intent.history and ceremony.source
-            else ()
-        )
+        needs_proofs = intent.history and ceremony.source and not self._store.history.has(record.digest)
+        if needs_proofs and find_unproved_receiver(certificate.statement, proofs):
+            self.awaiting_entry |= set() if proofs else {intent.vault_id}
+            raise SessionAbort("bad_share_proof", "a holder's proof of its new share is missing or invalid")
         if ceremony.receives:
             self._distrust_earlier_claims(intent)
             self._adopt_share(record, ceremony, certificate)
@@ -87,8 +96,10 @@ class ShareLifecycle(NodePart):
         if intent.history is not None:
             named = (ceremony.source.encode(),) if ceremony.source else ()
             for documents in self._store.history.get([record.digest]):
-                entry = replace(documents, certificate=certificate.encode(), named=named, proofs=proofs)
-                # Only a node whose store was rolled back lacks the proofs. It gets the entry from the others.
+                entry = replace(
+                    documents, certificate=certificate.encode(), named=named, proofs=tuple(proofs)
+                )
+                # The entry may wait for the holder's acceptance. The node then downloads it again.
                 with suppress(RefusalError):
                     self._checks.history.add(self._anchor(intent), [entry])
         # The entry may have arrived before the share was adopted.
@@ -133,10 +144,7 @@ class ShareLifecycle(NodePart):
                 "certificate_without_share",
                 "the share set has a certificate, but this node has no share of it",
             )
-        share = KeyShare.parse(
-            self._data_key.open(share_associated_data(held, self._identity.node_id), held.sealed)
-        )
-        if certificate.statement != share.statement:
+        if certificate.statement != self.open_pending(held).statement:
             raise SessionAbort(
                 "foreign_certificate", "the certificate does not match the share that this node prepared"
             )
@@ -150,6 +158,11 @@ class ShareLifecycle(NodePart):
                 self.abandon(other.session_id)
         self._store.shares.set_final(held.session_id, certificate.encode())
         self._store.shares.lift_older_quarantine(held.vault_id, held.role, held.epoch)
+
+    def open_pending(self, held: ShareRecord) -> KeyShare:
+        """Decrypt a share that has no certificate yet."""
+        associated_data = share_associated_data(held, self._identity.node_id)
+        return KeyShare.parse(self._data_key.open(associated_data, held.sealed))
 
     def _close_others(self, record: SessionRecord, ceremony: LiveCeremony) -> None:
         """Close the other sessions whose share sets can no longer become final after this session's

@@ -17,7 +17,7 @@ from mpc.dealing_messages import (
     ROUND_ACTIVATED,
     ROUND_PREPARED,
     Prepared,
-    collect_dealer_proofs,
+    collect_share_proofs,
     parse_prepared,
 )
 from mpc.session import SessionContext
@@ -393,7 +393,10 @@ class Mailbox:
             if ceremony.certificate:
                 final = ceremony.certificate
                 if intent.source and intent.history:
-                    proofs = collect_dealer_proofs(ceremony.dealing, ceremony.transcript()[ROUND_PREPARED])
+                    bodies = ceremony.transcript()
+                    proofs = collect_share_proofs(
+                        ceremony.dealing, bodies[ROUND_PREPARED], bodies[ROUND_ACTIVATED]
+                    )
             elif intent.type == ERASE:
                 final = b"".join(each.signature for each in ceremony.signatures)
         named = self.certificates

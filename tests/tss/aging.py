@@ -43,7 +43,7 @@ from vaults.models import Group, Vault
 from vaults.models import Node as NodeRow
 from wire.ceremonies.share_set_statement import SignedSetStatement as SignedStatement
 from wire.codec.canonical_json import canonical_bytes
-from wire.history.proofs import prove_dealing
+from wire.history.proofs import prove_dealing, prove_holding
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent, RetiredSets
 from wire.policy.vault_policy import VaultPolicy
@@ -58,15 +58,12 @@ def refresh_quickly(coordinator: CoordinatorWithRealNodes) -> None:
     """Complete a Refresh with real requests, votes and rows, but without dealing new shares."""
     request, ceremony = _started(coordinator, coordinator.ask("Refresh", main_group()))
     certificate = _certify(coordinator, _active_certificate(), get_dealing_context(ceremony))
-    dealers = (coordinator.nodes[name] for name in NAMES)
-    proofs = [
-        prove_dealing(_open_main_share(node), certificate.statement)
-        for node in dealers
-        if node.identity.node_id in ceremony.dealers
-    ]
+    shares, dealt = [_open_main_share(coordinator.nodes[name]) for name in NAMES], certificate.statement
+    proofs = [prove_dealing(shares[each.source_index - 1], dealt) for each in dealt.context.dealers]
+    proofs += [prove_holding(replace(each, statement=dealt), dealt) for each in shares]
     with (
         patch.object(certificates, "build_certificate", return_value=certificate),
-        patch.object(certificates, "load_dealer_proofs", return_value=proofs),
+        patch.object(certificates, "load_share_proofs", return_value=proofs),
     ):
         drive_ceremony(ceremony)
     assert reload_request(request).state == State.SUCCEEDED

@@ -14,6 +14,7 @@ from nacl.signing import SigningKey
 from mpc import schemes
 from mpc.certificate import Certificate
 from mpc.dealing import Dealing
+from mpc.dealing_messages import ROUND_PREPARED
 from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs, PendingPairs
 from mpc.signing import EXPORT
@@ -22,7 +23,7 @@ from tests.quorate.accounts.authenticator import Authenticator
 from tss import services
 from tss.builders import RequestParams
 from tss.ceremonies import driver, mailbox, share_statements
-from tss.ceremonies.certificates import needs_dealer_proofs
+from tss.ceremonies.certificates import needs_share_proofs
 from tss.documents import (
     get_ceremony_context,
     get_dealing_context,
@@ -215,7 +216,7 @@ class SimulatedSigner:
             share=self.shares.get(context.previous_certificate_hash) if deals else None,
             imported=self.brought if deals and not context.has_source else (),
         )
-        if deals and needs_dealer_proofs(ceremony):
+        if deals and needs_share_proofs(ceremony):
             share = self.shares[context.previous_certificate_hash]
             self.machine.prove = partial(share_proofs.prove_dealing, share)
         self._carry_out(ceremony, step)
@@ -234,6 +235,9 @@ class SimulatedSigner:
 
     def receive(self, ceremony: Ceremony) -> None:
         """Process the others' messages of the current round, and send the next messages."""
+        if self.machine.round == ROUND_PREPARED:
+            proves = self.pending is not None and needs_share_proofs(ceremony)
+            self.machine.prove = partial(share_proofs.prove_holding, self.pending) if proves else None
         self._carry_out(ceremony, self.machine.receive(self._heard(ceremony)))
 
     def _heard(self, ceremony: Ceremony) -> dict[int, bytes]:

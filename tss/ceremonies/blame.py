@@ -23,7 +23,7 @@ from mpc.ecdsa_messages import proves_two_announcements
 from mpc.errors import ECHO_MISMATCH, FaultyParticipant, ProtocolAbort, UnknownFault
 from mpc.session import SessionContext
 from tss.ceremonies import rounds
-from tss.ceremonies.certificates import needs_dealer_proofs
+from tss.ceremonies.certificates import needs_share_proofs
 from tss.documents import (
     get_dealing_context,
     get_signing_context,
@@ -71,7 +71,7 @@ def _find_fault(ceremony: Ceremony, bodies: Mapping[int, Mapping[int, bytes]]) -
     context, source = get_dealing_context(ceremony), load_dealing_source(ceremony)
     fault = find_culprit(context, bodies, source)
     is_prepared = all(len(bodies[number]) == context.size for number in range(ROUND_PREPARED + 1))
-    if fault or not (is_prepared and needs_dealer_proofs(ceremony)):
+    if fault or not (is_prepared and needs_share_proofs(ceremony)):
         return fault
     ssid = next_transcript(context, context.session_id(), ROUND_HELLO, bodies[ROUND_HELLO])
     deals = {index: parse_deal(context, index, body) for index, body in bodies[ROUND_DEAL].items()}

@@ -2,7 +2,7 @@
 
 from mpc.certificate import Certificate
 from mpc.dealing import certificate_of
-from mpc.dealing_messages import ROUND_PREPARED, collect_dealer_proofs
+from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_PREPARED, collect_share_proofs
 from tss.ceremonies import rounds
 from tss.documents import get_dealing_context, load_dealing_source, parse_intent
 from tss.models import Ceremony
@@ -22,15 +22,17 @@ def build_certificate(ceremony: Ceremony) -> Certificate | None:
     )
 
 
-def load_dealer_proofs(ceremony: Ceremony) -> tuple[bytes, ...]:
-    """Return the dealers' share proofs in a ceremony that has a certificate, or () if it needs none."""
-    if not needs_dealer_proofs(ceremony):
+def load_share_proofs(ceremony: Ceremony) -> tuple[bytes, ...]:
+    """Return the share proofs in a ceremony that has a certificate, or () if it needs none."""
+    if not needs_share_proofs(ceremony):
         return ()
-    bodies = rounds.load_transcript(ceremony)[ROUND_PREPARED]
-    return collect_dealer_proofs(get_dealing_context(ceremony), bodies)
+    bodies = rounds.load_transcript(ceremony)
+    return collect_share_proofs(
+        get_dealing_context(ceremony), bodies[ROUND_PREPARED], bodies[ROUND_ACTIVATED]
+    )
 
 
-def needs_dealer_proofs(ceremony: Ceremony) -> bool:
-    """Return whether the dealers of a ceremony that creates shares must prove their own shares (R38)."""
+def needs_share_proofs(ceremony: Ceremony) -> bool:
+    """Return whether the participants of a ceremony that creates shares must prove their shares (R38)."""
     intent = parse_intent(ceremony.request.intent)
     return intent.history is not None and intent.source is not None

@@ -354,7 +354,7 @@ def _publish_and_succeed(ceremony: Ceremony, certificate: Certificate, fresh: Ts
     if problem:
         return problem
     try:
-        entry = entries.build_entry(fresh, certificate.encode(), certificates.load_dealer_proofs(ceremony))
+        entry = entries.build_entry(fresh, certificate.encode(), certificates.load_share_proofs(ceremony))
     except EntryError as error:
         return entries.describe_entry_error(error)
 

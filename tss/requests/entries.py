@@ -13,7 +13,7 @@ from wire.history.entry import CompletedRequest, EntryError, verify_completed
 
 
 def build_entry(
-    request: TssRequest, result: bytes = b"", dealer_proofs: Sequence[bytes] = ()
+    request: TssRequest, result: bytes = b"", share_proofs: Sequence[bytes] = ()
 ) -> CompletedRequest | None:
     """Return the request's verified entry, or None if the request is not proved.
 
@@ -29,7 +29,7 @@ def build_entry(
         **proofs.serialize_documents(request),
         "certificate": proofs.to_base64(result),
         "named": [proofs.to_base64(load_certificate(each).encode()) for each in hashes],
-        "proofs": [proofs.to_base64(each) for each in dealer_proofs],
+        "proofs": [proofs.to_base64(each) for each in share_proofs],
     }
     return verify_completed(FieldReader(content, "entry"))
 

@@ -59,7 +59,7 @@ class CompletedRequest:
     certificate: Certificate | None
     key_proof: bytes
     named: Mapping[bytes, Certificate]
-    dealer_proofs: tuple[bytes, ...]
+    share_proofs: tuple[bytes, ...]
 
     @property
     def digest(self) -> str:
@@ -89,7 +89,7 @@ class CompletedRequest:
             "decisions": [each.to_json() for each in self.approvals],
             "certificate": b64encode(final).decode(),
         }
-        lists = {"named": [each.encode() for each in self.named.values()], "proofs": self.dealer_proofs}
+        lists = {"named": [each.encode() for each in self.named.values()], "proofs": self.share_proofs}
         return result | {name: [b64encode(x).decode() for x in each] for name, each in lists.items() if each}
 
 
@@ -107,7 +107,7 @@ def verify_completed(fields: FieldReader) -> CompletedRequest:
     _check_documents(intent, manifest, source, policy, new_policy)
     decisions, final = fields.list("decisions"), _decode(fields.take("certificate"))
     offered = _decode_list(fields, "named", 1 + MAX_NAMED_SETS)
-    dealer_proofs = _decode_list(fields, "proofs", MAX_PARTICIPANTS)
+    share_proofs, proof_count = _decode_list(fields, "proofs", 2 * MAX_PARTICIPANTS), 0
     if intent.type == ERASE and not is_proved(intent, final):
         raise EntryError("bad_key_proof", "the proof of the Erase request is missing or invalid")
     if intent.type != ERASE and bool(final) != intent.makes_shares:
@@ -120,8 +120,12 @@ def verify_completed(fields: FieldReader) -> CompletedRequest:
             _check_certificate(intent, manifest, source, certificate)
         if certificate is not None and deciding is not None:
             check_succession(certificate, deciding)
-            if proofs.find_unproved_dealer(deciding.statement, certificate.statement, dealer_proofs):
+            if proofs.find_unproved_dealer(deciding.statement, certificate.statement, share_proofs):
                 raise EntryError("bad_share_proof", "a dealer's proof of its share is missing or invalid")
+            if index := proofs.find_unproved_receiver(certificate.statement, share_proofs):
+                raise EntryError("bad_share_proof", f"holder {index} has not proved its new share")
+            context = certificate.statement.context
+            proof_count = len(context.dealers) + context.receivers
     except MPCError as error:
         raise EntryError("invalid_certificate", str(error)) from None
     completed = CompletedRequest(
@@ -135,7 +139,7 @@ def verify_completed(fields: FieldReader) -> CompletedRequest:
         certificate,
         final if intent.type == ERASE else b"",
         named,
-        dealer_proofs[: len(certificate.statement.context.dealers)] if certificate and deciding else (),
+        share_proofs[:proof_count],
     )
     if not all(vote.is_won(completed.approvers) for vote in required_votes(intent, manifest, policy)):
         raise EntryError("missing_approval", "the request does not have enough valid approvals")

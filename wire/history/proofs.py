@@ -1,4 +1,4 @@
-"""The share proofs that give an entry its authority: those of voters, and those of dealers (R38)."""
+"""The share proofs that give an entry its authority: those of voters, dealers and receivers (R38)."""
 
 from collections.abc import Sequence
 
@@ -45,9 +45,34 @@ def find_unproved_dealer(source: Statement, dealt: Statement, proofs: Sequence[b
     return 0
 
 
+def prove_holding(share: KeyShare, dealt: Statement) -> bytes:
+    """Return a receiver's proof of its share of the new set `dealt`, which it gives only with `activated`.
+
+    Without these proofs, former holders could complete a failed ceremony with their identity keys, and nodes
+    would give up their shares for a set that nobody holds.
+    """
+    return share_proof.prove(share, _receiver_message(dealt))
+
+
+def find_unproved_receiver(dealt: Statement, proofs: Sequence[bytes]) -> int:
+    """Return the index of the first receiver without a valid proof, or 0 if all have one.
+
+    `proofs` has the dealers' proofs, and then those of the receivers in the order of their indices.
+    """
+    given = dict(enumerate(proofs[len(dealt.context.dealers) :], start=1))
+    for index in dealt.context.receiver_indices:
+        if not share_proof.is_valid(dealt, index, _receiver_message(dealt), given.get(index, b"")):
+            return index
+    return 0
+
+
 def _vote_message(digest: bytes, decision: str) -> bytes:
     return tagged_hash("quorate/vote-proof/v1", digest, decision.encode())
 
 
 def _dealer_message(dealt: Statement) -> bytes:
     return tagged_hash("quorate/dealer-proof/v1", dealt.hash())
+
+
+def _receiver_message(dealt: Statement) -> bytes:
+    return tagged_hash("quorate/receiver-proof/v1", dealt.hash())

@@ -64,6 +64,8 @@ class Side:
     * `rivals` has the hashes of the sets that are in dispute, and `obsolete` those of the sets to erase.
     * `erased` has the Erase entries that count.
     * `overruled_mains` has the groups that a Recovery made Main on another side. They do not sign.
+    * `revoked` has the nodes that were replaced on the way to the live sets (R6). A dropped set revokes
+      nobody, or the holders of the set that continues could be left without a vote.
     * `settled` says whether a conflict was ever settled on this side.
     * `overtaken` pairs each governance entry that is in doubt with the entry that replaced its deciders.
     """
@@ -75,6 +77,7 @@ class Side:
     obsolete: frozenset[bytes]
     erased: tuple[Entry, ...]
     overruled_mains: frozenset[str]
+    revoked: frozenset[str]
     settled: bool
     overtaken: tuple[tuple[Entry, Entry], ...] = ()
 
@@ -107,11 +110,6 @@ class VaultState:
     entries: Mapping[bytes, Entry]
     sides: tuple[Side, ...]
     conflict: frozenset[bytes]
-
-    @property
-    def revoked(self) -> frozenset[str]:
-        """Return the ids of the nodes that were replaced on any side (R6)."""
-        return frozenset(each.old for entry in self.entries.values() for each in entry.intent.replaces)
 
     @property
     def exported(self) -> bool:
@@ -227,7 +225,12 @@ def compute_side(
     obsolete = _with_ancestors(retiring, dealt)
     recovered = {each.intent.target.group_id for each in dealt.values() if each.intent.type == RECOVERY}
     overruled = frozenset(recovered - {governance.main_group_id, *governance.former_mains})
-    side = Side(tuple(chain), governance, sets, rivals, obsolete, erased, overruled, bool(overruled_entries))
+    live = (each.certificate_hash for group, each in sets.items() if group not in overruled)
+    lines = (dealt[each] for each in _with_ancestors(live, dealt) if each in dealt)
+    revoked = frozenset(each.old for entry in lines for each in entry.intent.replaces)
+    side = Side(
+        tuple(chain), governance, sets, rivals, obsolete, erased, overruled, revoked, bool(overruled_entries)
+    )
     return replace(side, overtaken=tuple(_find_overtaken(side, entries, dealt.values())))
 
 
@@ -262,8 +265,8 @@ def _find_dealt_sets(
     settlements, newest first. A set counts whichever side it was dealt on, because its holders have erased
     their older shares.
 
-    A settlement names the set that continues and not its rivals, which need not be the same for everybody:
-    former holders can complete any failed ceremony of their time, even a second one of the same request.
+    A settlement names the set that continues and not its rivals, because more of those can appear: a hostile
+    participant can complete a ceremony after it has falsely stated that it abandoned it.
     """
     by_hash = {entry.set_hash: entry for entry in entries.values() if entry.set_hash}
     by_epoch = defaultdict[tuple[int, str], dict[bytes, Entry]](dict)

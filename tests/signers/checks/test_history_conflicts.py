@@ -25,7 +25,7 @@ from tests.signers.proved_vaults import (
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import DAY, GROUP, VAULT, now_ms
 from wire.intents import erase_proof
-from wire.intents.intent import HistoryLink
+from wire.intents.intent import HistoryLink, NodeReplacement
 
 __all__ = ["templates", "world"]
 
@@ -135,6 +135,19 @@ def test_r39_a_change_by_holders_who_were_replaced_meanwhile_is_a_conflict(world
     settling = complete(world, settlement(world, world.mailbox.tip, stale.intent.digest()), "ab")
     announce(world, "s")
     assert policies(world, "s") == {settling.new_policy.hash()}
+
+
+def test_r39_a_rival_reshare_does_not_revoke_the_holders_who_must_settle(world):
+    with Withholding(world, "abx") as withheld:
+        replaces = (NodeReplacement(*ids(world, "cx")),)
+        world.run(world.ask.reshare("abx", eligible=ids(world, "ab"), replaces=replaces))
+    world.names = list("cd")
+    true = world.run(world.ask.reshare("cd", eligible=ids(world, "cd")))
+    withheld.release("cd")
+    assert status(world, "c").conflict
+    complete(world, settlement(world, world.mailbox.tip, keeps=(true.intent.digest(),)), "cd")
+    announce(world, "cd")
+    assert world.run(world.ask.sign(TEXT)).state == SUCCEEDED
 
 
 def test_r39_an_erase_that_arrives_after_its_proof_expired_is_the_same_conflict_everywhere(

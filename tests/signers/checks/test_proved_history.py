@@ -113,6 +113,14 @@ def test_r38_nobody_activates_a_set_whose_dealer_gave_no_valid_proof(world):
     assert world.epochs(SIGNING) == {"s": 1, "t": 1}
 
 
+def test_r38_nobody_adopts_a_set_whose_holder_gave_no_valid_proof(world):
+    world.approve(world.ask.refresh(SIGNING))
+    with patch.object(ceremony_runner, "prove_holding", lambda share, statement: bytes(65)):
+        world.sync(*"st" * 9)
+    assert "bad_share_proof" in logged_codes(world, "s")
+    assert world.epochs(SIGNING) == {"s": 1, "t": 1}
+
+
 def test_r38_a_holder_without_its_share_cannot_vote_on_a_change(world):
     shares = world.store("a").shares
     shares.erase(shares.active()[0].session_id)

@@ -1,18 +1,15 @@
-"""Former holders complete the failed ceremonies of their time, and the coordinator withholds entries (R39).
-
-A dealer's share proof is in its `prepared` message. The rest of a certificate needs only identity keys.
-"""
+"""The vault continues although ceremonies are completed late, or entries are withheld (R38, R39)."""
 
 from base64 import b64encode
 from dataclasses import replace
 
 import pytest
 from django.db import transaction
-from django.utils import timezone
 
 from mpc.certificate import Certificate, activated_message, prepared_message
-from mpc.dealing_messages import ROUND_PREPARED
+from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_PREPARED
 from signers.coordinator.responses import EndedCeremony, HistoryDocuments
+from signers.errors import RefusalError
 from signers.workflow import ceremony_runner
 from tests.tss.real_vaults import coordinator, current_main_group, upload_history
 from tests.tss.restore.helpers import (
@@ -22,23 +19,21 @@ from tests.tss.restore.helpers import (
     only,
     reshare,
     send,
-    settle,
     sync,
-    vault_history,
 )
 from tss import proofs
 from tss.documents import load_certificate, parse_intent
-from tss.models import Ceremony, CeremonyState, HistoryEntry, State, TssRequest
+from tss.models import Message, ShareSet, TssRequest
 from tss.nodes import entries
 
 __all__ = ["coordinator"]
 
 pytestmark = pytest.mark.story
-OLD, NEW = ("Alice", "Bob", "Carol"), ("Dave", "Erin")
+NEW = ("Dave", "Erin")
 
 
 def stop_after_prepared(site, monkeypatch):
-    """Start a Refresh that gets no further. Return it, and the entry that its holders could sign later."""
+    """Start a Refresh that gets no further. Return the entry that its holders' identity keys can sign."""
     seen, prove = {}, ceremony_runner.prove_dealing
 
     def record(share, statement):
@@ -65,22 +60,7 @@ def stop_after_prepared(site, monkeypatch):
         "named": [b64encode(source.encode()).decode()],
         "proofs": [b64encode(seen[each.source_index][1]).decode() for each in statement.context.dealers],
     }
-    return request, HistoryDocuments.from_json(content, "entry")
-
-
-def end_sessions(site):
-    for node in site.nodes.values():
-        for session in node.store.sessions.active():
-            node.runner.handle_ended(EndedCeremony(session.session_id, "failed", "", b""))
-        node.sync_once(0)
-
-
-def abandon_refresh(site, monkeypatch):
-    before = transaction.savepoint()
-    _, entry = stop_after_prepared(site, monkeypatch)
-    transaction.savepoint_rollback(before)
-    end_sessions(site)
-    return entry
+    return HistoryDocuments.from_json(content, "entry")
 
 
 def hand_over(site, monkeypatch, withheld=""):
@@ -105,48 +85,36 @@ def test_a_new_holder_joins_although_an_earlier_share_set_is_lost(coordinator, m
         assert_vault_works(coordinator)
 
 
-def test_one_settlement_drops_the_rivals_of_a_lost_set_including_those_that_come_later(
-    coordinator, monkeypatch
-):
-    add_nodes(coordinator, *NEW)
+def test_identity_keys_do_not_complete_a_ceremony_that_failed_after_prepared(coordinator, monkeypatch):
     dump = transaction.savepoint()
-    with only(coordinator, *OLD):
-        *late, last = (abandon_refresh(coordinator, monkeypatch) for _ in range(3))
-        refresh = coordinator.succeed("Refresh", current_main_group(coordinator))
-    hand_over(coordinator, monkeypatch, refresh.digest)
-    for node in map(coordinator.nodes.get, NEW):
-        node.checks.history.add(node.anchor(str(coordinator.vault.id)), late)
+    entry = stop_after_prepared(coordinator, monkeypatch)
     transaction.savepoint_rollback(dump)
-    with only(coordinator, *NEW):
-        assert upload_history(coordinator) == []
-        assert vault_history(coordinator)["conflict"]
-        settle(coordinator, 5000)
-    assert send(coordinator, "Alice", last) == []
-    with only(coordinator, *NEW):
-        assert_vault_works(coordinator)
+    assert send(coordinator, "Alice", entry) == ["bad_share_proof"]
+    bob = coordinator.nodes["Bob"]
+    with pytest.raises(RefusalError, match="has not proved its new share"):
+        bob.checks.history.add(bob.anchor(str(coordinator.vault.id)), [entry])
 
 
-def test_holders_settle_although_the_coordinator_has_another_certificate_of_a_request(
-    coordinator, monkeypatch
-):
-    add_nodes(coordinator, *NEW)
-    dump = transaction.savepoint()
-    with only(coordinator, *OLD):
-        other = abandon_refresh(coordinator, monkeypatch)
-        request, first_attempt = stop_after_prepared(coordinator, monkeypatch)
-        Ceremony.objects.filter(request=request).update(
-            state=CeremonyState.FAILED, finished_at=timezone.now()
-        )
-        TssRequest.objects.filter(pk=request.pk).update(state=State.APPROVED)
-        end_sessions(coordinator)
-        request.refresh_from_db()
-        assert coordinator.run(request).state == State.SUCCEEDED
-    hand_over(coordinator, monkeypatch)
-    true_hash = HistoryEntry.objects.get(digest=request.digest).set_hash
-    transaction.savepoint_rollback(dump)
-    assert send(coordinator, "Alice", first_attempt) + send(coordinator, "Alice", other) == []
-    with only(coordinator, *NEW):
-        assert upload_history(coordinator) == []
-        assert HistoryEntry.objects.get(digest=request.digest).set_hash != true_hash
-        settle(coordinator, 5000)
-        assert_vault_works(coordinator)
+def test_a_holder_that_gets_only_the_certificate_adopts_the_set_with_its_entry(coordinator, monkeypatch):
+    add_nodes(coordinator, "Dave")
+    dave = coordinator.nodes["Dave"]
+
+    def hide_last_round(response, node_id):
+        early = tuple(each for each in response.messages if each.round < ROUND_ACTIVATED)
+        return replace(response, messages=early) if node_id == dave.identity.node_id else response
+
+    with monkeypatch.context() as patch:
+        filter_responses(patch, hide_last_round)
+        with monkeypatch.context() as withholding:
+            withholding.setattr(entries, "_load_entry", lambda *_: None)
+            request = reshare(coordinator, "Alice", "Dave")
+            [session] = dave.store.sessions.active()
+            certificate = bytes(ShareSet.objects.get(active=True).certificate)
+            dave.runner.handle_ended(EndedCeremony(session.session_id, "succeeded", "", certificate))
+            sync(coordinator)
+            assert dave.store.shares.active() == []
+        # The coordinator has deleted the ceremony's messages, so it reports only the end.
+        Message.objects.all().delete()
+        sync(coordinator)
+        assert (dave.store.history.has(request.digest), len(dave.store.shares.active())) == (True, 1)
+    assert_vault_works(coordinator)

@@ -91,10 +91,13 @@ def test_an_entry_needs_the_certificate_of_its_source_and_valid_base64(vault):
     assert outcome(entry(vault, "PolicyChange", named=["?"])) == "malformed"
 
 
-def test_r38_a_dealing_needs_the_proof_of_each_dealer_in_its_place(vault):
-    first, second = entry(vault, "KeyGenFromKeyGroup")["proofs"]
-    for wrong in ([], [first], [second, first], [first, first]):
-        assert outcome(entry(vault, "KeyGenFromKeyGroup", proofs=wrong)) == "bad_share_proof"
+def test_r38_a_dealing_needs_the_proof_of_each_dealer_and_receiver_in_its_place(vault):
+    valid = entry(vault, "KeyGenFromKeyGroup")["proofs"]
+    assert len(valid) >= 4
+    for position in range(len(valid)):
+        repeated = [*valid[:position], valid[position - 1], *valid[position + 1 :]]
+        for wrong in (valid[:position], repeated):
+            assert outcome(entry(vault, "KeyGenFromKeyGroup", proofs=wrong)) == "bad_share_proof"
 
 
 def test_r38_an_approval_counts_only_with_its_own_holders_proof(vault):

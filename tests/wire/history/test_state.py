@@ -204,7 +204,9 @@ def test_a_settlement_drops_a_rival_set_with_its_successors_and_its_erase():
     )
     settled = state_of(*entries, keep(ROOT, kept))
     (side,) = settled.sides
-    assert (side.retired, side.obsolete, settled.revoked) == (set(), {SIGNING.set_hash}, {"old"})
+    assert (side.retired, side.obsolete, side.revoked) == (set(), {SIGNING.set_hash}, set())
+    assert only_side(lost, successor).revoked == {"old"}
+    assert only_side(lost, reshare(ROOT, kept)).revoked == set()
 
 
 def test_keeping_a_set_drops_neither_its_successors_nor_the_rivals_of_a_later_epoch_or_another_group():
@@ -225,11 +227,9 @@ def test_a_settlement_drops_all_rivals_of_a_line_whose_entries_are_missing(gap):
     assert live_set(*known, keep(ROOT, line[-1])) == line[-1].set_hash
 
 
-def test_a_settlement_holds_for_either_certificate_of_a_request_and_for_rivals_that_come_later():
-    kept, lost = reshare(ROOT, SIGNING), reshare(ROOT, SIGNING)
-    twin, settlement = replace(kept, set_hash=new_hash()), keep(ROOT, kept)
-    assert live_set(twin, lost, settlement) == twin.set_hash
-    assert live_set(kept, lost, settlement, reshare(ROOT, SIGNING)) == kept.set_hash
+def test_a_settlement_also_drops_a_rival_that_comes_later():
+    kept, *lost = (reshare(ROOT, SIGNING) for _ in range(3))
+    assert live_set(kept, *lost, keep(ROOT, kept)) == kept.set_hash
 
 
 def test_an_earlier_settlement_says_nothing_about_the_line_that_a_later_one_keeps():
