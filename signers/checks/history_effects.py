@@ -16,7 +16,7 @@ from wire.intents.intent import CONVERTED, GOVERNANCE_TYPES, POLICY_CHANGE, RETI
 def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) -> None:
     """Write one side of the state into the tables, in the caller's transaction.
 
-    During a conflict this lifts, revokes and erases nothing, so the node can still change sides.
+    During a conflict this lifts no freeze and erases nothing, so the node can still change sides.
     """
     anchors, vault_id = store.anchors, side.chain[0].intent.vault_id
     before = store.history.status(vault_id) or HistoryStatus(vault_id, "", "", "", "")
@@ -36,8 +36,10 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
         anchors.retire_group(vault_id, erase.target.group_id)
     for group_id in {each.group_id for each in side.chain[0].link.sets} - side.retired:
         anchors.record_former_main(vault_id, group_id, CONVERTED)
-    for node_id in () if state.conflict else side.revoked:
+    for node_id in side.revoked:
         anchors.revoke(vault_id, node_id)
+    for node_id in side.unrevoked:
+        anchors.unrevoke(vault_id, node_id)
     if state.exported:
         anchors.mark_exported(vault_id, store.now())
     usable = frozenset.intersection(*(each.usable for each in state.sides))

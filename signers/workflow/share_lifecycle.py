@@ -1,6 +1,6 @@
 """The life cycle of share sets: adoption, abandonment, retirement, erasure and quarantine (R25, R26, R30)."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -91,8 +91,9 @@ class ShareLifecycle(NodePart):
         if ceremony.receives:
             self._distrust_earlier_claims(intent)
             self._adopt_share(record, ceremony, certificate)
-        self._close_others(record, ceremony)
-        self._record_success(intent, certificate)
+        later = self._list_later_activated(record, ceremony) if intent.history else set()
+        self._close_others(record, ceremony, later)
+        self._record_success(intent, certificate, later)
         if intent.history is not None:
             named = (ceremony.source.encode(),) if ceremony.source else ()
             for documents in self._store.history.get([record.digest]):
@@ -149,13 +150,19 @@ class ShareLifecycle(NodePart):
                 "foreign_certificate", "the certificate does not match the share that this node prepared"
             )
         group = self._store.shares.of_group(held.group_id)
-        if not share_set_rules.may_adopt(group, held.session_id):
+        may_adopt = share_set_rules.may_adopt_proved if ceremony.intent.history else share_set_rules.may_adopt
+        if not may_adopt(group, held.session_id):
             raise SessionAbort(
                 "set_superseded", "this node has already moved on to another share set of the group"
             )
         for other in share_set_rules.to_abandon(group, held.group_id, held.epoch):
             if other.session_id != held.session_id:
                 self.abandon(other.session_id)
+        # This set takes over from a rival that the node has adopted. Their conflict holds up the erasure.
+        rivals = (
+            each for each in self._store.shares.final_of_group(held.group_id) if each.epoch == held.epoch
+        )
+        self._store.shares.retire(rivals, self._store.now())
         self._store.shares.set_final(held.session_id, certificate.encode())
         self._store.shares.lift_older_quarantine(held.vault_id, held.role, held.epoch)
 
@@ -164,13 +171,22 @@ class ShareLifecycle(NodePart):
         associated_data = share_associated_data(held, self._identity.node_id)
         return KeyShare.parse(self._data_key.open(associated_data, held.sealed))
 
-    def _close_others(self, record: SessionRecord, ceremony: LiveCeremony) -> None:
+    def _list_later_activated(self, record: SessionRecord, ceremony: LiveCeremony) -> set[str]:
+        """Return the sessions after this one in which the node has activated a set of the same epoch."""
+        later = {
+            each.session_id for each in self._store.sessions.active() if each.started_at > record.started_at
+        }
+        held = self._store.shares.of_group(ceremony.intent.target.group_id)
+        rivals = share_set_rules.must_be_void(held, ceremony.intent.target.group_id, ceremony.context.epoch)
+        return later.intersection(each.session_id for each in rivals)
+
+    def _close_others(self, record: SessionRecord, ceremony: LiveCeremony, kept: Collection[str]) -> None:
         """Close the other sessions whose share sets can no longer become final after this session's
         certificate.
         """
         group_id, epoch = ceremony.intent.target.group_id, ceremony.context.epoch
         for other in self._store.sessions.not_closed():
-            if other.session_id == record.session_id or other.state == FINISHED:
+            if other.session_id in (record.session_id, *kept) or other.state == FINISHED:
                 continue
             other_ceremony = self._ceremonies.load(other)
             if other_ceremony.intent.target.group_id == group_id and other_ceremony.context.epoch <= epoch:
@@ -178,9 +194,9 @@ class ShareLifecycle(NodePart):
                     other.session_id, "superseded", "another share set of the group was certified"
                 )
 
-    def _record_success(self, intent: Intent, certificate: Certificate) -> None:
+    def _record_success(self, intent: Intent, certificate: Certificate, kept: Collection[str] = ()) -> None:
         """Record the effects of a verified final certificate on the anchor and history, and retire obsolete
-        shares.
+        shares, except those of the `kept` sessions.
         """
         digest = certificate.statement.context.digest.hex()
         now = self._store.now()
@@ -206,7 +222,9 @@ class ShareLifecycle(NodePart):
             context.session_id().hex(),
             retired,
         )
-        self._store.shares.retire(obsolete, now + policy.erase_grace)
+        self._store.shares.retire(
+            (each for each in obsolete if each.session_id not in kept), now + policy.erase_grace
+        )
 
     # Abandonment
 

@@ -64,8 +64,8 @@ class Side:
     * `rivals` has the hashes of the sets that are in dispute, and `obsolete` those of the sets to erase.
     * `erased` has the Erase entries that count.
     * `overruled_mains` has the groups that a Recovery made Main on another side. They do not sign.
-    * `revoked` has the nodes that were replaced on the way to the live sets (R6). A dropped set revokes
-      nobody, or the holders of the set that continues could be left without a vote.
+    * `revoked` has the nodes that were replaced on the way to the live sets (R6), and `unrevoked` those that
+      only dropped or disputed sets have replaced. These keep their vote, or their side could not settle.
     * `settled` says whether a conflict was ever settled on this side.
     * `overtaken` pairs each governance entry that is in doubt with the entry that replaced its deciders.
     """
@@ -78,6 +78,7 @@ class Side:
     erased: tuple[Entry, ...]
     overruled_mains: frozenset[str]
     revoked: frozenset[str]
+    unrevoked: frozenset[str]
     settled: bool
     overtaken: tuple[tuple[Entry, Entry], ...] = ()
 
@@ -226,10 +227,10 @@ def compute_side(
     recovered = {each.intent.target.group_id for each in dealt.values() if each.intent.type == RECOVERY}
     overruled = frozenset(recovered - {governance.main_group_id, *governance.former_mains})
     live = (each.certificate_hash for group, each in sets.items() if group not in overruled)
-    lines = (dealt[each] for each in _with_ancestors(live, dealt) if each in dealt)
-    revoked = frozenset(each.old for entry in lines for each in entry.intent.replaces)
+    revoked, unrevoked = _find_revoked(entries.values(), _with_ancestors(live, dealt), {*rivals, *dropped})
+    is_settled = bool(overruled_entries)
     side = Side(
-        tuple(chain), governance, sets, rivals, obsolete, erased, overruled, revoked, bool(overruled_entries)
+        tuple(chain), governance, sets, rivals, obsolete, erased, overruled, revoked, unrevoked, is_settled
     )
     return replace(side, overtaken=tuple(_find_overtaken(side, entries, dealt.values())))
 
@@ -288,6 +289,23 @@ def _find_dealt_sets(
         dealt |= {key: sets[key] for key in sorted(left)}
         rivals |= dict.fromkeys(left if len(left) > 1 else (), group_id)
     return dealt, rivals, dropped
+
+
+def _find_revoked(
+    entries: Iterable[Entry], line: Collection[bytes], doubtful: set[bytes]
+) -> tuple[frozenset[str], frozenset[str]]:
+    """Return `Side.revoked` and `Side.unrevoked`. The successors of the `doubtful` sets are doubtful too."""
+    revoked, unrevoked = set[str](), set[str]()
+    for entry in sorted(
+        (each for each in entries if each.set_hash), key=lambda each: each.intent.target.epoch
+    ):
+        replaced = {each.old for each in entry.intent.replaces}
+        if entry.set_hash in doubtful or entry.intent.target.certificate_hash in doubtful:
+            doubtful.add(entry.set_hash)
+            unrevoked |= replaced
+        elif entry.set_hash in line:
+            revoked |= replaced
+    return frozenset(revoked), frozenset(unrevoked - revoked)
 
 
 def _with_ancestors(hashes: Iterable[bytes], dealt: Mapping[bytes, Entry]) -> frozenset[bytes]:

@@ -372,6 +372,10 @@ class AnchorStore(Table):
         """Record that a node was replaced in a vault, and must never get a share of it again (R6, R28)."""
         insert(self._database, "revoked", {"vault_id": vault_id, "node_id": node_id}, once=True)
 
+    def unrevoke(self, vault_id: str, node_id: str) -> None:
+        """Forget a replacement that only a dropped or disputed share set has made (R39)."""
+        self._execute("DELETE FROM revoked WHERE vault_id = ? AND node_id = ?", vault_id, node_id)
+
     def revoked(self, vault_id: str) -> frozenset[str]:
         """Return the ids of the nodes that were replaced in the vault."""
         return frozenset(self._column("SELECT node_id FROM revoked WHERE vault_id = ?", vault_id))

@@ -12,6 +12,10 @@ so too or takes part in the new ceremony.
 Once a node has activated a later set, it refuses the certificate of an earlier conflicting set. Once it has
 adopted a set, it takes no further step for a conflicting one. So honest holders adopt at most one of two
 conflicting sets, even if the participant who signed `abandoned` lied.
+
+In a proved vault, the liar could still complete the earlier set, and its entry would then bind all nodes. So
+a holder adopts whichever set is completed, but keeps its share of a later one, which takes over if it is
+completed too (`may_adopt_proved`). All holders have activated the sets in the same order.
 """
 
 from collections.abc import Collection, Iterable
@@ -129,6 +133,19 @@ def may_adopt(held: Collection[HeldShareSet], session_id: str) -> bool:
         if share_set.number > candidate.number
     )
     return all(share_set.state != ACTIVATED for share_set in later)
+
+
+def may_adopt_proved(held: Collection[HeldShareSet], session_id: str) -> bool:
+    """Return whether the node may make a set of a proved vault final: unless it has adopted a later one."""
+    candidate = of_session(held, session_id)
+    if candidate is None or candidate.state not in (PREPARED, ACTIVATED):
+        return False
+    final = (
+        each
+        for each in conflicting(held, candidate.group_id, candidate.epoch)
+        if each.state in (FINAL, ERASED)
+    )
+    return all((each.epoch, each.number) < (candidate.epoch, candidate.number) for each in final)
 
 
 def newest(held: Iterable[HeldShareSet], group_id: str) -> HeldShareSet | None:

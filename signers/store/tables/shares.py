@@ -168,7 +168,7 @@ class ShareStore(Table):
         newest: dict[tuple[str, str], ShareRecord] = {}
         for record in self.final_of_vault(vault_id) if vault_id else self.final():
             current = newest.get((record.vault_id, record.group_id))
-            if current is None or (record.epoch, record.attempt) > (current.epoch, current.attempt):
+            if current is None or _rank(record) > _rank(current):
                 newest[record.vault_id, record.group_id] = record
         return [record for record in newest.values() if not record.erase_at]
 
@@ -275,3 +275,8 @@ def share_associated_data(record: ShareRecord, node_id: str, kind: str = "share"
     return AssociatedData(
         kind, node_id, record.domain, record.vault_id, record.group_id, record.epoch, record.session_id
     )
+
+
+def _rank(record: ShareRecord) -> tuple[int, bool, int]:
+    """Return the key that orders a group's certified sets. Of two rivals, the retired one comes first."""
+    return record.epoch, not record.erase_at, record.attempt

@@ -143,6 +143,8 @@ def test_r39_a_rival_reshare_does_not_revoke_the_holders_who_must_settle(world):
         world.run(world.ask.reshare("abx", eligible=ids(world, "ab"), replaces=replaces))
     world.names = list("cd")
     true = world.run(world.ask.reshare("cd", eligible=ids(world, "cd")))
+    # The rival's entry has this effect if it arrives first.
+    world.store("d").anchors.revoke(VAULT, world.node_id("c"))
     withheld.release("cd")
     assert status(world, "c").conflict
     complete(world, settlement(world, world.mailbox.tip, keeps=(true.intent.digest(),)), "cd")

@@ -15,16 +15,21 @@ from tests.tss.real_vaults import coordinator, current_main_group, upload_histor
 from tests.tss.restore.helpers import (
     add_nodes,
     assert_vault_works,
+    change_policy,
     filter_responses,
     only,
     reshare,
     send,
+    settle,
     sync,
+    vault_history,
 )
 from tss import proofs
 from tss.documents import load_certificate, parse_intent
 from tss.models import Message, ShareSet, TssRequest
 from tss.nodes import entries
+from vaults.services import HolderChoice
+from wire.history.proofs import prove_dealing, prove_holding
 
 __all__ = ["coordinator"]
 
@@ -32,35 +37,59 @@ pytestmark = pytest.mark.story
 NEW = ("Dave", "Erin")
 
 
-def stop_after_prepared(site, monkeypatch):
-    """Start a Refresh that gets no further. Return the entry that its holders' identity keys can sign."""
-    seen, prove = {}, ceremony_runner.prove_dealing
+def stall(site, monkeypatch, stopped, type="Refresh", **fields):
+    """Run a ceremony in which the `stopped` nodes get no `prepared` message, and forget it in the database.
 
-    def record(share, statement):
-        seen[share.index] = statement, prove(share, statement)
-        return seen[share.index][1]
+    Return the entry that the attacker can put together. It has Carol's share, as if hers were the service
+    signer. Every other share proof is one that a node has sent.
+    """
+    dealt, held, dump = {}, {}, transaction.savepoint()
 
-    def hide(response, _):
-        return replace(response, messages=tuple(x for x in response.messages if x.round < ROUND_PREPARED))
+    def deal(share, statement):
+        dealt[share.index] = statement, prove_dealing(share, statement)
+        return dealt[share.index][1]
+
+    def hold(share, statement):
+        return held.setdefault(share.index, prove_holding(share, statement))
+
+    def hide(response, node_id):
+        early = tuple(each for each in response.messages if each.round < ROUND_PREPARED)
+        is_stopped = node_id in (site.nodes[name].identity.node_id for name in stopped)
+        return replace(response, messages=early) if is_stopped else response
 
     with monkeypatch.context() as patch:
-        patch.setattr(ceremony_runner, "prove_dealing", record)
+        patch.setattr(ceremony_runner, "prove_dealing", deal)
+        patch.setattr(ceremony_runner, "prove_holding", hold)
         filter_responses(patch, hide)
-        request = site.ask("Refresh", current_main_group(site))
-        for _ in range(7):
+        request = site.ask(type, current_main_group(site), **fields)
+        for _ in range(8):
             site.step(request)
-    statement = next(iter(seen.values()))[0]
+    statement, carol = next(iter(dealt.values()))[0], site.nodes["Carol"]
+    session_id = statement.context.session_id().hex()
+    hold(carol.runner.lifecycle.open_pending(carol.store.shares.of_session(session_id)), statement)
     keys = {node.identity.node_id: node.identity.sign for node in site.nodes.values()}
     signers = [keys[each.node_id] for each in statement.context.participants]
     prepared = tuple(sign(prepared_message(statement)) for sign in signers)
     activated = tuple(sign(activated_message(statement, prepared)) for sign in signers)
     source = load_certificate(parse_intent(request.intent).source.certificate_hash.hex())
+    given = [dealt[each.source_index][1] for each in statement.context.dealers] + [
+        held[x] for x in sorted(held)
+    ]
     content = proofs.serialize_documents(TssRequest.objects.get(pk=request.pk)) | {
         "certificate": b64encode(Certificate(statement, prepared, activated).encode()).decode(),
         "named": [b64encode(source.encode()).decode()],
-        "proofs": [b64encode(seen[each.source_index][1]).decode() for each in statement.context.dealers],
+        "proofs": [b64encode(each).decode() for each in given],
     }
+    for node in site.nodes.values():
+        node.runner.handle_ended(EndedCeremony(session_id, "failed", "", b""))
+    transaction.savepoint_rollback(dump)
     return HistoryDocuments.from_json(content, "entry")
+
+
+def deliver(site, name, entry):
+    node = site.nodes[name]
+    node.checks.history.add(node.anchor(str(site.vault.id)), [entry])
+    node.runner.lifecycle.adopt_known()
 
 
 def hand_over(site, monkeypatch, withheld=""):
@@ -86,13 +115,38 @@ def test_a_new_holder_joins_although_an_earlier_share_set_is_lost(coordinator, m
 
 
 def test_identity_keys_do_not_complete_a_ceremony_that_failed_after_prepared(coordinator, monkeypatch):
-    dump = transaction.savepoint()
-    entry = stop_after_prepared(coordinator, monkeypatch)
-    transaction.savepoint_rollback(dump)
+    entry = stall(coordinator, monkeypatch, ("Bob", "Carol"))
     assert send(coordinator, "Alice", entry) == ["bad_share_proof"]
-    bob = coordinator.nodes["Bob"]
     with pytest.raises(RefusalError, match="has not proved its new share"):
-        bob.checks.history.add(bob.anchor(str(coordinator.vault.id)), [entry])
+        deliver(coordinator, "Alice", entry)
+
+
+@pytest.mark.parametrize("type", ["Refresh", "Reshare"])
+def test_holders_adopt_a_set_that_a_liar_completes_after_it_has_abandoned_it(coordinator, monkeypatch, type):
+    add_nodes(coordinator, *NEW)
+    roster = [HolderChoice(coordinator.nodes[name].identity.node_id) for name in (*NEW, "Carol")]
+    fields = {"holders": roster, "threshold": 2} if type == "Reshare" else {}
+    first, _ = (stall(coordinator, monkeypatch, ["Carol"], type, **fields) for _ in range(2))
+    with only(coordinator, "Alice", "Bob", *(NEW if fields else ())):
+        for name in coordinator.nodes:
+            deliver(coordinator, name, first)
+        assert upload_history(coordinator) == []
+        assert_vault_works(coordinator)
+
+
+def test_holders_that_a_liar_has_led_to_two_sets_end_up_with_the_later_one(coordinator, monkeypatch):
+    change_policy(coordinator, 0)
+    first, second = (stall(coordinator, monkeypatch, ["Carol"]) for _ in range(2))
+    with only(coordinator, "Alice", "Bob"):
+        for name, entry in (("Alice", first), ("Bob", second)):
+            deliver(coordinator, name, entry)
+            coordinator.nodes[name].runner.lifecycle.erase_due(lambda _: None)
+        assert upload_history(coordinator, "Alice", "Bob") == []
+        vault_history(coordinator, "--follow", Certificate.parse(second.certificate).hash().hex())
+        sync(coordinator)
+        settle(coordinator, 5000)
+        assert_vault_works(coordinator)
+        assert [len(node.store.shares.active()) for node in coordinator.nodes.values()] == [1, 1]
 
 
 def test_a_holder_that_gets_only_the_certificate_adopts_the_set_with_its_entry(coordinator, monkeypatch):

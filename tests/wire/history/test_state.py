@@ -205,8 +205,11 @@ def test_a_settlement_drops_a_rival_set_with_its_successors_and_its_erase():
     settled = state_of(*entries, keep(ROOT, kept))
     (side,) = settled.sides
     assert (side.retired, side.obsolete, side.revoked) == (set(), {SIGNING.set_hash}, set())
+    assert (side.unrevoked, state.sides[0].unrevoked, state.sides[0].revoked) == ({"old"}, {"old"}, set())
     assert only_side(lost, successor).revoked == {"old"}
-    assert only_side(lost, reshare(ROOT, kept)).revoked == set()
+    # A withheld entry must not undo a revocation.
+    after_gap = only_side(lost, reshare(ROOT, successor))
+    assert (after_gap.revoked, after_gap.unrevoked) == (set(), set())
 
 
 def test_keeping_a_set_drops_neither_its_successors_nor_the_rivals_of_a_later_epoch_or_another_group():

@@ -99,6 +99,16 @@ def test_a_certificate_is_adopted_only_for_a_pending_set_with_no_final_or_later_
     assert not share_set_rules.may_adopt([held_set("other", PREPARED)], "mine")
 
 
+def test_r39_in_a_proved_vault_only_a_later_final_set_prevents_an_adoption():
+    def may_adopt(*others, state=ACTIVATED):
+        return share_set_rules.may_adopt_proved([held_set("mine", state, number=1), *others], "mine")
+
+    assert may_adopt(held_set("next", ACTIVATED, number=2), held_set("before", FINAL, number=0))
+    assert not may_adopt(held_set("next", FINAL, number=2))
+    assert not may_adopt(held_set("successor", ERASED, epoch=9, number=0))
+    assert not may_adopt(state=ABANDONED)
+
+
 def test_a_group_signs_with_its_latest_final_set() -> None:
     sets = [
         *(held_set("first", FINAL, 1), held_set("second", FINAL, 2), held_set("third", ACTIVATED, 3)),
