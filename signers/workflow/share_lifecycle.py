@@ -150,19 +150,19 @@ class ShareLifecycle(NodePart):
                 "foreign_certificate", "the certificate does not match the share that this node prepared"
             )
         group = self._store.shares.of_group(held.group_id)
-        may_adopt = share_set_rules.may_adopt_proved if ceremony.intent.history else share_set_rules.may_adopt
-        if not may_adopt(group, held.session_id):
+        if ceremony.intent.history is None:
+            may_adopt = share_set_rules.may_adopt(group, held.session_id)
+        else:
+            # An erased leftover of a failed ceremony was never final.
+            known = [each for each in group if each.certificate or each.session_id == held.session_id]
+            may_adopt = share_set_rules.may_adopt_proved(known, held.session_id)
+        if not may_adopt:
             raise SessionAbort(
                 "set_superseded", "this node has already moved on to another share set of the group"
             )
         for other in share_set_rules.to_abandon(group, held.group_id, held.epoch):
             if other.session_id != held.session_id:
                 self.abandon(other.session_id)
-        # This set takes over from a rival that the node has adopted. Their conflict holds up the erasure.
-        rivals = (
-            each for each in self._store.shares.final_of_group(held.group_id) if each.epoch == held.epoch
-        )
-        self._store.shares.retire(rivals, self._store.now())
         self._store.shares.set_final(held.session_id, certificate.encode())
         self._store.shares.lift_older_quarantine(held.vault_id, held.role, held.epoch)
 
@@ -173,12 +173,14 @@ class ShareLifecycle(NodePart):
 
     def _list_later_activated(self, record: SessionRecord, ceremony: LiveCeremony) -> set[str]:
         """Return the sessions after this one in which the node has activated a set of the same epoch."""
-        later = {
-            each.session_id for each in self._store.sessions.active() if each.started_at > record.started_at
-        }
-        held = self._store.shares.of_group(ceremony.intent.target.group_id)
-        rivals = share_set_rules.must_be_void(held, ceremony.intent.target.group_id, ceremony.context.epoch)
-        return later.intersection(each.session_id for each in rivals)
+        group_id = ceremony.intent.target.group_id
+        held = self._store.shares.of_group(group_id)
+        rivals = share_set_rules.must_be_void(held, group_id, ceremony.context.epoch)
+        if own := share_set_rules.of_session(held, record.session_id):
+            return {each.session_id for each in rivals if each.number > own.number}
+        # A node that only deals has no share whose number would give the order.
+        later = (each for each in self._store.sessions.active() if each.started_at > record.started_at)
+        return {each.session_id for each in later} & {each.session_id for each in rivals}
 
     def _close_others(self, record: SessionRecord, ceremony: LiveCeremony, kept: Collection[str]) -> None:
         """Close the other sessions whose share sets can no longer become final after this session's

@@ -14,8 +14,9 @@ adopted a set, it takes no further step for a conflicting one. So honest holders
 conflicting sets, even if the participant who signed `abandoned` lied.
 
 In a proved vault, the liar could still complete the earlier set, and its entry would then bind all nodes. So
-a holder adopts whichever set is completed, but keeps its share of a later one, which takes over if it is
-completed too (`may_adopt_proved`). All holders have activated the sets in the same order.
+a holder adopts whichever set is completed, but keeps its share of a later one, and adopts that too if it is
+completed (`may_adopt_proved`). All holders have activated the sets in the same order, so all of them have the
+last one. The model checker does not cover this rule.
 """
 
 from collections.abc import Collection, Iterable

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from mpc.certificate import Certificate
 from mpc.session import SessionContext
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
@@ -168,9 +169,18 @@ class ShareStore(Table):
         newest: dict[tuple[str, str], ShareRecord] = {}
         for record in self.final_of_vault(vault_id) if vault_id else self.final():
             current = newest.get((record.vault_id, record.group_id))
-            if current is None or _rank(record) > _rank(current):
+            if current is None or self._outranks(record, current):
                 newest[record.vault_id, record.group_id] = record
         return [record for record in newest.values() if not record.erase_at]
+
+    def _outranks(self, record: ShareRecord, other: ShareRecord) -> bool:
+        """Return whether a set is newer than another of its group, or is the rival that the history keeps."""
+        if not (record.erase_at or other.erase_at):
+            sql = "SELECT 1 FROM certificates WHERE hash = ? AND group_id <> ''"
+            filed = [self._rows(sql, Certificate.parse(each.certificate).hash()) for each in (record, other)]
+            if any(filed) and not all(filed):
+                return bool(filed[0])
+        return (record.epoch, record.attempt) > (other.epoch, other.attempt)
 
     def set_activated(self, session_id: str) -> None:
         sql = "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?"
@@ -275,8 +285,3 @@ def share_associated_data(record: ShareRecord, node_id: str, kind: str = "share"
     return AssociatedData(
         kind, node_id, record.domain, record.vault_id, record.group_id, record.epoch, record.session_id
     )
-
-
-def _rank(record: ShareRecord) -> tuple[int, bool, int]:
-    """Return the key that orders a group's certified sets. Of two rivals, the retired one comes first."""
-    return record.epoch, not record.erase_at, record.attempt

@@ -2,6 +2,7 @@
 
 from base64 import b64encode
 from dataclasses import replace
+from itertools import product
 
 import pytest
 from django.db import transaction
@@ -137,6 +138,8 @@ def test_holders_adopt_a_set_that_a_liar_completes_after_it_has_abandoned_it(coo
 def test_holders_that_a_liar_has_led_to_two_sets_end_up_with_the_later_one(coordinator, monkeypatch):
     change_policy(coordinator, 0)
     first, second = (stall(coordinator, monkeypatch, ["Carol"]) for _ in range(2))
+    # Its shares become erased leftovers, which must not count as a later final set.
+    stall(coordinator, monkeypatch, ["Alice", "Bob", "Carol"])
     with only(coordinator, "Alice", "Bob"):
         for name, entry in (("Alice", first), ("Bob", second)):
             deliver(coordinator, name, entry)
@@ -147,6 +150,22 @@ def test_holders_that_a_liar_has_led_to_two_sets_end_up_with_the_later_one(coord
         settle(coordinator, 5000)
         assert_vault_works(coordinator)
         assert [len(node.store.shares.active()) for node in coordinator.nodes.values()] == [1, 1]
+
+
+@pytest.mark.parametrize("position", [0, 1], ids=["earlier", "later"])
+def test_a_holder_of_two_rivals_keeps_both_and_uses_the_settled_one(coordinator, monkeypatch, position):
+    rivals = [stall(coordinator, monkeypatch, ["Carol"]) for _ in range(2)]
+    kept = Certificate.parse(rivals[position].certificate).hash()
+    with only(coordinator, "Alice", "Bob"):
+        for name, entry in product(coordinator.nodes, rivals):
+            deliver(coordinator, name, entry)
+        assert upload_history(coordinator) == []
+        vault_history(coordinator, "--follow", kept.hex())
+        sync(coordinator)
+        settle(coordinator, 5000)
+        for shares in (node.store.shares for node in coordinator.nodes.values()):
+            assert [each.epoch for each in shares.final() if not each.erase_at] == [2, 2]
+            assert [Certificate.parse(each.certificate).hash() for each in shares.active()] == [kept]
 
 
 def test_a_holder_that_gets_only_the_certificate_adopts_the_set_with_its_entry(coordinator, monkeypatch):
