@@ -8,6 +8,7 @@ from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of, parse_certificate
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.notice_queue import EVENT, HolderNotice
+from signers.store.tables.share_set_rules import ABANDONED
 from wire.history.state import Side, VaultState, list_chain
 from wire.intents import erase_proof
 from wire.intents.intent import CONVERTED, GOVERNANCE_TYPES, POLICY_CHANGE, RETIRED, Intent, NamedSet
@@ -24,6 +25,11 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
         # Until now, this node knew no holders, so former holders could have shown it any group (R40).
         shown = (each for each, group_id in anchors.certified_sets(vault_id) if group_id not in side.sets)
         anchors.unfile(shown, vault_id, data_key)
+    # A dropped set may have a higher epoch than the live one, and must not pass for the group's newest.
+    for share in (each for each in store.shares.of_vault(vault_id) if each.certificate and each.sealed):
+        is_dropped = parse_certificate(share.certificate).hash() in side.dropped
+        if is_dropped != (share.state == ABANDONED) and not (is_dropped and state.conflict):
+            store.shares.set_dropped(share.session_id, is_dropped)
     for live in side.sets.values():
         # R36: the node does not use a group whose id it knows from another vault.
         with suppress(RefusalError):

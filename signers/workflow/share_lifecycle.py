@@ -383,10 +383,11 @@ class ShareLifecycle(NodePart):
     def _has_held_share(self, session_id: str) -> bool:
         """Return whether this node has, or had, a share of the session's set.
 
-        An abandoned set does not count, because as far as the node remembers it never activated that set.
+        An abandoned set counts only with a certificate. Otherwise the node never activated it, as far as it
+        remembers.
         """
         held = self._store.shares.of_session(session_id)
-        return held is not None and held.state != share_set_rules.ABANDONED
+        return held is not None and (held.state != share_set_rules.ABANDONED or bool(held.certificate))
 
     def _handle_left_out(self, vault_id: str, certificate: Certificate) -> bool:
         """Handle a later set that was created without this node, and retire here what its intent

@@ -2,11 +2,10 @@
 
 from django.utils import timezone
 
-from tss import history
+from tss import history, history_sides
 from tss.builders.draft import Draft
 from tss.builders.params import RequestParams
 from tss.models import RequestType, ShareSet
-from tss.restore import sides
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.errors import wrong_state
@@ -134,9 +133,9 @@ def _list_overruled(params: RequestParams, state: VaultState) -> tuple[bytes, ..
 def _list_kept(params: RequestParams, state: VaultState) -> tuple[bytes, ...]:
     """Return the digest of the database's live set for each group that has rival sets on its side."""
     hashes = ShareSet.objects.filter(group__vault=params.vault).values_list("certificate_hash", flat=True)
-    chosen = sides.choose_side(
+    chosen = history_sides.choose_side(
         state, bytes.fromhex(params.vault.history_tip), set(map(bytes.fromhex, hashes))
     )
     groups = {each for side in state.sides if side.tip == chosen.tip for each in side.rivals.values()}
-    dealt = sides.map_dealings(state)
+    dealt = history_sides.map_dealings(state)
     return tuple(sorted(dealt[chosen.sets[each].certificate_hash].digest for each in groups))

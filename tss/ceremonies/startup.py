@@ -111,7 +111,9 @@ def start_approved(start: StartContext) -> datetime | None:
             _mark_unsatisfiable(request, problem)
             return None
     is_busy = any(each.state == CeremonyState.OPEN for each in start.ceremonies)
-    if vault.is_behind or (is_busy and waits_for_share_changes(intent)):
+    # Holders of the losing side may report a later epoch until the settlement has dropped their set.
+    is_behind = vault.is_behind and not (intent.history and intent.history.settles)
+    if is_behind or (is_busy and waits_for_share_changes(intent)):
         return vault.now + timedelta(seconds=_WAIT_S)
     if stalled is not None:
         _reopen_ceremony(request, stalled, vault.now)

@@ -7,13 +7,13 @@ from django.db import transaction
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tss import history
+from tss import history, history_sides
 from tss.documents import parse_intent, parse_manifest
 from tss.models import Erasure, HistoryEntry, ShareSet, State, TssRequest
 from tss.representation import milliseconds
 from tss.requests import erase_result, expiry
 from tss.requests.lifecycle import batched_request_writes
-from tss.restore import confirmations, current_rows, records, sides
+from tss.restore import confirmations, current_rows, records
 from tss.restore.verification import Upload, load_entry
 from tss.sync import policy_updates
 from vaults import services as vaults
@@ -68,7 +68,7 @@ def follow_history(actor: Actor, vault: Vault, choice: bytes = b"") -> bool:
         return False
     hashes = ShareSet.objects.filter(group__vault=vault).values_list("certificate_hash", flat=True)
     stored = set(map(bytes.fromhex, hashes))
-    side = sides.choose_side(state, history.load_tip(vault.pk), stored, choice)
+    side = history_sides.choose_side(state, history.load_tip(vault.pk), stored, choice)
     return _Follower(actor, vault, state, side, stored).follow()
 
 
@@ -95,7 +95,7 @@ class _Follower:
 
     def __init__(self, actor: Actor, vault: Vault, state: VaultState, side: Side, stored: set[bytes]) -> None:
         self._actor, self._vault, self._state, self._side, self._stored = actor, vault, state, side, stored
-        self._dealt, self._main_id = sides.map_dealings(state), side.governance.main_group_id
+        self._dealt, self._main_id = history_sides.map_dealings(state), side.governance.main_group_id
         # The Main group must stay usable, so that it can overrule its own Erase.
         self._erases = [each for each in side.erased if each.intent.target.group_id != self._main_id]
 
@@ -118,7 +118,7 @@ class _Follower:
         lines = [
             each
             for newest in live.values()
-            for each in [*sides.walk_back(self._dealt, newest.certificate_hash)] or [newest]
+            for each in [*history_sides.walk_back(self._dealt, newest.certificate_hash)] or [newest]
         ]
         self._drop_other_sets(live, lines)
         self._record([entry for each in lines if (entry := self._dealt.get(each.certificate_hash))])
@@ -156,7 +156,7 @@ class _Follower:
     def _drop_other_sets(self, live: Mapping[str, NamedSet], lines: list[NamedSet]) -> None:
         """Delete the sets that contradict the `live` sets or their predecessors, which are all in `lines`."""
         wanted = {(each.group_id, each.epoch): each.certificate_hash.hex() for each in lines}
-        proved = live.keys() - sides.list_unproved_groups(self._state)
+        proved = live.keys() - history_sides.list_unproved_groups(self._state)
         rows, losing = ShareSet.objects.filter(group__in=list(proved)), []
         late, columns = set[bytes](), ("pk", "group", "epoch", "certificate_hash")
         for key, group_id, epoch, digest in rows.order_by("epoch").values_list(*columns):

@@ -10,13 +10,13 @@ from django.utils import timezone
 
 from mpc.errors import MPCError
 from mpc.succession import check_succession
-from tss import history, proofs
+from tss import history, history_sides, proofs
 from tss.documents import load_certificate, parse_intent, parse_manifest, parse_policy
 from tss.errors import ItemRefused
 from tss.models import ShareSet, TssRequest
 from tss.representation import milliseconds
 from tss.requests import erase_result
-from tss.restore import confirmations, current_rows, proved, records, sides
+from tss.restore import confirmations, current_rows, proved, records
 from tss.restore.confirmations import require_confirmation
 from tss.restore.verification import Upload, load_entry
 from vaults.models import Group, GroupStatus, GroupType, Vault
@@ -166,7 +166,7 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     policies = {each for switch in switches for each in _list_policies(changes, switch.policy.hash())}
     policies |= {switch.policy.predecessor for switch in switches}
     used = _list_used_sets(vault, state, switches, named)
-    is_unproved_group = bool(set_hash) and intent.target.group_id in sides.list_unproved_groups(state)
+    is_unproved_group = bool(set_hash) and intent.target.group_id in history_sides.list_unproved_groups(state)
     if is_unproved_group:
         _drop_contradicted_sets(upload, used)
     is_proved = set_hash in _list_used_sets(vault, state, switches, ())

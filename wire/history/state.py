@@ -61,7 +61,8 @@ class Side:
     """The state that follows from one chain of governance entries, which is listed oldest first.
 
     * `sets` has each group's live set, also if the group is in `retired`.
-    * `rivals` has the hashes of the sets that are in dispute, and `obsolete` those of the sets to erase.
+    * `rivals` has the hashes of the sets that are in dispute, `dropped` those of the sets that have lost a
+      dispute, and `obsolete` those of the sets to erase.
     * `erased` has the Erase entries that count.
     * `overruled_mains` has the groups that a Recovery made Main on another side. They do not sign.
     * `revoked` has the nodes that were replaced on the way to the live sets (R6), and `unrevoked` those that
@@ -74,6 +75,7 @@ class Side:
     governance: Governance
     sets: Mapping[str, NamedSet]
     rivals: Mapping[bytes, str]
+    dropped: frozenset[bytes]
     obsolete: frozenset[bytes]
     erased: tuple[Entry, ...]
     overruled_mains: frozenset[str]
@@ -228,9 +230,18 @@ def compute_side(
     overruled = frozenset(recovered - {governance.main_group_id, *governance.former_mains})
     live = (each.certificate_hash for group, each in sets.items() if group not in overruled)
     revoked, unrevoked = _find_revoked(entries.values(), _with_ancestors(live, dealt), {*rivals, *dropped})
-    is_settled = bool(overruled_entries)
     side = Side(
-        tuple(chain), governance, sets, rivals, obsolete, erased, overruled, revoked, unrevoked, is_settled
+        tuple(chain),
+        governance,
+        sets,
+        rivals,
+        frozenset(dropped),
+        obsolete,
+        erased,
+        overruled,
+        revoked,
+        unrevoked,
+        bool(overruled_entries),
     )
     return replace(side, overtaken=tuple(_find_overtaken(side, entries, dealt.values())))
 

@@ -8,8 +8,8 @@ from django.urls import reverse
 from quorate.dashboard.permissions import Viewer
 from tss import history
 from tss.documents import parse_intent
+from tss.history_sides import map_dealings
 from tss.models import OPEN_STATES, ShareSet, TssRequest
-from tss.restore.sides import map_dealings
 from tss.restore.verification import load_entry
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades

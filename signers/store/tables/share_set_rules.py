@@ -26,7 +26,8 @@ from wire.intents.intent import RetiredSets
 
 # The states of a share set on this node. PREPARED: the share is stored and the node has signed `prepared`.
 # ACTIVATED: it has all `prepared` signatures and has signed `activated`. FINAL: the set is certified.
-# ABANDONED: the node has signed that it will never activate the set. ERASED: only the certificate is left.
+# ABANDONED: the node has signed that it will never activate the set, or a settlement has dropped the
+# certified set. ERASED: only the certificate is left.
 PREPARED, ACTIVATED, FINAL, ABANDONED, ERASED = "prepared", "activated", "final", "abandoned", "erased"
 
 

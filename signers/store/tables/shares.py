@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from mpc.certificate import Certificate
 from mpc.session import SessionContext
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
@@ -169,18 +168,9 @@ class ShareStore(Table):
         newest: dict[tuple[str, str], ShareRecord] = {}
         for record in self.final_of_vault(vault_id) if vault_id else self.final():
             current = newest.get((record.vault_id, record.group_id))
-            if current is None or self._outranks(record, current):
+            if current is None or (record.epoch, record.attempt) > (current.epoch, current.attempt):
                 newest[record.vault_id, record.group_id] = record
         return [record for record in newest.values() if not record.erase_at]
-
-    def _outranks(self, record: ShareRecord, other: ShareRecord) -> bool:
-        """Return whether a set is newer than another of its group, or is the rival that the history keeps."""
-        if not (record.erase_at or other.erase_at):
-            sql = "SELECT 1 FROM certificates WHERE hash = ? AND group_id <> ''"
-            filed = [self._rows(sql, Certificate.parse(each.certificate).hash()) for each in (record, other)]
-            if any(filed) and not all(filed):
-                return bool(filed[0])
-        return (record.epoch, record.attempt) > (other.epoch, other.attempt)
 
     def set_activated(self, session_id: str) -> None:
         sql = "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?"
@@ -189,6 +179,14 @@ class ShareStore(Table):
     def set_abandoned(self, session_id: str) -> None:
         sql = "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?"
         self._execute(sql, ABANDONED, session_id, PREPARED)
+
+    def set_dropped(self, session_id: str, is_dropped: bool) -> None:
+        """Stop or resume using a certified set that a settlement has dropped. Its share stays (R39)."""
+        with self._changing_epoch(session_id):
+            old, new = (FINAL, ABANDONED) if is_dropped else (ABANDONED, FINAL)
+            self._execute(
+                "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?", new, session_id, old
+            )
 
     def set_final(self, session_id: str, certificate: bytes) -> None:
         with self._changing_epoch(session_id):

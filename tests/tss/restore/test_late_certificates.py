@@ -164,8 +164,35 @@ def test_a_holder_of_two_rivals_keeps_both_and_uses_the_settled_one(coordinator,
         sync(coordinator)
         settle(coordinator, 5000)
         for shares in (node.store.shares for node in coordinator.nodes.values()):
-            assert [each.epoch for each in shares.final() if not each.erase_at] == [2, 2]
+            assert [each.epoch for each in shares.all() if each.sealed and not each.erase_at] == [2, 2]
             assert [Certificate.parse(each.certificate).hash() for each in shares.active()] == [kept]
+
+
+@pytest.mark.parametrize("comes_after_settlement", [False, True])
+def test_a_longer_losing_line_does_not_hold_up_the_vault(coordinator, monkeypatch, comes_after_settlement):
+    # The liar ignores its own quarantine.
+    monkeypatch.setattr(coordinator.nodes["Carol"].runner.lifecycle, "_quarantine", lambda *_: False)
+    losing, kept = (stall(coordinator, monkeypatch, ["Carol"]) for _ in range(2))
+    for name in coordinator.nodes:
+        deliver(coordinator, name, losing)
+    assert upload_history(coordinator, "Alice") == []
+    sync(coordinator)
+    successor = stall(coordinator, monkeypatch, ["Carol"])
+    with only(coordinator, "Alice", "Bob"):
+        for name, entry in product(
+            coordinator.nodes, [kept] if comes_after_settlement else [kept, successor]
+        ):
+            deliver(coordinator, name, entry)
+        assert upload_history(coordinator) == []
+        vault_history(coordinator, "--follow", Certificate.parse(kept.certificate).hash().hex())
+        sync(coordinator)
+        settle(coordinator, 5000)
+        assert send(coordinator, "Alice", successor) == []
+        sync(coordinator)
+        assert coordinator.nodes["Bob"].store.history.has(successor.digest)
+        assert_vault_works(coordinator)
+        add_nodes(coordinator, "Dave")
+        reshare(coordinator, "Alice", "Bob", "Dave")
 
 
 def test_a_holder_that_gets_only_the_certificate_adopts_the_set_with_its_entry(coordinator, monkeypatch):

@@ -6,10 +6,10 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from tss import history
+from tss import history, history_sides
 from tss.documents import parse_intent
 from tss.models import ShareSet, UnconfirmedUpload
-from tss.restore import confirmations, proved, sides
+from tss.restore import confirmations, proved
 from tss.restore.verification import load_entry
 from vaults.management.command_helpers import as_command_errors, find_by_id, print_json, shell_actor
 from vaults.models import Vault
@@ -91,7 +91,7 @@ def _list_sides(vault: Vault, state: VaultState) -> list[dict[str, Any]]:
 
 
 def _list_rival_sets(state: VaultState) -> list[dict[str, Any]]:
-    dealt = sides.map_dealings(state)
+    dealt = history_sides.map_dealings(state)
     return [
         {
             "hash": key.hex(),
