@@ -116,7 +116,7 @@ def test_r12_a_node_approves_no_change_until_it_has_the_matching_address_book(
     record_on(coordinator, "Alice", request)
     record = record_on(coordinator, "Alice", request)
     assert (record.verdict, record.code) == ("refused", "missing_attachment")
-    assert "cannot be displayed" in request_status.full_description(alice.store, record)
+    assert "is not available here" in " ".join(request_status.full_description(alice.store, record).split())
     assert (alice.store.attachments.revision(), request.approvals.count()) == ("", 0)
 
     monkeypatch.undo()
