@@ -19,7 +19,9 @@ from tests.signers.world import DAY, ORGANISATION, VAULT
 from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.simulation import SYSTEM
-from tss.models import OPEN_STATES, HistoryEntry, TssRequest, Voter
+from tss.documents import parse_intent
+from tss.models import OPEN_STATES, HistoryEntry, TssRequest, UnconfirmedUpload, Voter
+from tss.restore.confirmations import accept_upload
 from tss.services import cancel_request
 from vaults import services
 from vaults.errors import ServiceError
@@ -94,7 +96,18 @@ def _upload(scene: Scene, site: CoordinatorWithRealNodes) -> list[str]:
             node.lift_restriction(pending)
     while stored != (stored := (TssRequest.objects.count(), HistoryEntry.objects.count())):
         errors = upload_history(site)
+        if _accept_switches(site):
+            errors = upload_history(site)
     return errors
+
+
+def _accept_switches(site: CoordinatorWithRealNodes) -> bool:
+    """Accept the uploaded switches as the operator, and return whether there were any."""
+    waiting = UnconfirmedUpload.objects.filter(accepted=False)
+    digests = {each.digest for each in waiting if (link := parse_intent(each.intent).history) and link.sets}
+    for digest in digests:
+        accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
+    return bool(digests)
 
 
 def _sign(scene: Scene, site: CoordinatorWithRealNodes) -> str:
