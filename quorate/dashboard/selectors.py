@@ -181,7 +181,7 @@ def recently_failed_requests(viewer: Viewer, limit: int = 5) -> list[TssRequest]
 def list_vaults(viewer: Viewer, name: str) -> tuple[list[Vault], bool]:
     """Return the newest visible vaults whose name contains `name`, and whether there are more."""
     rows = viewer.filter_visible(Vault.objects.filter(name__icontains=name), "organisation")
-    rows = rows.select_related("organisation").prefetch_related("root_keys").defer("policy")
+    rows = rows.select_related("organisation").prefetch_related("root_keys")
     vaults = list(rows.order_by("-created_at", "-id")[: _LIST_LIMIT + 1])
     return vaults[:_LIST_LIMIT], len(vaults) > _LIST_LIMIT
 
