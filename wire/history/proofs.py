@@ -1,4 +1,4 @@
-"""The share proofs that give an entry its authority: those of voters, dealers and receivers (R38)."""
+"""The share proofs of an entry: those of voters and dealers, which give authority, and of receivers (R38)."""
 
 from collections.abc import Sequence
 

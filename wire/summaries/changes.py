@@ -143,7 +143,7 @@ def _find_blocked(group: GroupQuorum, policy: VaultPolicy) -> set[str]:
 
 def _list_recovery_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield an alarm if a stricter policy prevents a Recovery. Nobody can undo that once Main is lost."""
-    old, new = documents.compared_policies
+    old, new = documents.policy, documents.new_policy or documents.policy
     what = "A Recovery group can recover the vault"
     if old.creators.get(RECOVERY) and not new.creators.get(RECOVERY):
         yield ChangeRow(what, "yes", "no, because nobody may request a Recovery", alarm=True)

@@ -94,9 +94,13 @@ class ParsedDocuments:
         return verified_book(self.intent, self.policy)
 
     @property
-    def compared_policies(self) -> tuple[VaultPolicy, VaultPolicy]:
-        """Return the policy that the request replaces or overrules, and the policy after the request."""
-        return self.context.earlier_policy or self.policy, self.new_policy or self.policy
+    def compared_policies(self) -> list[tuple[VaultPolicy, VaultPolicy]]:
+        """Return the policy that the request replaces, and any that it overrules, each with the result.
+
+        Neither comparison is enough alone, because the result may equal either policy.
+        """
+        result = self.new_policy or self.policy
+        return [(each, result) for each in (self.policy, self.context.earlier_policy) if each is not None]
 
     @property
     def current_roster(self) -> Manifest | None:

@@ -29,8 +29,12 @@ _UNCOMPARED_BOOK = ChangeRow(
 
 
 def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
-    """Yield the differences between the current policy and the new policy."""
-    policy, new_policy = documents.compared_policies
+    """Yield the differences of the new policy from the current one, and from one that is overruled."""
+    holders = documents.manifest.participants
+    yield from dict.fromkeys(row for pair in documents.compared_policies for row in _compare(*pair, holders))
+
+
+def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iterable[ChangeRow]:
     old, new = policy.to_json(), new_policy.to_json()
     for name in (*old, *(name for name in new if name not in old)):
         before, after = old.get(name), new.get(name)
@@ -54,7 +58,6 @@ def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
                 is_wider,
             )
     # Export approvals and spending tiers also protect the policy itself (`VaultPolicy.approvals_for`).
-    holders = documents.manifest.participants
     needed, needed_after = (each.approvals_for(POLICY_CHANGE, holders) for each in (policy, new_policy))
     if needed_after < needed and needed > policy.required_approvals:
         yield ChangeRow("Minimum approvals for a policy change", str(needed), str(needed_after), alarm=True)

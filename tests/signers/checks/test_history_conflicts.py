@@ -82,6 +82,13 @@ def test_r10_a_settlement_shows_how_its_policy_differs_from_the_overruled_one(wo
     assert "which this node followed" in world.command(reader, "changes", "list").output
 
 
+def test_r10_a_settlement_shows_its_own_change_although_that_restores_the_overruled_rule(world):
+    first, second = two_policy_changes(world)
+    request = settlement(world, second, first, erase_grace=1)
+    assert code_after_sync(world, request, "c") == ""
+    assert "erased (milliseconds): 2 -> 1" in " ".join(description_of(world, "c", request).split())
+
+
 def test_r39_a_settlement_must_end_the_known_conflict_and_satisfy_every_side(world):
     root = world.mailbox.tip
     first, second = two_policy_changes(world, export_approvals=3)
