@@ -83,15 +83,14 @@ def load_chain(vault_id: uuid.UUID, tip: bytes, since: datetime) -> list[dict[st
     return chain[::-1]
 
 
-def load_disputed(vault_id: uuid.UUID, kept: Iterable[bytes]) -> list[dict[str, Any]]:
-    """Return the wire form of the entries that show the vault's conflict, and of the `kept` dealings."""
+def load_disputed(vault_id: uuid.UUID, kept: Iterable[NamedSet]) -> list[dict[str, Any]]:
+    """Return the wire form of the entries that show the vault's conflict, and of the `kept` sets."""
     state = load_state(vault_id)
     if state is None or not state.conflict:
         return []
     digests = {each.digest.hex() for side in state.sides for each in side.chain}
     digests |= {by.digest.hex() for side in state.sides for _, by in side.overtaken}
-    digests |= {each.hex() for each in kept}
-    sets = [each.hex() for each in state.conflict]
+    sets = [each.hex() for each in (*state.conflict, *(each.certificate_hash for each in kept))]
     rows = HistoryEntry.objects.filter(Q(digest__in=digests) | Q(set_hash__in=sets), vault=vault_id)
     return list(map(json.loads, rows.order_by("pk").values_list("content", flat=True)))
 

@@ -21,17 +21,28 @@ def choose_side(state: VaultState, tip: bytes, own_sets: Collection[bytes], choi
         settles = any(tip in entry.link.settles for entry in side.chain)
         return side.tip == choice, side.tip == tip, continues, settles
 
-    side, dealt = max(state.sides, key=rank), map_dealings(state)
-    chosen = {each.certificate_hash for each in walk_back(dealt, choice)}
-    winners = set[bytes]()
+    def rank_line(newest: NamedSet) -> tuple[bool, int, bytes]:
+        epochs = {each.certificate_hash: each.epoch for each in walk_back(dealt, newest.certificate_hash)}
+        own_epoch = max(epoch if key in own_sets else 0 for key, epoch in epochs.items())
+        return choice in epochs, own_epoch, newest.certificate_hash
+
+    side, dealt, winners = max(state.sides, key=rank), map_dealings(state), list[NamedSet]()
     while side.rivals:
-        slots = {key: (dealt[key].intent.target.epoch, group) for key, group in side.rivals.items()}
-        # The earliest epoch comes first, because a losing set takes its successors with it.
-        first = min(slots.values())
-        rivals = sorted(key for key, slot in slots.items() if slot == first)
-        winners.add(dealt[max(rivals, key=lambda key: (key in chosen, key in own_sets))].digest)
+        winners.append(max(_list_line_ends(side, dealt, min(side.rivals.values())), key=rank_line))
         side = compute_side(state.entries, side.tip, keeps=winners)
     return side
+
+
+def _list_line_ends(side: Side, dealt: Mapping[bytes, Entry], group_id: str) -> set[NamedSet]:
+    """Return the group's rival sets, each replaced by its newest known successors."""
+    found = {dealt[key].created_set for key, group in side.rivals.items() if group == group_id}
+    replaced = set[NamedSet]()
+    for entry in sorted(dealt.values(), key=lambda each: each.intent.target.epoch):
+        target = entry.intent.target
+        if (predecessor := NamedSet(target.group_id, target.epoch - 1, target.certificate_hash)) in found:
+            found.add(entry.created_set)
+            replaced.add(predecessor)
+    return found - replaced
 
 
 def list_unproved_groups(state: VaultState) -> set[str]:
@@ -51,8 +62,7 @@ def map_dealings(state: VaultState) -> dict[bytes, Entry]:
 def walk_back(dealt: Mapping[bytes, Entry], set_hash: bytes) -> Iterator[NamedSet]:
     """Yield a set that an entry created, and the earlier sets of its group that the entries name."""
     if set_hash in dealt:
-        target = dealt[set_hash].intent.target
-        yield NamedSet(target.group_id, target.epoch, set_hash)
+        yield dealt[set_hash].created_set
     while set_hash in dealt and (target := dealt[set_hash].intent.target).certificate_hash:
         set_hash = target.certificate_hash
         yield NamedSet(target.group_id, target.epoch - 1, set_hash)

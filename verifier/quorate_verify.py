@@ -381,11 +381,14 @@ INTENT_FIELDS = {
 }
 
 
+NAMED_SETS = list_of(
+    record(group_id=IDENTIFIER, epoch=integer(1), certificate_hash=hexadecimal(32)), limit=256
+)
 HISTORY = sparse_record(
     {"after": hexadecimal(32, optional=True)},
-    sets=list_of(record(group_id=IDENTIFIER, epoch=integer(1), certificate_hash=hexadecimal(32)), limit=256),
+    sets=NAMED_SETS,
     settles=list_of(hexadecimal(32), limit=4096),
-    keeps=list_of(hexadecimal(32), limit=4096),
+    keeps=NAMED_SETS,
     approvals=COUNT,
 )
 

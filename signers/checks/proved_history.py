@@ -162,9 +162,9 @@ class ProvedHistory:
         is_receiver = intent.makes_shares and self._store.card().node_id not in intent.eligible
         disputed = state.conflict | state.lapsed_erases(intent.source.group_id, self._store.now())
         groups = {group_id for side in state.sides for group_id in side.rivals.values()}
-        dealings = (each for each in state.entries.values() if each.set_hash)
-        keepable = {each.digest for each in dealings if each.intent.target.group_id in groups}
-        is_known = {*link.settles} <= {*disputed, link.after} and keepable.issuperset(link.keeps)
+        known = {each.created_set for each in state.entries.values()}
+        keeps = tuple(each for each in link.keeps if each in known and each.group_id in groups)
+        is_known = {*link.settles} <= {*disputed, link.after} and keeps == link.keeps
         if not is_receiver and not (state.conflict and is_known):
             raise RefusalError(UNKNOWN_HISTORY, "the request settles a conflict that this node does not know")
         # The new set of a Recovery has no hash yet, so the digest is used as a placeholder.
@@ -178,7 +178,7 @@ class ProvedHistory:
             )
         if state.conflict:
             settles = {*disputed, link.after}.intersection(link.settles)
-            side = compute_side(state.entries, link.after, settles, link.keeps)
+            side = compute_side(state.entries, link.after, settles, keeps)
             with self._store.database.exclusive_transaction():
                 history_effects.enforce(self._store, self._data_key, self.compute(anchor) or state, side)
 

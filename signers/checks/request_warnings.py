@@ -10,11 +10,9 @@ from signers.checks import decision_facts
 from signers.checks.checked_request import Verdict
 from signers.checks.double_payments import find_double_payments
 from signers.checks.requesters import load_requester
-from signers.coordinator.responses import HistoryDocuments
 from signers.errors import format_utc, sanitize
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.pending_changes import change_outcome
-from wire.holders.manifest import Manifest
 from wire.intents.intent import GOVERNANCE_TYPES, Intent
 from wire.policy.address_book import AddressBook
 from wire.policy.attachments import MissingAttachmentError
@@ -166,18 +164,16 @@ def _warn_of_history(store: NodeStore, intent: Intent) -> Iterator[str]:
         )
     if link is not None and link.settles:
         overruled = ", ".join(each.hex()[:16] for each in link.settles[:8] if each != link.after)
-        kept = "".join(map(_describe_kept_set, store.history.get([each.hex() for each in link.keeps])))
+        kept = "".join(
+            f" Group {each.group_id} continues with epoch {each.epoch}, which is held by"
+            f" {', '.join(anchors.list_set_holders(each.certificate_hash)) or 'unknown nodes'}."
+            for each in link.keeps
+        )
         yield (
             f"SETTLES A CONFLICT: the vault continues from change {link.after.hex()[:16]}, with the policy"
             f" and the groups of this request{overruled and f', and overrules {overruled}'}.{kept} The Vaults"
             " page and `changes list` show the sides. Agree on this with the holders of all sides first."
         )
-
-
-def _describe_kept_set(entry: HistoryDocuments) -> str:
-    roster = Manifest.parse(entry.manifest.encode())
-    holders = ", ".join(roster.node_ids)
-    return f" Group {roster.group_id} continues with epoch {roster.epoch}, which is held by {holders}."
 
 
 def _warn_of_conflicting_changes(store: NodeStore, intent: Intent) -> Iterator[str]:

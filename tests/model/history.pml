@@ -31,7 +31,7 @@ bool is_valid;
 
 hidden int k, m, n, s, g, v, is_accepted, is_decider, over, keep, all_over, all_keeps, all_sides;
 hidden int all_tips, side, lost, can_lead, must_lead, goals, histories;
-hidden int authority, no_loss, no_lockout, convergence, recovery;
+hidden int authority, no_loss, no_lockout, convergence, finality, recovery;
 
 #define ALL (BIT(count) - 1)
 #define IS_RECOVERY(set) HAS(recovery_groups, group[set])
@@ -41,9 +41,9 @@ hidden int authority, no_loss, no_lockout, convergence, recovery;
 #define IS_CURRENT(set) (!HAS(retired, group[set]) && !HAS(dropped, set) && (live[group[set]] == NONE \
     || live[group[set]] == set || epoch[live[group[set]]] < epoch[set]))
 
-inline choose(variable, last) {
+inline choose(variable, most) {
     variable = 0;
-    do :: variable < last -> variable++ :: break od;
+    do :: variable < most -> variable++ :: break od;
     skip
 }
 
@@ -79,6 +79,11 @@ inline check_request(entries) {
     :: else ->
         is_accepted = HAS(sides, after[count]) &&
             !(is_decider && ((overrules[count] & ~disputed) || (keeps[count] & ~keepable)));
+        for (x : 0 .. (SEVERAL(keeps[count]) -> count - 1 : -1)) {
+            for (y : 0 .. x - 1) {
+                is_accepted = is_accepted && !(HAS(keeps[count], x) && HAS(keeps[count], y) && group[x] == group[y])
+            }
+        }
         if
         :: is_accepted ->
             compute_state((entries | BIT(count)));

@@ -83,6 +83,21 @@ inline check_deciders() {
     }
 }
 
+/* Finality: whichever entries are lost, a settled group's live set is the kept set or truly descends from it. */
+inline check_kept_sets() {
+    for (i : 0 .. (winners -> count - 1 : -1)) {
+        find_kept(chain[side], winner);
+        if
+        :: winner != NONE ->
+            s = live[i];
+            do :: epoch[s] > epoch[winner] -> s = target[s] :: else -> break od;
+            finality = finality && s == winner
+        :: else
+        fi
+    }
+    skip
+}
+
 inline check_subset() {
     compute_state(v);
     /* Convergence: these entries give one state, or a conflict with something to settle. */
@@ -92,7 +107,7 @@ inline check_subset() {
     REACH(2, sides != tips, "REACHED overtaken tip\n");
     for (side : 0 .. count - 1) {
         if
-        :: HAS(tips, side) && !IN_CONFLICT -> erase_shares(); check_deciders()
+        :: HAS(tips, side) && !IN_CONFLICT -> erase_shares(); check_deciders(); check_kept_sets()
 #ifdef WITHOUT_CONFLICT_STOP
         :: HAS(tips, side) && IN_CONFLICT -> compute_side(side, chain[side]); erase_shares()
 #endif
@@ -138,7 +153,7 @@ inline find_leaders() {
 
 inline check_properties() {
     d_step {
-        lost = 0; authority = 1; convergence = 1;
+        lost = 0; authority = 1; convergence = 1; finality = 1;
 #ifdef RECOVERY_LOST
         /* The Recovery group loses its shares in the end. An Erase would do the same, but costs a request. */
         lost = 3 << (2 * (FIRST - 1));
@@ -174,7 +189,7 @@ inline check_properties() {
         :: else
         fi;
         if
-        :: !(authority && convergence && recovery && no_loss && no_lockout) ->
+        :: !(authority && convergence && finality && recovery && no_loss && no_lockout) ->
             printf("COUNTEREXAMPLE\n"); print_entries();
             for (m : 0 .. 2 * count - 1) {
                 if
@@ -187,6 +202,7 @@ inline check_properties() {
             printf("LEADERS must %d, can %d\n", must_lead, can_lead)
         :: else
         fi;
-        assert(authority); assert(convergence); assert(recovery); assert(no_loss); assert(no_lockout)
+        assert(authority); assert(convergence); assert(finality);
+        assert(recovery); assert(no_loss); assert(no_lockout)
     }
 }

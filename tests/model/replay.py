@@ -114,7 +114,7 @@ def _build_entries(history: History, chance: random.Random) -> list[Entry]:
             previous = old.certificate_hash if each.epoch > 1 else b""
             target = replace(_refer_to(history, index), certificate_hash=previous)
         settles = [built[other].digest for other in _members(each.overrules)]
-        keeps = tuple(built[other].digest for other in _members(each.keeps))
+        keeps = tuple(built[other].created_set for other in _members(each.keeps))
         after = built[each.after].digest if index else b""
         intent = replace(
             template,

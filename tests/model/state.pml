@@ -37,63 +37,91 @@ byte main_group[SLOTS], policy[SLOTS];
  * must not be read after a nondeterministic choice. */
 hidden int counted, tips, sides, disputed, disputed_sets;                /* The results of compute_state. */
 hidden int dealt, rivals, erased, retired, obsolete, live[SLOTS];  /* Those of compute_side. */
-hidden int line, w, keepable;
+hidden int line, w, x, y, keepable, winner, winners, is_outdated, is_doubtful, has_gap, last, last_level, own_rivals;
 hidden int i, j, each, level, is_found, peers, kept, dropped, overruled, named, settled, overtaken, governing;
 
 #define IS_SETTLEMENT(e) (overrules[e] || keeps[e])
 #define IN_CONFLICT (disputed || disputed_sets)
 
-inline find_dealt_sets(settlements) {
-    dealt = 0; rivals = 0; dropped = 0; level = 0; is_found = 0;
-    for (i : 0 .. SLOTS - 1) {
-        live[i] = NONE;
-        if :: HAS(counted, i) && MAKES_SET(i) -> is_found = is_found | BIT(i) :: else fi
+/* Sets `result` to the set of group `i` that the newest of these settlements keeps. */
+inline find_kept(among, result) {
+    result = NONE;
+    for (x : 1 .. SLOTS - 1) {
+        for (y : 0 .. (HAS(among, x) && keeps[x] -> x : -1)) {
+            result = (HAS(keeps[x], y) && group[y] == i -> y : result)
+        }
     }
-    do
-    :: is_found ->
-        level++;
-        for (i : 0 .. SLOTS - 1) {
+    skip
+}
+
+#define KEPT_EPOCH (winner == NONE -> 0 : epoch[winner])
+#define SEVERAL(mask) ((mask) & ((mask) - 1))
+
+/* Removes from `kept` the sets of one epoch that the settlement for `winner` drops. */
+inline drop_losers() {
+    if
+    :: level <= epoch[winner] ->
+        line = winner;
+        do :: epoch[line] > level && HAS(counted, line) -> line = target[line] :: else -> break od;
+        kept = (SEVERAL(kept) || epoch[line] == level -> kept & BIT(line) : kept)
+    :: else ->
+        for (j : i .. SLOTS - 1) {
             if
-            :: HAS(is_found, i) && epoch[i] == level ->
-                peers = 0; kept = 0;
-                for (j : i .. SLOTS - 1) {
-                    if
-                    :: HAS(is_found, j) && epoch[j] == level && group[j] == group[i] ->
-                        peers = peers | BIT(j);
-                        kept = kept | (level > 1 && HAS(dropped, target[j]) -> 0 : BIT(j))
-                    :: else
-                    fi
-                }
-                /* The newest settlement that keeps a set of this or a later epoch decides. */
-                j = SLOTS - 1;
-                do
-                :: j > 0 && (kept & (kept - 1)) ->
-                    line = 0; w = (HAS(settlements, j) && keeps[j] -> SLOTS - 1 : 0);
-                    do
-                    :: w > 0 ->
-                        if
-                        :: HAS(counted, w) && group[w] == group[i] &&
-                           (HAS(keeps[j], w) && epoch[w] >= level || HAS(line, w)) ->
-                            line = line | BIT(w) | (epoch[w] > 1 -> BIT(target[w]) : 0)
-                        :: else
-                        fi;
-                        w--
-                    :: else -> break
-                    od;
-                    if
-                    :: line && !(line & dropped) -> kept = kept & line; j = 0
-                    :: else -> j--
-                    fi
-                :: else -> break
-                od;
-                is_found = is_found & ~peers; dropped = dropped | (peers & ~kept); dealt = dealt | kept;
-                rivals = rivals | ((kept & (kept - 1)) -> kept : 0);
-                for (j : i .. SLOTS - 1) { live[group[i]] = (HAS(kept, j) -> j : live[group[i]]) }
+            :: HAS(kept, j) ->
+                find_kept(chain[j], w);
+                if
+                :: level == epoch[winner] + 1 && target[j] != winner -> kept = kept & ~BIT(j)
+                :: level == epoch[winner] + 1 && target[j] == winner -> is_outdated = is_outdated || w != winner
+#ifndef WITHOUT_GAP_RULE
+                :: level > epoch[winner] + 1 && !HAS(counted, target[j]) && w != winner ->
+                    is_doubtful = is_outdated; kept = (is_outdated -> kept : kept & ~BIT(j))
+#endif
+                :: else
+                fi
             :: else
             fi
         }
-    :: else -> break
-    od
+    fi;
+    skip
+}
+
+inline find_dealt_sets(settlements) {
+    dealt = 0; rivals = 0; dropped = 0; winners = 0;
+    for (i : 0 .. SLOTS - 1) { winners = winners | (HAS(settlements, i) -> keeps[i] : 0) }
+    for (i : 0 .. SLOTS - 1) {
+        is_found = 0; level = 0; winner = NONE; is_outdated = 0; last = 0; last_level = 0; own_rivals = 0;
+        for (j : i .. (group[i] == i -> SLOTS - 1 : 0)) {
+            is_found = is_found | (HAS(counted, j) && MAKES_SET(j) && group[j] == i -> BIT(j) : 0)
+        }
+        if :: winners -> find_kept(settlements, winner) :: else fi;
+        live[i] = winner;
+        do
+        :: is_found ->
+            level++; peers = 0; kept = 0; is_doubtful = 0; has_gap = 0;
+            for (j : i .. SLOTS - 1) {
+                if
+                :: HAS(is_found, j) && epoch[j] == level ->
+                    peers = peers | BIT(j); kept = kept | (level > 1 && HAS(dropped, target[j]) -> 0 : BIT(j))
+                :: else
+                fi
+            }
+            if :: winner != NONE -> drop_losers() :: else fi;
+            is_found = is_found & ~peers; dropped = dropped | (peers & ~kept); dealt = dealt | kept;
+            if
+            :: kept && level > KEPT_EPOCH ->
+                for (j : i .. SLOTS - 1) {
+                    if :: HAS(kept, j) -> live[i] = j; has_gap = has_gap || !HAS(counted, target[j]) :: else fi
+                }
+                has_gap = has_gap && last && (own_rivals || last_level == level - 1 || is_doubtful);
+                own_rivals = own_rivals | (has_gap -> last | kept : (SEVERAL(kept) -> kept : 0));
+                last = kept; last_level = level
+            :: else
+            fi
+        :: else -> break
+        od;
+        rivals = rivals | own_rivals
+    }
+    skip
 }
 
 /* `settlements` is the chain of `tip`, and may also have a settlement that is being voted on. */

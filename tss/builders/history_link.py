@@ -13,7 +13,7 @@ from vaults.models import Group, GroupStatus
 from vaults.representation import list_nodes_to_upgrade, reads_history, to_milliseconds
 from wire.history.state import VaultState
 from wire.holders.manifest import is_bound_group_id
-from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, HistoryLink
+from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, HistoryLink, NamedSet
 
 
 def check_history_allows(params: RequestParams) -> None:
@@ -130,12 +130,11 @@ def _list_overruled(params: RequestParams, state: VaultState) -> tuple[bytes, ..
     return tuple(sorted((state.conflict & state.entries.keys()) - kept))
 
 
-def _list_kept(params: RequestParams, state: VaultState) -> tuple[bytes, ...]:
-    """Return the digest of the database's live set for each group that has rival sets on its side."""
+def _list_kept(params: RequestParams, state: VaultState) -> tuple[NamedSet, ...]:
+    """Return the database's live set for each group that has rival sets on its side."""
     hashes = ShareSet.objects.filter(group__vault=params.vault).values_list("certificate_hash", flat=True)
     chosen = history_sides.choose_side(
         state, bytes.fromhex(params.vault.history_tip), set(map(bytes.fromhex, hashes))
     )
     groups = {each for side in state.sides if side.tip == chosen.tip for each in side.rivals.values()}
-    dealt = history_sides.map_dealings(state)
-    return tuple(sorted(dealt[chosen.sets[each].certificate_hash].digest for each in groups))
+    return tuple(chosen.sets[each] for each in sorted(groups))

@@ -8,6 +8,7 @@ docs/reference/vault-history.md explains the rules, and tests/model/ checks them
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from itertools import groupby
 
 from wire.intents import erase_proof
 from wire.intents.intent import (
@@ -41,6 +42,10 @@ class Entry:
     @property
     def link(self) -> HistoryLink:
         return self.intent.history or HistoryLink()
+
+    @property
+    def created_set(self) -> NamedSet:
+        return NamedSet(self.intent.target.group_id, self.intent.target.epoch, self.set_hash)
 
 
 @dataclass(frozen=True)
@@ -193,21 +198,22 @@ def compute_state(entries: Iterable[Entry]) -> VaultState | None:
 
 
 def compute_side(
-    entries: Mapping[bytes, Entry], tip: bytes, settles: Collection[bytes] = (), keeps: Collection[bytes] = ()
+    entries: Mapping[bytes, Entry],
+    tip: bytes,
+    settles: Collection[bytes] = (),
+    keeps: Iterable[NamedSet] = (),
 ) -> Side:
     """Return the state at a governance entry. `settles` and `keeps` are those of a settlement after it."""
     chain = list_chain(entries, tip)
     overruled_entries = {*settles, *(digest for entry in chain for digest in entry.link.settles)}
-    choices = [each for each in (keeps, *(entry.link.keeps for entry in chain[::-1])) if each]
+    kept = _find_kept(chain) | {each.group_id: each for each in keeps}
     governance = _start(chain[0].intent)
     for entry in chain[1:]:
         governance = apply(governance, entry.intent) or governance
-    dealt, rivals, dropped = _find_dealt_sets(entries, choices)
+    dealt, rivals, dropped = _find_dealt_sets(entries, kept)
     sets = {each.group_id: each for each in chain[0].link.sets}
-    # The sets are in the order of their epochs, so the last one of each group stays.
-    for entry in dealt.values():
-        target = entry.intent.target
-        sets[target.group_id] = NamedSet(target.group_id, target.epoch, entry.set_hash)
+    created = (*kept.values(), *(entry.created_set for entry in dealt.values()))
+    sets |= {each.group_id: each for each in sorted(created, key=lambda each: each.epoch)}
     replaced = [dealt[each.certificate_hash] for each in sets.values() if each.certificate_hash in dealt]
     erased = tuple(
         entry
@@ -268,38 +274,84 @@ def _find_counted(entries: Iterable[Entry]) -> dict[bytes, Entry]:
     return dict(sorted(counted.items()))
 
 
-def _find_dealt_sets(
-    entries: Mapping[bytes, Entry], choices: Iterable[Collection[bytes]]
-) -> tuple[dict[bytes, Entry], dict[bytes, str], set[bytes]]:
-    """Return the entries of the sets that are not dropped, by hash and in the order of their epochs.
+def _find_kept(chain: Iterable[Entry]) -> dict[str, NamedSet]:
+    """Return for each group the set that the latest settlement of its rivals keeps."""
+    return {each.group_id: each for entry in chain for each in entry.link.keeps}
 
-    Also return the group of each set that has a rival, and the dropped sets. `choices` has the `keeps` of the
-    settlements, newest first. A set counts whichever side it was dealt on, because its holders have erased
-    their older shares.
+
+def _find_dealt_sets(
+    entries: Mapping[bytes, Entry], kept: Mapping[str, NamedSet]
+) -> tuple[dict[bytes, Entry], dict[bytes, str], set[bytes]]:
+    """Return the entries of the sets that are not dropped by hash, each rival's group, and the dropped sets.
+
+    A set counts whichever side it was dealt on, because its holders have erased their older shares.
+    """
+    by_group = defaultdict[str, dict[bytes, Entry]](dict)
+    for entry in sorted((x for x in entries.values() if x.set_hash), key=lambda x: x.intent.target.epoch):
+        by_group[entry.intent.target.group_id][entry.set_hash] = entry
+    dealt, rivals, dropped = dict[bytes, Entry](), dict[bytes, str](), set[bytes]()
+    for group_id, sets in by_group.items():
+        winner = kept.get(group_id)
+        losers, doubtful = _find_losers(entries, sets, winner) if winner else (set(), set())
+        left = {key: entry for key, entry in sets.items() if key not in losers}
+        dealt |= left
+        dropped |= losers
+        rivals |= dict.fromkeys(_find_rivals(left, winner.epoch if winner else 0, doubtful), group_id)
+    return dealt, rivals, dropped
+
+
+def _find_losers(
+    entries: Mapping[bytes, Entry], sets: Mapping[bytes, Entry], kept: NamedSet
+) -> tuple[set[bytes], set[bytes]]:
+    """Return the sets of a group that a settlement drops, and those of which it is unknown whether it does.
 
     A settlement names the set that continues and not its rivals, because more of those can appear: a hostile
     participant can complete a ceremony after it has falsely stated that it abandoned it.
     """
-    by_hash = {entry.set_hash: entry for entry in entries.values() if entry.set_hash}
-    by_epoch = defaultdict[tuple[int, str], dict[bytes, Entry]](dict)
-    for key, entry in by_hash.items():
-        by_epoch[entry.intent.target.epoch, entry.intent.target.group_id][key] = entry
-    kept = [[entries[each] for each in digests if each in entries] for digests in choices]
-    dealt: dict[bytes, Entry] = {}
-    rivals, dropped = dict[bytes, str](), set[bytes]()
-    for (epoch, group_id), sets in sorted(by_epoch.items()):
-        left = {key for key, entry in sets.items() if entry.intent.target.certificate_hash not in dropped}
-        for winners in kept if len(left) > 1 else ():
-            own = (each for each in winners if each.intent.target.group_id == group_id)
-            line = _with_ancestors((x.set_hash for x in own if x.intent.target.epoch >= epoch), by_hash)
-            # If an entry of the winner's line is missing, none of the rivals is known to belong to it.
-            if line and not line & dropped:
-                left &= line
-                break
-        dropped |= sets.keys() - left
-        dealt |= {key: sets[key] for key in sorted(left)}
-        rivals |= dict.fromkeys(left if len(left) > 1 else (), group_id)
-    return dealt, rivals, dropped
+
+    def missed_settlement(key: bytes) -> bool:
+        return _find_kept(list_chain(entries, sets[key].digest)).get(kept.group_id) != kept
+
+    line = _with_ancestors([kept.certificate_hash], sets)
+    losers, doubtful, is_outdated = set[bytes](), set[bytes](), False
+    for epoch, predecessors in _list_epochs(sets):
+        losers |= {key for key, before in predecessors.items() if before in losers}
+        left = predecessors.keys() - losers
+        if epoch <= kept.epoch:
+            # Before a gap in the line of the kept set, a set without a rival may belong to that line.
+            if len(left) > 1 or epoch > kept.epoch - len(line):
+                losers |= left - line
+        elif epoch == kept.epoch + 1:
+            losers |= {key for key in left if predecessors[key] != kept.certificate_hash}
+            is_outdated = any(map(missed_settlement, left - losers))
+        else:
+            # After a gap, a set may descend from either side. The holders of the kept set still have their
+            # shares, unless they can show that it had been replaced without regard to the settlement.
+            detached = (key for key in left if predecessors[key] not in sets and missed_settlement(key))
+            (doubtful if is_outdated else losers).update(detached)
+    return losers, doubtful
+
+
+def _find_rivals(sets: Mapping[bytes, Entry], settled_epoch: int, doubtful: set[bytes]) -> list[bytes]:
+    """Return the sets of a group between which a settlement must choose."""
+    rivals, last, last_epoch = list[bytes](), list[bytes](), 0
+    for epoch, predecessors in _list_epochs(sets):
+        if epoch <= settled_epoch:
+            continue
+        has_gap = any(before not in sets for before in predecessors.values())
+        # A gap alone is no conflict, because entries arrive in any order.
+        if has_gap and last and (rivals or last_epoch == epoch - 1 or doubtful & predecessors.keys()):
+            rivals += [*last, *predecessors]
+        elif len(predecessors) > 1:
+            rivals += predecessors
+        last, last_epoch = list(predecessors), epoch
+    return rivals
+
+
+def _list_epochs(sets: Mapping[bytes, Entry]) -> Iterator[tuple[int, dict[bytes, bytes]]]:
+    """Yield each epoch of a group's sorted sets, with the hashes of its sets and their predecessors."""
+    for epoch, entries in groupby(sets.values(), lambda entry: entry.intent.target.epoch):
+        yield epoch, {entry.set_hash: entry.intent.target.certificate_hash for entry in entries}
 
 
 def _find_revoked(

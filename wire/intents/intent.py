@@ -177,6 +177,7 @@ class NamedSet(Record):
     certificate_hash: Hash
 
 
+_NAMED_SETS = replace(list_of(NamedSet, MAX_NAMED_SETS), sparse=True)
 _SETTLED = Codec(
     lambda fields, name: fields.hex_list(name, 32, max_length=_MAX_SETTLED),
     lambda hashes: [each.hex() for each in hashes],
@@ -191,15 +192,15 @@ class HistoryLink(Record):
     `after` is the digest of the latest governance entry, and is empty for a root: a first key, or the
     PolicyChange that switches an older vault to proved entries. That switch names the live `sets`. A
     settlement lists the entries that it overrules in `settles`, or else repeats `after` there. For each group
-    with rival share sets, `keeps` has the digest of the request whose set continues. The settlement needs at
-    least `approvals` of its source holders.
+    with rival share sets, `keeps` names the set that continues. The settlement needs at least `approvals` of
+    its source holders.
     """
 
     after: OptionalHash = b""
-    sets: Annotated[tuple[NamedSet, ...], replace(list_of(NamedSet, MAX_NAMED_SETS), sparse=True)] = ()
+    sets: Annotated[tuple[NamedSet, ...], _NAMED_SETS] = ()
     settles: Annotated[tuple[bytes, ...], _SETTLED] = ()
     approvals: Annotated[int, replace(integer(high=MAX_PARTICIPANTS), sparse=True)] = 0
-    keeps: Annotated[tuple[bytes, ...], _SETTLED] = ()
+    keeps: Annotated[tuple[NamedSet, ...], _NAMED_SETS] = ()
 
 
 @dataclass(frozen=True)
@@ -385,12 +386,13 @@ class Intent(Record):
         """Return whether the link has exactly the fields that this type of request needs."""
         if self.source is None:
             return link == HistoryLink()
+        if any(len({each.group_id for each in sets}) < len(sets) for sets in (link.sets, link.keeps)):
+            return False
         if link.after:
             is_settlement = bool(link.settles) and self.extends_chain
             return self.type != SIGN and not link.sets and (is_settlement or link == HistoryLink(link.after))
-        is_distinct = len({each.group_id for each in link.sets}) == len(link.sets)
         is_switch = self.type == POLICY_CHANGE and link == HistoryLink(sets=link.sets)
-        return is_switch and is_distinct and self.source.named_set in link.sets
+        return is_switch and self.source.named_set in link.sets
 
     def _check_payloads(self, batch: SignBatch, path: str) -> None:
         """Check that the items follow from the payloads, so that what is shown is what is signed (R34)."""

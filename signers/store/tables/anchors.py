@@ -298,6 +298,11 @@ class AnchorStore(Table):
         sql = "SELECT certificate FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1"
         return next((parse_certificate(encoded) for (encoded,) in self._rows(sql, group_id)), None)
 
+    def list_set_holders(self, certificate_hash: bytes) -> list[str]:
+        """Return the node ids in a stored certificate, without verifying its MAC."""
+        stored = self._column("SELECT certificate FROM certificates WHERE hash = ?", certificate_hash)
+        return [node_id for encoded in stored for node_id in holders_of(parse_certificate(encoded))]
+
     def is_out_of_use(self, vault_id: str, group_id: str) -> bool:
         """Return whether the group's latest known set was retired without a successor."""
         newest = self.newest(group_id)

@@ -1,7 +1,10 @@
 """Nodes report conflicting entries of a proved history, and accept only a full settlement (R39)."""
 
+from dataclasses import replace
+
 import pytest
 
+from signers.checks.proved_history import parse_entry
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import code_after_sync, description_of, logged_codes
@@ -144,6 +147,10 @@ def test_r39_a_change_by_holders_who_were_replaced_meanwhile_is_a_conflict(world
     assert policies(world, "s") == {settling.new_policy.hash()}
 
 
+def created_set(world, name, request):
+    return parse_entry(*world.store(name).history.get([request.digest])).created_set
+
+
 def test_r39_a_rival_reshare_does_not_revoke_the_holders_who_must_settle(world):
     with Withholding(world, "abx") as withheld:
         replaces = (NodeReplacement(*ids(world, "cx")),)
@@ -154,7 +161,7 @@ def test_r39_a_rival_reshare_does_not_revoke_the_holders_who_must_settle(world):
     world.store("d").anchors.revoke(VAULT, world.node_id("c"))
     withheld.release("cd")
     assert status(world, "c").conflict
-    complete(world, settlement(world, world.mailbox.tip, keeps=(true.intent.digest(),)), "cd")
+    complete(world, settlement(world, world.mailbox.tip, keeps=(created_set(world, "c", true),)), "cd")
     announce(world, "cd")
     assert world.run(world.ask.sign(TEXT)).state == SUCCEEDED
 
@@ -195,9 +202,11 @@ def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups
         "source_superseded",
     )
     assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
-    tip, kept = world.mailbox.tip, true.intent.digest()
+    tip, kept = world.mailbox.tip, created_set(world, "f", true)
     assert code_after_sync(world, settlement(world, tip)) == "history_conflict"
-    assert code_after_sync(world, settlement(world, tip, keeps=(kept, tip))) == "unknown_history"
+    undisputed, unknown = true.intent.source.named_set, replace(kept, certificate_hash=tip)
+    for keeps in ((kept, undisputed), (unknown,), (replace(kept, epoch=2),)):
+        assert code_after_sync(world, settlement(world, tip, keeps=keeps)) == "unknown_history"
     settling = complete(world, settlement(world, tip, keeps=(kept,)), "ab")
     shown = " ".join(description_of(world, "a", settling).split())
     assert f"Group {TWIN} continues with epoch 1, which is held by {world.node_id('f')}" in shown
@@ -218,3 +227,15 @@ def test_r39_a_receiver_overrules_nothing_that_it_does_not_know_to_be_disputed(w
     assert code_after_sync(world, request, "f") == "unknown_history"
     assert code_after_sync(world, request, "x") == ""
     assert world.store("x").anchors.is_out_of_use(VAULT, SIGNING)
+
+
+def test_r39_a_receiver_drops_no_set_that_it_does_not_know_to_be_disputed(world):
+    world.run(world.ask.share_to(TWIN, "xy"))
+    replaces = (NodeReplacement(*ids(world, "ty")),)
+    reshare = world.run(world.ask.reshare("sy", group_id=SIGNING, replaces=replaces))
+    first, second = two_policy_changes(world)
+    announce(world, "x")
+    invented = replace(created_set(world, "x", reshare), certificate_hash=first)
+    link = HistoryLink(second, settles=(first,), approvals=2, keeps=(invented,))
+    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE, history=link), "x") == ""
+    assert world.store("x").anchors.revoked(VAULT) == {world.node_id("t")}

@@ -180,7 +180,7 @@ def test_a_settlement_keeps_the_database_s_set(keyed):
     upload(keyed, lost)
     request = keyed.request(type="PolicyChange", policy={})
     link = intent(request).history
-    assert (link.settles, link.keeps) == ((link.after,), (bytes.fromhex(kept.digest),))
+    assert (link.settles, link.keeps) == ((link.after,), (intent(request).source.named_set,))
     assert {kept.digest, lost[0].digest} < set(digests_in(request))
     keyed.start_job(keyed.approve(request))
     assert not has_conflict(keyed)

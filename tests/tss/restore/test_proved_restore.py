@@ -21,6 +21,7 @@ from tests.tss.restore.helpers import (
     only,
     reshare,
     restore_switch,
+    send,
     settle,
     stored_entry,
     succeed_with_consent,
@@ -196,5 +197,28 @@ def test_a_losing_share_set_in_the_dump_is_replaced_by_its_rival(coordinator):
         main = current_main_group(coordinator)
         assert ShareSet.objects.get(group=main, active=True).certificate_hash == set_hash
         assert [each.name for each in main.holders.order_by("index")] == list(FIRST_PAIR)
+        assert not tip_and_conflict(coordinator)[1]
+        assert_vault_works(coordinator)
+
+
+@pytest.mark.parametrize("is_known_before", [False, True])
+def test_a_losing_set_whose_predecessor_is_lost_does_not_undo_the_settlement(coordinator, is_known_before):
+    make_two_quorums(coordinator)
+    dump = transaction.savepoint()
+    with only(coordinator, *SECOND_PAIR):
+        rival = reshare(coordinator, *SECOND_PAIR)
+        _, newest = (coordinator.succeed("Refresh", current_main_group(coordinator)) for _ in range(2))
+    rival, newest = (stored_entry(coordinator, "Carol", each) for each in (rival, newest))
+    transaction.savepoint_rollback(dump)
+    with only(coordinator, *FIRST_PAIR):
+        winner = reshare(coordinator, *FIRST_PAIR)
+        if is_known_before:
+            assert send(coordinator, "Alice", newest) == []
+            sync(coordinator)
+        assert send(coordinator, "Alice", rival) == []
+        vault_history(coordinator, "--follow", HistoryEntry.objects.get(digest=winner.digest).set_hash)
+        sync(coordinator)
+        settle(coordinator, 3000)
+        assert send(coordinator, "Alice", newest) == []
         assert not tip_and_conflict(coordinator)[1]
         assert_vault_works(coordinator)

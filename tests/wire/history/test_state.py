@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 from hashlib import sha256
-from itertools import count, permutations
+from itertools import combinations, count, permutations
 
 import pytest
 
@@ -55,7 +55,7 @@ def change_policy(after, source, *settles) -> Entry:
 
 
 def keep(after, *winners) -> Entry:
-    keeps = tuple(each.digest for each in winners)
+    keeps = tuple(each.created_set for each in winners)
     return make(
         "PolicyChange", after, ROOT, reference(ROOT), after.digest, keeps=keeps, new_policy_hash=new_hash()
     )
@@ -199,7 +199,7 @@ def test_a_settlement_drops_a_rival_set_with_its_successors_and_its_erase():
     assert state.conflict == {kept.set_hash, lost.set_hash}
     assert {set_hash for _, set_hash in state.sides[0].usable} == {ROOT.set_hash, SPARE.set_hash}
     assert (
-        compute_side(state.entries, ROOT.digest, keeps=[kept.digest]).sets["signing"].certificate_hash
+        compute_side(state.entries, ROOT.digest, keeps=[kept.created_set]).sets["signing"].certificate_hash
         == kept.set_hash
     )
     settled = state_of(*entries, keep(ROOT, kept))
@@ -233,6 +233,66 @@ def test_a_settlement_drops_all_rivals_of_a_line_whose_entries_are_missing(gap):
 def test_a_settlement_also_drops_a_rival_that_comes_later():
     kept, *lost = (reshare(ROOT, SIGNING) for _ in range(3))
     assert live_set(kept, *lost, keep(ROOT, kept)) == kept.set_hash
+
+
+def line_from(first, length, after=ROOT) -> list[Entry]:
+    line = [first]
+    for _ in range(length):
+        line.append(reshare(after, line[-1], "Refresh"))
+    return line[1:]
+
+
+def subsets(entries):
+    return (each for size in range(len(entries) + 1) for each in combinations(entries, size))
+
+
+@pytest.mark.parametrize("length", [1, 2, 5])
+def test_r39_a_settlement_stands_whichever_entries_of_either_side_are_lost(length):
+    winning, losing = line_from(SIGNING, length), line_from(SIGNING, 4)
+    settlement = keep(ROOT, winning[-1])
+    for known in subsets(winning + losing):
+        assert live_set(settlement, *known) == winning[-1].set_hash
+
+
+def test_a_settlement_drops_a_lone_set_only_where_it_is_known_not_to_precede_the_kept_set():
+    winning, losing = line_from(SIGNING, 3), line_from(SIGNING, 3)
+    settlement = keep(ROOT, winning[2])
+    assert only_side(settlement, winning[2], *losing).dropped == {each.set_hash for each in losing[1:]}
+    assert only_side(settlement, *losing).dropped == {losing[2].set_hash}
+    rivals = (winning[0], losing[0])
+    assert only_side(settlement, *rivals).dropped == {each.set_hash for each in rivals}
+
+
+def test_r39_a_gap_among_the_sets_that_follow_a_settlement_is_no_conflict():
+    kept, losing = reshare(ROOT, SIGNING), line_from(SIGNING, 4)
+    settlement = keep(ROOT, kept)
+    *earlier, newest = line_from(kept, 3, settlement)
+    for known in subsets([kept, *earlier, *losing]):
+        assert live_set(settlement, newest, *known) == newest.set_hash
+
+
+def test_r39_a_set_after_a_gap_can_be_chosen_if_the_kept_set_had_already_been_replaced():
+    kept, successor, lost_entry, newest = line_from(SIGNING, 4)
+    settlement = keep(ROOT, kept)
+    known = (kept, settlement, successor, newest)
+    assert state_of(*known).conflict == {successor.set_hash, newest.set_hash}
+    assert live_set(*known, lost_entry) == newest.set_hash
+    for chosen in (successor, newest):
+        assert live_set(*known, keep(settlement, chosen)) == chosen.set_hash
+
+
+def test_r39_a_set_that_follows_an_overruled_settlement_does_not_undo_the_one_that_stands():
+    first, second = reshare(ROOT, SIGNING), reshare(ROOT, SIGNING)
+    standing = keep(ROOT, first)
+    overruled = keep(standing, second)
+    known = (first, second, standing, overruled, change_policy(standing, ROOT, overruled.digest))
+    assert live_set(*known, line_from(second, 2, overruled)[-1]) == first.set_hash
+
+
+def test_r39_a_set_is_a_rival_if_it_names_another_predecessor_or_follows_a_gap_after_rivals():
+    own, other = line_from(SIGNING, 2), line_from(SIGNING, 4)
+    for rivals in ([own[0], other[1]], [*own, other[0], other[3]]):
+        assert state_of(*rivals).conflict == {each.set_hash for each in rivals}
 
 
 def test_an_earlier_settlement_says_nothing_about_the_line_that_a_later_one_keeps():

@@ -171,13 +171,13 @@ def settle(scene: Scene, conduct: Conduct) -> None:
     if conflict := frozenset().union(*(scene.observe(name).conflict for name in view.main_shares.members)):
         overruled = conflict - {view.tip, *scene.real_sets}
         groups = {scene.real_sets[each].manifest.group_id for each in conflict & scene.real_sets.keys()}
-        kept = (scene.real_sets[each.hash] for each in view.groups.values() if each.group in groups)
+        kept = (each for each in view.groups.values() if each.group in groups)
         _change_policy(
             scene,
             conduct,
             after=bytes.fromhex(view.tip),
             settles=tuple(map(bytes.fromhex, sorted(overruled) or [view.tip])),
-            keeps=tuple(each.certificate.statement.context.digest for each in kept),
+            keeps=tuple(NamedSet(each.group, each.epoch, bytes.fromhex(each.hash)) for each in kept),
             approvals=2,
         )
         scene.counts["settlements"] += scene.view is not view
