@@ -29,6 +29,10 @@ class Health:
     url_name: str = ""
     link: str = ""
 
+    @property
+    def is_conflict(self) -> bool:
+        return self == CONFLICT
+
 
 _HOLDERS_TAB, _RECOVERY_TAB = (
     ("admin:vault_holders", "See key holders"),
