@@ -65,9 +65,8 @@ def list_address_book_changes(
     """
     with refuse_on_error():
         context = load_context(store, Intent.parse(record.intent.encode()))
-        pairs = parse_documents(record.documents(), context, store.attachments.loader).compared_policies
-        changes = (row for old, new in pairs for row in address_book_changes(old.book, new.book))
-        rows = list(dict.fromkeys(changes))
+        documents = parse_documents(record.documents(), context, store.attachments.loader)
+        rows = documents.compare_policies(lambda old, new: address_book_changes(old.book, new.book))
         return list(add_previews(rows, store.attachments.loader)) if previews else rows
 
 

@@ -1,6 +1,7 @@
 """Types that all summaries share: the parsed documents of a request, its vault context, and a change row."""
 
 import re
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
@@ -93,14 +94,17 @@ class ParsedDocuments:
     def book(self) -> AddressBook:
         return verified_book(self.intent, self.policy)
 
-    @property
-    def compared_policies(self) -> list[tuple[VaultPolicy, VaultPolicy]]:
-        """Return the policy that the request replaces, and any that it overrules, each with the result.
+    def compare_policies(
+        self, compare: Callable[[VaultPolicy, VaultPolicy], Iterable[ChangeRow]]
+    ) -> list[ChangeRow]:
+        """Return how the resulting policy differs from the current one, and from one that is overruled.
 
         Neither comparison is enough alone, because the result may equal either policy.
         """
-        result = self.new_policy or self.policy
-        return [(each, result) for each in (self.policy, self.context.earlier_policy) if each is not None]
+        result, overruled = self.new_policy or self.policy, self.context.earlier_policy
+        own = dict.fromkeys(compare(self.policy, result))
+        others = [row for row in compare(overruled, result) if row not in own] if overruled else []
+        return [*own, *(replace(row, what=f"Compared with the overruled side: {row.what}") for row in others)]
 
     @property
     def current_roster(self) -> Manifest | None:

@@ -31,7 +31,7 @@ _UNCOMPARED_BOOK = ChangeRow(
 def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     """Yield the differences of the new policy from the current one, and from one that is overruled."""
     holders = documents.manifest.participants
-    yield from dict.fromkeys(row for pair in documents.compared_policies for row in _compare(*pair, holders))
+    yield from documents.compare_policies(lambda old, new: _compare(old, new, holders))
 
 
 def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iterable[ChangeRow]:

@@ -1,5 +1,6 @@
 """Nodes report conflicting entries of a proved history, and accept only a full settlement (R39)."""
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -80,7 +81,7 @@ def test_r10_a_settlement_shows_how_its_policy_differs_from_the_overruled_one(wo
         )
     assert code_after_sync(world, request, reader) == ""
     shown = " ".join(description_of(world, reader, request).split())
-    assert "erased (milliseconds): 1 -> 2" in shown
+    assert re.search(r"Compared with the overruled side: [\w ]+ erased \(milliseconds\): 1 -> 2", shown)
     assert "policy stays the same" not in shown
     assert "which this node followed" in world.command(reader, "changes", "list").output
 
@@ -89,7 +90,9 @@ def test_r10_a_settlement_shows_its_own_change_although_that_restores_the_overru
     first, second = two_policy_changes(world)
     request = settlement(world, second, first, erase_grace=1)
     assert code_after_sync(world, request, "c") == ""
-    assert "erased (milliseconds): 2 -> 1" in " ".join(description_of(world, "c", request).split())
+    shown = " ".join(description_of(world, "c", request).split())
+    assert "erased (milliseconds): 2 -> 1" in shown
+    assert "Compared with" not in shown
 
 
 def test_r39_a_settlement_must_end_the_known_conflict_and_satisfy_every_side(world):
