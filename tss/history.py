@@ -14,6 +14,7 @@ from typing import Any
 from django.db.models import Exists, OuterRef, Q
 
 from tss.documents import parse_intent, parse_policy
+from tss.history_sides import map_dealings, walk_back
 from tss.models import HistoryEntry, ShareSet
 from vaults.models import Vault
 from wire.history.entry import CompletedRequest
@@ -84,13 +85,15 @@ def load_chain(vault_id: uuid.UUID, tip: bytes, since: datetime) -> list[dict[st
 
 
 def load_disputed(vault_id: uuid.UUID, kept: Iterable[NamedSet]) -> list[dict[str, Any]]:
-    """Return the wire form of the entries that show the vault's conflict, and of the `kept` sets."""
+    """Return the wire form of the entries that show the vault's conflict, or lead to a `kept` set."""
     state = load_state(vault_id)
     if state is None or not state.conflict:
         return []
     digests = {each.digest.hex() for side in state.sides for each in side.chain}
     digests |= {by.digest.hex() for side in state.sides for _, by in side.overtaken}
-    sets = [each.hex() for each in (*state.conflict, *(each.certificate_hash for each in kept))]
+    dealt = map_dealings(state)
+    lines = (each.certificate_hash for last in kept for each in walk_back(dealt, last.certificate_hash))
+    sets = [each.hex() for each in (*state.conflict, *lines)]
     rows = HistoryEntry.objects.filter(Q(digest__in=digests) | Q(set_hash__in=sets), vault=vault_id)
     return list(map(json.loads, rows.order_by("pk").values_list("content", flat=True)))
 

@@ -38,10 +38,9 @@ def _list_line_ends(side: Side, dealt: Mapping[bytes, Entry], group_id: str) -> 
     found = {dealt[key].created_set for key, group in side.rivals.items() if group == group_id}
     replaced = set[NamedSet]()
     for entry in sorted(dealt.values(), key=lambda each: each.intent.target.epoch):
-        target = entry.intent.target
-        if (predecessor := NamedSet(target.group_id, target.epoch - 1, target.certificate_hash)) in found:
+        if entry.replaced_set in found:
             found.add(entry.created_set)
-            replaced.add(predecessor)
+            replaced.add(entry.replaced_set)
     return found - replaced
 
 

@@ -389,6 +389,7 @@ HISTORY = sparse_record(
     sets=NAMED_SETS,
     settles=list_of(hexadecimal(32), limit=4096),
     keeps=NAMED_SETS,
+    starts_line=BOOLEAN,
     approvals=COUNT,
 )
 

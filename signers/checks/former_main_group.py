@@ -21,6 +21,8 @@ def record_from_history(store: NodeStore) -> None:
     changes = store.history.intents(ROLE_CHANGE, RECOVERY)
     with store.database.transaction():
         for anchor in (record.anchor for record in store.anchors.all()):
+            if store.history.status(anchor.vault_id):
+                continue  # Only its entries decide the state of a proved vault.
             vault_changes = (change for change in changes if change.vault_id == anchor.vault_id)
             first_main_id = store.anchors.group_of(anchor.certificate_hash)
             for group_id, outcome in _replay_outcomes(anchor, vault_changes, first_main_id).items():

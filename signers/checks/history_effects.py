@@ -11,7 +11,15 @@ from signers.store.tables.notice_queue import EVENT, HolderNotice
 from signers.store.tables.share_set_rules import ABANDONED
 from wire.history.state import Side, VaultState, list_chain
 from wire.intents import erase_proof
-from wire.intents.intent import CONVERTED, GOVERNANCE_TYPES, POLICY_CHANGE, RETIRED, Intent, NamedSet
+from wire.intents.intent import (
+    CONVERTED,
+    GOVERNANCE_TYPES,
+    POLICY_CHANGE,
+    RETIRED,
+    Intent,
+    NamedSet,
+    RetiredSets,
+)
 
 
 def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) -> None:
@@ -44,7 +52,7 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
         anchors.record_former_main(vault_id, group_id, CONVERTED)
     for node_id in side.revoked:
         anchors.revoke(vault_id, node_id)
-    for node_id in side.unrevoked:
+    for node_id in side.unrevoked | (side.revoked & _find_needed_voters(store, data_key, side)):
         anchors.unrevoke(vault_id, node_id)
     if state.exported:
         anchors.mark_exported(vault_id, store.now())
@@ -80,6 +88,8 @@ def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, root: Inte
     """Make a live set the newest of its group, whatever this node believed without proofs."""
     anchors, proved = store.anchors, {entry.set_hash for entry in state.entries.values()}
     if (certificate := anchors.certificate(live.certificate_hash, data_key)) is None:
+        # A settlement names this set, and the coordinator may withhold it from the holders of a losing one.
+        anchors.retire(root.vault_id, [RetiredSets(live.group_id, live.epoch - 1, b"")])
         return
     shares = store.shares.final_of_group(live.group_id)
     held = {parse_certificate(each.certificate).hash(): each.epoch for each in shares}
@@ -93,6 +103,25 @@ def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, root: Inte
         if held[own] >= live.epoch:
             return
     anchors.make_newest(certificate, root.vault_id, live.group_id, data_key)
+
+
+def _find_needed_voters(store: NodeStore, data_key: DataKey, side: Side) -> set[str]:
+    """Return the holders of the Main and Recovery groups that would lose their quorum by revocations.
+
+    The voters on a replacement may not have known these groups' rosters, or the other way round.
+    """
+    tip, needed = side.chain[-1], set[str]()
+    revoked, approvals = (
+        store.anchors.revoked(tip.intent.vault_id),
+        tip.policy.required_approvals if tip.policy else 0,
+    )
+    for group_id in side.sets.keys() - side.retired if side.revoked else ():
+        if certificate := store.anchors.certificate(side.sets[group_id].certificate_hash, data_key):
+            context, holders = certificate.statement.context, holders_of(certificate).keys()
+            is_deciding = context.role == "recovery" or group_id == side.governance.main_group_id
+            if is_deciding and len(holders - revoked) < max(context.threshold, approvals):
+                needed |= holders
+    return needed
 
 
 def _end_restrictions(store: NodeStore, state: VaultState, side: Side, applied: bytes) -> None:

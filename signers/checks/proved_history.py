@@ -22,12 +22,13 @@ from signers.store.tables.history import HistoryStatus
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
-from wire.history.state import Entry, VaultState, compute_side, compute_state
+from wire.history.state import Entry, VaultState, compute_side, compute_state, find_dealings
 from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, Intent
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
 UNKNOWN_HISTORY, UNPROVED_REQUEST, CONFLICT = "unknown_history", "unproved_request", "history_conflict"
+MISSING_ENTRIES = "missing_entries"
 _MAX_CACHED_VAULTS = 16
 
 
@@ -150,6 +151,20 @@ class ProvedHistory:
     def compute(self, anchor: TrustAnchor) -> VaultState | None:
         return compute_state(self._load(anchor).values())
 
+    def check_line(self, anchor: TrustAnchor, intent: Intent) -> None:
+        """Refuse to create a set unless this node can then show all the entries that lead to it (R38)."""
+        # The new set has no hash yet, so the digest is used as a placeholder.
+        new, state = Entry(intent, intent.digest()), self.compute(anchor)
+        if state is None or new.set_hash not in find_dealings({**state.entries, new.digest: new}):
+            raise RefusalError(
+                MISSING_ENTRIES, "this node must first download the earlier entries of the target group"
+            )
+        # An honest dealer has the entry of its own set, if there is one.
+        if new.link.starts_line and any(
+            x.created_set == new.replaced_set for x in self._load(anchor).values()
+        ):
+            raise RefusalError(UNKNOWN_HISTORY, "the request denies that the group's shares have an entry")
+
     def follow_settlement(self, anchor: TrustAnchor, intent: Intent) -> None:
         """Check that a request would settle the vault's conflict, and show its side to the other checks.
 
@@ -162,7 +177,7 @@ class ProvedHistory:
         is_receiver = intent.makes_shares and self._store.card().node_id not in intent.eligible
         disputed = state.conflict | state.lapsed_erases(intent.source.group_id, self._store.now())
         groups = {group_id for side in state.sides for group_id in side.rivals.values()}
-        known = {each.created_set for each in state.entries.values()}
+        known = {each.created_set for each in find_dealings(state.entries).values()}
         keeps = tuple(each for each in link.keeps if each in known and each.group_id in groups)
         is_known = {*link.settles} <= {*disputed, link.after} and keeps == link.keeps
         if not is_receiver and not (state.conflict and is_known):

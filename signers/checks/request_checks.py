@@ -276,6 +276,8 @@ class RequestChecks:
             membership.check_share_receivers(
                 store, peers, intent, manifest, source_manifest, vault_policy, introduced
             )
+            if intent.history is not None and intent.makes_shares and intent.target.certificate_hash:
+                self.history.check_line(self.load_anchor(intent), intent)
         else:
             membership.check_is_affected(store, peers, intent, manifest, source_manifest)
         new_policy = store.attachments.parse_policy(documents.new_policy) if documents.new_policy else None

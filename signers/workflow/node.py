@@ -370,6 +370,8 @@ class SignerNode:
             self.updates.handle_sync_response(response, self._current_policy()) or delivered or introduced
         )
         progressed = self.policy_sync.exchange(self.transport, response.policy_news) or progressed
+        if self.policy_sync.waiting:
+            self.decisions.recheck_refused(self._current_policy())
         if self.not_frozen.exchange(self.transport, policy, response.not_frozen):
             self.decisions.recheck_waiting(self._current_policy())
             progressed = True

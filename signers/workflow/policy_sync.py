@@ -14,6 +14,7 @@ from itertools import islice
 from signers.checks import policy_enforcement
 from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.policy_enforcement import KnownSet
+from signers.checks.proved_history import MISSING_ENTRIES
 from signers.checks.vouching import Vouching
 from signers.coordinator.responses import ShownGroup
 from signers.coordinator.transport import CoordinatorTransport
@@ -60,6 +61,8 @@ class PolicySync(NodePart):
         # This caches the parsed sets by certificate hash, because a vault that is refreshed daily has
         # thousands.
         self._sets: dict[bytes, KnownSet | None] = {}
+        # This has the digest and the vault id of each request that waits for the download of entries.
+        self.waiting: set[tuple[str, str]] = set()
         self._started = False
         self._paused_until = 0.0
 
@@ -105,6 +108,11 @@ class PolicySync(NodePart):
             has_held_share = any(share.certificate for share in store.shares.of_vault(vault_id))
             if has_held_share and (vault_id in announced or self._is_outdated(vault_id)):
                 self._due[vault_id] = None
+        # A node that joins a group needs the group's entries before it has a share (R38).
+        asked, self.waiting = self.waiting, set(store.requests.refused_as(MISSING_ENTRIES))
+        self._due |= {
+            each[1]: None for each in sorted(self.waiting) if each not in asked or each[1] in announced
+        }
         self._due |= dict.fromkeys(sorted(self._lifecycle.awaiting_entry))
         self._lifecycle.awaiting_entry, self._started = set(), True
 

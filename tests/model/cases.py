@@ -16,7 +16,7 @@ _DEFAULTS = {
 }
 _RELEASED = {"RULES": "RELEASED", "EXCUSE_NODE_BEHIND": 1}
 _RECOVERY_LOST = {"STEPS": 4, "RECOVERY_LOST": 1, "IGNORE_LOCKOUT": 1}
-_MAIN_ONLY = {"kinds": "RESHARE POLICY", "STEPS": 5, "SIGNING": 0, "RECOVERY": 0}
+_MAIN_ONLY = {"kinds": "RESHARE POLICY", "SIGNING": 0, "RECOVERY": 0}
 _CONFLICTS = ("two tips", "overtaken tip", "settlement", "erasure")
 _EVERYTHING = (*_CONFLICTS, "rival sets", "Recovery")
 
@@ -109,7 +109,7 @@ CASES = (
     _history(
         "Recovery group is lost", reaches=_CONFLICTS, kinds="PROMOTE ERASE", **_RECOVERY_LOST, REPLAY_EVERY=37
     ),
-    _history("lost entries", reaches=("rival sets", "settlement"), **_MAIN_ONLY, REPLAY_EVERY=53),
+    _history("lost entries", reaches=("rival sets", "settlement"), **_MAIN_ONLY, STEPS=5, REPLAY_EVERY=211),
     # The documented limits.
     _authority("limit: older vault, node is behind", "authority", RULES="LEGACY"),
     _authority("limit: attacker has t shares", "authority", RULES="PROVED", WITHOUT_ASSUMPTION=1),
@@ -142,7 +142,7 @@ CASES = (
         **_RECOVERY_LOST,
         WITHOUT_ERASED_PROMOTION=1,
     ),
-    _history("without the rule for lost entries", "finality", **_MAIN_ONLY, WITHOUT_GAP_RULE=1),
+    _history("without complete lines", "continuity", **_MAIN_ONLY, STEPS=3, WITHOUT_COMPLETE_LINES=1),
     # The guards only prevent erasures, so this search also covers the same bounds with them.
     _history(
         "without the guards", kinds="PROMOTE ERASE", STEPS=5, RECOVERY=0, WITHOUT_GUARDS=1, REPLAY_EVERY=47

@@ -31,7 +31,7 @@ bool is_valid;
 
 hidden int k, m, n, s, g, v, is_accepted, is_decider, over, keep, all_over, all_keeps, all_sides;
 hidden int all_tips, side, lost, can_lead, must_lead, goals, histories;
-hidden int authority, no_loss, no_lockout, convergence, finality, recovery;
+hidden int authority, no_loss, no_lockout, convergence, continuity, recovery;
 
 #define ALL (BIT(count) - 1)
 #define IS_RECOVERY(set) HAS(recovery_groups, group[set])
@@ -59,6 +59,8 @@ inline complete_request() {
     group[count] = (k == DEAL || k == RECOVER -> count : group[target[count]]);
     epoch[count] = (k == DEAL || k == RECOVER -> 1 : epoch[target[count]] + MAKES_SET(count));
     chain[count] = chain[m] | (GOVERNS(count) -> BIT(count) : 0);
+    line[count] = (MAKES_SET(count) -> BIT(count) | (epoch[count] > 1 -> line[target[count]] : 0) : 0);
+    proof[count] = BIT(count) | chain[count] | (SEVERAL(line[count]) -> proof[target[count]] : 0);
     policy[count] = (k == POLICY -> count : policy[m]);
     main_group[count] = (k == PROMOTE || k == RECOVER -> group[count] : MAIN);
     former_mains[count] = (former_mains[m] | (k == RECOVER -> BIT(MAIN) : 0)) & ~BIT(main_group[count])
@@ -68,7 +70,7 @@ inline clear_request() {
     kind[count] = 0; after[count] = 0; source[count] = 0; target[count] = 0; group[count] = 0;
     epoch[count] = 0; overrules[count] = 0; keeps[count] = 0; chain[count] = 0; policy[count] = 0;
     main_group[count] = 0; former_mains[count] = 0; holder[2 * count] = 0; holder[2 * count + 1] = 0;
-    recovery_groups = recovery_groups & ALL
+    line[count] = 0; proof[count] = 0; recovery_groups = recovery_groups & ALL
 }
 
 /* The rules of a voter that has stored `entries`. The result is in `is_accepted`. */
@@ -183,6 +185,8 @@ inline choose_participants() {
 inline collect_vote() {
     view = known[node] | chain[after[count]] | (HOLDS(node, source[count]) -> BIT(source[count]) : 0) |
         (HOLDS(node, target[count]) -> BIT(target[count]) : 0);
+    /* Every participant needs the line of the new set. */
+    view = view | (proof[count] & ALL);
     offered = 0;
     do
     :: d_step { is_decider = IS_DECIDER(node); check_request(view); is_valid = is_accepted };
@@ -231,7 +235,7 @@ inline run_request() {
             if
             :: !is_valid -> known[n] = saved[n]; promoted[n] = promoted[n] & ALL
             :: is_valid && n / 2 == count && MAKES_SET(count) && HOLDS(n, count) ->
-                known[n] = chain[after[count]] | (BIT(FIRST) - 1)
+                known[n] = (proof[count] & ALL) | (BIT(FIRST) - 1)
             :: else
             fi;
             saved[n] = 0
@@ -246,7 +250,7 @@ inline restore_node() {
     choose(node, 2 * count - 1);
     d_step {
         m = BIT(FIRST) - 1;
-        for (s : 0 .. count - 1) { m = m | (MAKES_SET(s) && HOLDS(node, s) -> chain[s] | BIT(s) : 0) }
+        for (s : 0 .. count - 1) { m = m | (MAKES_SET(s) && HOLDS(node, s) -> proof[s] : 0) }
         is_valid = (known[node] & ~m) || promoted[node];
         known[node] = known[node] & m; promoted[node] = 0; restores = restores + is_valid; node = 0
     }
@@ -261,7 +265,7 @@ inline create_group(is_recovery) {
 
 init {
     d_step {
-        epoch[0] = 1; chain[0] = 1; count = 1;
+        epoch[0] = 1; chain[0] = 1; line[0] = 1; proof[0] = 1; count = 1;
         if :: SIGNING -> create_group(0) :: else fi;
         if :: RECOVERY -> create_group(1) :: else fi;
         for (n : 0 .. 2 * FIRST - 1) { holder[n] = n; known[n] = ALL }

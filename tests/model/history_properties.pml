@@ -83,15 +83,17 @@ inline check_deciders() {
     }
 }
 
-/* Finality: whichever entries are lost, a settled group's live set is the kept set or truly descends from it. */
-inline check_kept_sets() {
-    for (i : 0 .. (winners -> count - 1 : -1)) {
-        find_kept(chain[side], winner);
+/* Continuity: whichever other entries are lost, a set whose holders have their own entries is live, unless a
+ * successor, a Recovery or a settlement has replaced it. A settled group stays on the line of its kept set. */
+inline check_lines() {
+    for (s : 0 .. count - 1) {
         if
-        :: winner != NONE ->
-            s = live[i];
-            do :: epoch[s] > epoch[winner] -> s = target[s] :: else -> break od;
-            finality = finality && s == winner
+        :: MAKES_SET(s) && !(proof[s] & ~v) ->
+            i = group[s]; g = live[i]; winner = NONE;
+            if :: winners -> find_kept(chain[side], winner) :: else fi;
+            continuity = continuity && (HAS(chain[side], g) && epoch[g] > 1 ||
+                (winner == NONE -> HAS(line[g], s) :
+                    HAS(line[g], winner) && (HAS(line[g], s) || !ARE_RELATED(s, winner))))
         :: else
         fi
     }
@@ -107,7 +109,7 @@ inline check_subset() {
     REACH(2, sides != tips, "REACHED overtaken tip\n");
     for (side : 0 .. count - 1) {
         if
-        :: HAS(tips, side) && !IN_CONFLICT -> erase_shares(); check_deciders(); check_kept_sets()
+        :: HAS(tips, side) && !IN_CONFLICT -> erase_shares(); check_deciders(); check_lines()
 #ifdef WITHOUT_CONFLICT_STOP
         :: HAS(tips, side) && IN_CONFLICT -> compute_side(side, chain[side]); erase_shares()
 #endif
@@ -153,7 +155,7 @@ inline find_leaders() {
 
 inline check_properties() {
     d_step {
-        lost = 0; authority = 1; convergence = 1; finality = 1;
+        lost = 0; authority = 1; convergence = 1; continuity = 1;
 #ifdef RECOVERY_LOST
         /* The Recovery group loses its shares in the end. An Erase would do the same, but costs a request. */
         lost = 3 << (2 * (FIRST - 1));
@@ -189,7 +191,7 @@ inline check_properties() {
         :: else
         fi;
         if
-        :: !(authority && convergence && finality && recovery && no_loss && no_lockout) ->
+        :: !(authority && convergence && continuity && recovery && no_loss && no_lockout) ->
             printf("COUNTEREXAMPLE\n"); print_entries();
             for (m : 0 .. 2 * count - 1) {
                 if
@@ -202,7 +204,7 @@ inline check_properties() {
             printf("LEADERS must %d, can %d\n", must_lead, can_lead)
         :: else
         fi;
-        assert(authority); assert(convergence); assert(finality);
+        assert(authority); assert(convergence); assert(continuity);
         assert(recovery); assert(no_loss); assert(no_lockout)
     }
 }

@@ -31,14 +31,16 @@ short keeps[SLOTS];               /* The share sets in `keeps`. */
 
 /* The fold along `after` depends on no other entries, so it is stored with each entry. */
 short chain[SLOTS], former_mains[SLOTS];
+short line[SLOTS];                /* A set and the earlier sets of its group that lead to it. */
+short proof[SLOTS];               /* The entries that this line needs in order to count. */
 byte main_group[SLOTS], policy[SLOTS];
 
 /* Hidden variables are not part of the search state, and are not restored when the search backtracks. They
  * must not be read after a nondeterministic choice. */
 hidden int counted, tips, sides, disputed, disputed_sets;                /* The results of compute_state. */
 hidden int dealt, rivals, erased, retired, obsolete, live[SLOTS];  /* Those of compute_side. */
-hidden int line, w, x, y, keepable, winner, winners, is_outdated, is_doubtful, has_gap, last, last_level, own_rivals;
-hidden int i, j, each, level, is_found, peers, kept, dropped, overruled, named, settled, overtaken, governing;
+hidden int x, y, keepable, winner, winners, decided;
+hidden int i, j, each, level, is_found, peers, dropped, overruled, named, settled, overtaken, governing;
 
 #define IS_SETTLEMENT(e) (overrules[e] || keeps[e])
 #define IN_CONFLICT (disputed || disputed_sets)
@@ -54,34 +56,55 @@ inline find_kept(among, result) {
     skip
 }
 
-#define KEPT_EPOCH (winner == NONE -> 0 : epoch[winner])
 #define SEVERAL(mask) ((mask) & ((mask) - 1))
-
-/* Removes from `kept` the sets of one epoch that the settlement for `winner` drops. */
-inline drop_losers() {
-    if
-    :: level <= epoch[winner] ->
-        line = winner;
-        do :: epoch[line] > level && HAS(counted, line) -> line = target[line] :: else -> break od;
-        kept = (SEVERAL(kept) || epoch[line] == level -> kept & BIT(line) : kept)
-    :: else ->
-        for (j : i .. SLOTS - 1) {
-            if
-            :: HAS(kept, j) ->
-                find_kept(chain[j], w);
-                if
-                :: level == epoch[winner] + 1 && target[j] != winner -> kept = kept & ~BIT(j)
-                :: level == epoch[winner] + 1 && target[j] == winner -> is_outdated = is_outdated || w != winner
-#ifndef WITHOUT_GAP_RULE
-                :: level > epoch[winner] + 1 && !HAS(counted, target[j]) && w != winner ->
-                    is_doubtful = is_outdated; kept = (is_outdated -> kept : kept & ~BIT(j))
+#ifdef WITHOUT_COMPLETE_LINES
+#define HAS_LINE(set) HAS(counted, set)
+#else
+#define HAS_LINE(set) (!(line[set] & ~counted))
 #endif
+#define ARE_RELATED(first, second) (HAS(line[first], second) || HAS(line[second], first))
+
+/* Sets `decided` to the set of group `i` that these governance entries have kept or created last. */
+inline find_decided(among) {
+    decided = NONE;
+    for (x : i .. SLOTS - 1) {
+        if
+        :: HAS(among, x) ->
+            decided = (winner != NONE && HAS(keeps[x], winner) -> winner : decided);
+            decided = (HAS(counted, x) && MAKES_SET(x) && group[x] == i -> x : decided)
+        :: else
+        fi
+    }
+    skip
+}
+
+inline find_sets_of_group(settlements) {
+    winner = NONE;
+    if :: winners -> find_kept(settlements, winner) :: else fi;
+    find_decided(settlements);
+    live[i] = (decided != NONE && !HAS_LINE(decided) -> decided : NONE);
+    peers = 0;
+    for (j : i .. SLOTS - 1) {
+        if
+        :: HAS(counted, j) && MAKES_SET(j) && group[j] == i && HAS_LINE(j) ->
+            if
+            :: winner != NONE && !ARE_RELATED(j, winner) && (HAS_LINE(winner) || epoch[j] >= epoch[winner]) ->
+                dropped = dropped | BIT(j)
+            :: else ->
+                dealt = dealt | BIT(j);
+                live[i] = (live[i] == NONE || epoch[j] >= epoch[live[i]] -> j : live[i]);
+                if
+                :: j > i && (winner == NONE || epoch[j] > epoch[winner]) ->
+                    for (x : i .. j - 1) {
+                        rivals = rivals | (HAS(peers, x) && target[x] == target[j] -> BIT(x) | BIT(j) : 0)
+                    }
+                    peers = peers | BIT(j)
                 :: else
                 fi
-            :: else
             fi
-        }
-    fi;
+        :: else
+        fi
+    }
     skip
 }
 
@@ -89,37 +112,7 @@ inline find_dealt_sets(settlements) {
     dealt = 0; rivals = 0; dropped = 0; winners = 0;
     for (i : 0 .. SLOTS - 1) { winners = winners | (HAS(settlements, i) -> keeps[i] : 0) }
     for (i : 0 .. SLOTS - 1) {
-        is_found = 0; level = 0; winner = NONE; is_outdated = 0; last = 0; last_level = 0; own_rivals = 0;
-        for (j : i .. (group[i] == i -> SLOTS - 1 : 0)) {
-            is_found = is_found | (HAS(counted, j) && MAKES_SET(j) && group[j] == i -> BIT(j) : 0)
-        }
-        if :: winners -> find_kept(settlements, winner) :: else fi;
-        live[i] = winner;
-        do
-        :: is_found ->
-            level++; peers = 0; kept = 0; is_doubtful = 0; has_gap = 0;
-            for (j : i .. SLOTS - 1) {
-                if
-                :: HAS(is_found, j) && epoch[j] == level ->
-                    peers = peers | BIT(j); kept = kept | (level > 1 && HAS(dropped, target[j]) -> 0 : BIT(j))
-                :: else
-                fi
-            }
-            if :: winner != NONE -> drop_losers() :: else fi;
-            is_found = is_found & ~peers; dropped = dropped | (peers & ~kept); dealt = dealt | kept;
-            if
-            :: kept && level > KEPT_EPOCH ->
-                for (j : i .. SLOTS - 1) {
-                    if :: HAS(kept, j) -> live[i] = j; has_gap = has_gap || !HAS(counted, target[j]) :: else fi
-                }
-                has_gap = has_gap && last && (own_rivals || last_level == level - 1 || is_doubtful);
-                own_rivals = own_rivals | (has_gap -> last | kept : (SEVERAL(kept) -> kept : 0));
-                last = kept; last_level = level
-            :: else
-            fi
-        :: else -> break
-        od;
-        rivals = rivals | own_rivals
+        if :: group[i] == i -> find_sets_of_group(settlements) :: else -> live[i] = NONE fi
     }
     skip
 }
@@ -137,7 +130,8 @@ inline compute_side(tip, settlements) {
         :: else
         fi;
         if
-        :: HAS(counted, i) && kind[i] == ERASE && !HAS(overruled, i) && !HAS(dropped, target[i]) ->
+        :: HAS(counted, i) && kind[i] == ERASE && !HAS(overruled, i) &&
+           (HAS(dealt, target[i]) || live[group[i]] == target[i]) ->
             erased = erased | BIT(i); retired = retired | BIT(group[i])
         :: HAS(chain[tip], i) && (kind[i] == RECOVER || kind[i] == REPLACE) && HAS(counted, target[i]) ||
            HAS(dealt, i) && epoch[i] > 1 && (live[group[i]] == i || HAS(obsolete, i)) ->
@@ -217,7 +211,7 @@ inline compute_state(entries) {
     keepable = disputed_sets;
     for (i : 1 .. (disputed_sets -> SLOTS - 1 : 0)) {
         for (j : 1 .. SLOTS - 1) {
-            keepable = keepable | (HAS(disputed_sets, j) && HAS(counted, i) && MAKES_SET(i) &&
+            keepable = keepable | (HAS(disputed_sets, j) && HAS(counted, i) && MAKES_SET(i) && HAS_LINE(i) &&
                 group[i] == group[j] && epoch[i] > epoch[j] -> BIT(i) : 0)
         }
     }

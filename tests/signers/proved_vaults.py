@@ -5,6 +5,7 @@ from uuid import UUID
 
 import pytest
 
+from signers.checks.proved_history import parse_entry
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
 from tests.signers.world import GROUP, VAULT, World
@@ -129,3 +130,7 @@ def hide_rounds_from_x_and_y(world, after):
 def settlement(world, after, *settles, approvals=2, keeps=(), **changes):
     link = HistoryLink(after, settles=settles or (after,), approvals=approvals, keeps=keeps)
     return with_intent(world, change_policy(world, **changes), history=link)
+
+
+def created_set(world, name, request):
+    return parse_entry(*world.store(name).history.get([request.digest])).created_set

@@ -5,7 +5,7 @@ from django.utils import timezone
 from tss import history, history_sides
 from tss.builders.draft import Draft
 from tss.builders.params import RequestParams
-from tss.models import RequestType, ShareSet
+from tss.models import HistoryEntry, RequestType, ShareSet
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.errors import wrong_state
@@ -47,7 +47,9 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
             params.names.target,
         )
     if (state := _load_conflict(params)) is None:
-        return HistoryLink(after=tip)
+        return HistoryLink(
+            after=tip, starts_line=_starts_line(params, draft.source.active_set.reference().named_set)
+        )
     approvals = state.approvals_to_settle(params.type, draft.source.active_set.manifest.participants)
     lapsed = state.lapsed_erases(draft.source.active_set.manifest.group_id, to_milliseconds(timezone.now()))
     # If only the tip or share sets are in dispute, the settlement confirms the tip.
@@ -61,6 +63,15 @@ def count_approvals_to_settle(params: RequestParams, holders: int) -> int:
     """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
     state = _load_conflict(params)
     return state.approvals_to_settle(params.type, holders) if state else 0
+
+
+def _starts_line(params: RequestParams, source: NamedSet) -> bool:
+    """Return whether the request replaces a set that has no entry, and that the switch does not name."""
+    entries = HistoryEntry.objects.filter(vault=params.vault, set_hash=source.certificate_hash.hex())
+    if params.type not in (RequestType.REFRESH, RequestType.RESHARE) or entries.exists():
+        return False
+    state = history.load_state(params.vault.pk)
+    return state is not None and source not in state.sides[0].chain[0].link.sets
 
 
 def _check_every_side_allows(params: RequestParams, draft: Draft) -> None:

@@ -5,10 +5,9 @@ No date, id or order of arrival decides anything, so everybody who has the same 
 docs/reference/vault-history.md explains the rules, and tests/model/ checks them.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from itertools import groupby
 
 from wire.intents import erase_proof
 from wire.intents.intent import (
@@ -46,6 +45,11 @@ class Entry:
     @property
     def created_set(self) -> NamedSet:
         return NamedSet(self.intent.target.group_id, self.intent.target.epoch, self.set_hash)
+
+    @property
+    def replaced_set(self) -> NamedSet:
+        target = self.intent.target
+        return NamedSet(target.group_id, target.epoch - 1, target.certificate_hash)
 
 
 @dataclass(frozen=True)
@@ -201,25 +205,30 @@ def compute_side(
     entries: Mapping[bytes, Entry],
     tip: bytes,
     settles: Collection[bytes] = (),
-    keeps: Iterable[NamedSet] = (),
+    keeps: Collection[NamedSet] = (),
 ) -> Side:
     """Return the state at a governance entry. `settles` and `keeps` are those of a settlement after it."""
     chain = list_chain(entries, tip)
     overruled_entries = {*settles, *(digest for entry in chain for digest in entry.link.settles)}
-    kept = _find_kept(chain) | {each.group_id: each for each in keeps}
     governance = _start(chain[0].intent)
     for entry in chain[1:]:
         governance = apply(governance, entry.intent) or governance
-    dealt, rivals, dropped = _find_dealt_sets(entries, kept)
-    sets = {each.group_id: each for each in chain[0].link.sets}
-    created = (*kept.values(), *(entry.created_set for entry in dealt.values()))
-    sets |= {each.group_id: each for each in sorted(created, key=lambda each: each.epoch)}
+    dealings = find_dealings(entries)
+    kept = {each.group_id: each for each in (*(x for entry in chain for x in entry.link.keeps), *keeps)}
+    dropped = _find_dropped(dealings, kept)
+    dealt = {key: entry for key, entry in dealings.items() if key not in dropped}
+    rivals = _find_rivals(dealt, kept)
+    decided = {each.group_id: each for each in (*_list_decided_sets(chain), *keeps)}
+    created = [each for each in decided.values() if each.certificate_hash not in dealings]
+    created += (entry.created_set for entry in dealt.values())
+    sets = {each.group_id: each for each in (*chain[0].link.sets, *sorted(created, key=lambda x: x.epoch))}
     replaced = [dealt[each.certificate_hash] for each in sets.values() if each.certificate_hash in dealt]
+    known = {*dealt, *(each.certificate_hash for each in (*chain[0].link.sets, *sets.values()))}
     erased = tuple(
         entry
         for digest, entry in entries.items()
         if entry.intent.type == ERASE
-        and entry.intent.target.certificate_hash not in dropped
+        and entry.intent.target.certificate_hash in known
         and digest not in overruled_entries
     )
     # A Recovery into a new group retires the old Main group only on its own side.
@@ -274,84 +283,60 @@ def _find_counted(entries: Iterable[Entry]) -> dict[bytes, Entry]:
     return dict(sorted(counted.items()))
 
 
-def _find_kept(chain: Iterable[Entry]) -> dict[str, NamedSet]:
-    """Return for each group the set that the latest settlement of its rivals keeps."""
-    return {each.group_id: each for entry in chain for each in entry.link.keeps}
+def find_dealings(entries: Mapping[bytes, Entry]) -> dict[bytes, Entry]:
+    """Return the entries of the sets whose line is complete, by hash and in the order of their epochs.
 
-
-def _find_dealt_sets(
-    entries: Mapping[bytes, Entry], kept: Mapping[str, NamedSet]
-) -> tuple[dict[bytes, Entry], dict[bytes, str], set[bytes]]:
-    """Return the entries of the sets that are not dropped by hash, each rival's group, and the dropped sets.
-
+    A line begins with a group's first set, or with the successor of a set from before the switch. Nobody
+    can tell from which set a set after a gap descends. It can be ignored, because its holders have its line.
     A set counts whichever side it was dealt on, because its holders have erased their older shares.
     """
-    by_group = defaultdict[str, dict[bytes, Entry]](dict)
+    known, dealings = {each for entry in entries.values() for each in entry.link.sets}, {}
     for entry in sorted((x for x in entries.values() if x.set_hash), key=lambda x: x.intent.target.epoch):
-        by_group[entry.intent.target.group_id][entry.set_hash] = entry
-    dealt, rivals, dropped = dict[bytes, Entry](), dict[bytes, str](), set[bytes]()
-    for group_id, sets in by_group.items():
-        winner = kept.get(group_id)
-        losers, doubtful = _find_losers(entries, sets, winner) if winner else (set(), set())
-        left = {key: entry for key, entry in sets.items() if key not in losers}
-        dealt |= left
-        dropped |= losers
-        rivals |= dict.fromkeys(_find_rivals(left, winner.epoch if winner else 0, doubtful), group_id)
-    return dealt, rivals, dropped
+        if entry.intent.target.epoch == 1 or entry.link.starts_line or entry.replaced_set in known:
+            known.add(entry.created_set)
+            dealings[entry.set_hash] = entry
+    return dealings
 
 
-def _find_losers(
-    entries: Mapping[bytes, Entry], sets: Mapping[bytes, Entry], kept: NamedSet
-) -> tuple[set[bytes], set[bytes]]:
-    """Return the sets of a group that a settlement drops, and those of which it is unknown whether it does.
+def _list_decided_sets(chain: Iterable[Entry]) -> Iterator[NamedSet]:
+    """Yield the sets that governance entries keep or create. They replace older ones even without a line."""
+    for entry in chain:
+        yield from entry.link.keeps
+        if entry.set_hash:
+            yield entry.created_set
+
+
+def _find_dropped(dealings: Mapping[bytes, Entry], kept: Mapping[str, NamedSet]) -> set[bytes]:
+    """Return the sets that are known to be neither ancestors nor successors of their group's kept set.
 
     A settlement names the set that continues and not its rivals, because more of those can appear: a hostile
     participant can complete a ceremony after it has falsely stated that it abandoned it.
     """
-
-    def missed_settlement(key: bytes) -> bool:
-        return _find_kept(list_chain(entries, sets[key].digest)).get(kept.group_id) != kept
-
-    line = _with_ancestors([kept.certificate_hash], sets)
-    losers, doubtful, is_outdated = set[bytes](), set[bytes](), False
-    for epoch, predecessors in _list_epochs(sets):
-        losers |= {key for key, before in predecessors.items() if before in losers}
-        left = predecessors.keys() - losers
-        if epoch <= kept.epoch:
-            # Before a gap in the line of the kept set, a set without a rival may belong to that line.
-            if len(left) > 1 or epoch > kept.epoch - len(line):
-                losers |= left - line
-        elif epoch == kept.epoch + 1:
-            losers |= {key for key in left if predecessors[key] != kept.certificate_hash}
-            is_outdated = any(map(missed_settlement, left - losers))
-        else:
-            # After a gap, a set may descend from either side. The holders of the kept set still have their
-            # shares, unless they can show that it had been replaced without regard to the settlement.
-            detached = (key for key in left if predecessors[key] not in sets and missed_settlement(key))
-            (doubtful if is_outdated else losers).update(detached)
-    return losers, doubtful
-
-
-def _find_rivals(sets: Mapping[bytes, Entry], settled_epoch: int, doubtful: set[bytes]) -> list[bytes]:
-    """Return the sets of a group between which a settlement must choose."""
-    rivals, last, last_epoch = list[bytes](), list[bytes](), 0
-    for epoch, predecessors in _list_epochs(sets):
-        if epoch <= settled_epoch:
+    successors = {each.certificate_hash for each in kept.values()}
+    ancestors, dropped = _with_ancestors(successors, dealings), set[bytes]()
+    for key, entry in dealings.items():
+        target = entry.intent.target
+        if (winner := kept.get(target.group_id)) is None or key in ancestors:
             continue
-        has_gap = any(before not in sets for before in predecessors.values())
-        # A gap alone is no conflict, because entries arrive in any order.
-        if has_gap and last and (rivals or last_epoch == epoch - 1 or doubtful & predecessors.keys()):
-            rivals += [*last, *predecessors]
-        elif len(predecessors) > 1:
-            rivals += predecessors
-        last, last_epoch = list(predecessors), epoch
-    return rivals
+        if target.certificate_hash in successors:
+            successors.add(key)
+        elif winner.certificate_hash in dealings or target.epoch >= winner.epoch:
+            dropped.add(key)
+    return dropped
 
 
-def _list_epochs(sets: Mapping[bytes, Entry]) -> Iterator[tuple[int, dict[bytes, bytes]]]:
-    """Yield each epoch of a group's sorted sets, with the hashes of its sets and their predecessors."""
-    for epoch, entries in groupby(sets.values(), lambda entry: entry.intent.target.epoch):
-        yield epoch, {entry.set_hash: entry.intent.target.certificate_hash for entry in entries}
+def _find_rivals(dealt: Mapping[bytes, Entry], kept: Mapping[str, NamedSet]) -> dict[bytes, str]:
+    """Return the group of each unsettled set that shares its predecessor, or starts a second line."""
+    places = {}
+    for key, entry in dealt.items():
+        target = entry.intent.target
+        if target.group_id not in kept or target.epoch > kept[target.group_id].epoch:
+            places[key] = (
+                target.group_id,
+                target.certificate_hash if target.certificate_hash in dealt else b"",
+            )
+    counts = Counter(places.values())
+    return {key: place[0] for key, place in places.items() if counts[place] > 1}
 
 
 def _find_revoked(

@@ -193,7 +193,8 @@ class HistoryLink(Record):
     PolicyChange that switches an older vault to proved entries. That switch names the live `sets`. A
     settlement lists the entries that it overrules in `settles`, or else repeats `after` there. For each group
     with rival share sets, `keeps` names the set that continues. The settlement needs at least `approvals` of
-    its source holders.
+    its source holders. `starts_line` marks a Refresh or Reshare of a set from before the switch, which the
+    switch does not name.
     """
 
     after: OptionalHash = b""
@@ -201,6 +202,7 @@ class HistoryLink(Record):
     settles: Annotated[tuple[bytes, ...], _SETTLED] = ()
     approvals: Annotated[int, replace(integer(high=MAX_PARTICIPANTS), sparse=True)] = 0
     keeps: Annotated[tuple[NamedSet, ...], _NAMED_SETS] = ()
+    starts_line: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
 
 
 @dataclass(frozen=True)
@@ -388,9 +390,12 @@ class Intent(Record):
             return link == HistoryLink()
         if any(len({each.group_id for each in sets}) < len(sets) for sets in (link.sets, link.keeps)):
             return False
+        if link.starts_line and self.type not in (REFRESH, RESHARE):
+            return False
         if link.after:
+            is_plain = link == HistoryLink(link.after, starts_line=link.starts_line)
             is_settlement = bool(link.settles) and self.extends_chain
-            return self.type != SIGN and not link.sets and (is_settlement or link == HistoryLink(link.after))
+            return self.type != SIGN and not link.sets and (is_settlement or is_plain)
         is_switch = self.type == POLICY_CHANGE and link == HistoryLink(sets=link.sets)
         return is_switch and self.source.named_set in link.sets
 

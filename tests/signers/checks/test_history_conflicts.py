@@ -5,7 +5,6 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.proved_history import parse_entry
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import code_after_sync, description_of, logged_codes
@@ -18,6 +17,7 @@ from tests.signers.proved_vaults import (
     active_groups,
     announce,
     complete,
+    created_set,
     ids,
     policies,
     settlement,
@@ -148,10 +148,6 @@ def test_r39_a_change_by_holders_who_were_replaced_meanwhile_is_a_conflict(world
     settling = complete(world, settlement(world, world.mailbox.tip, stale.intent.digest()), "ab")
     announce(world, "s")
     assert policies(world, "s") == {settling.new_policy.hash()}
-
-
-def created_set(world, name, request):
-    return parse_entry(*world.store(name).history.get([request.digest])).created_set
 
 
 def test_r39_a_rival_reshare_does_not_revoke_the_holders_who_must_settle(world):

@@ -30,7 +30,7 @@ from tests.signers.proved_vaults import (
 )
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import GROUP, VAULT
-from wire.intents.intent import RetiredSets
+from wire.intents.intent import HistoryLink, RetiredSets
 
 __all__ = ["templates", "unproved"]
 
@@ -186,7 +186,7 @@ def test_r26_a_ceremony_from_before_the_switch_keeps_its_shares_usable(unproved)
     announce(world, "st")
     world.mailbox.groups[SIGNING] = refreshed
     assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
-    world.run(world.ask.refresh(SIGNING))
+    world.run(world.ask.refresh(SIGNING, history=HistoryLink(world.mailbox.tip, starts_line=True)))
     announce(world, "a")
     assert world.store("a").anchors.newest(SIGNING).epoch == 3
 

@@ -215,6 +215,7 @@ def test_a_losing_set_whose_predecessor_is_lost_does_not_undo_the_settlement(coo
         if is_known_before:
             assert send(coordinator, "Alice", newest) == []
             sync(coordinator)
+            assert current_main_group(coordinator).epoch == 3
         assert send(coordinator, "Alice", rival) == []
         vault_history(coordinator, "--follow", HistoryEntry.objects.get(digest=winner.digest).set_hash)
         sync(coordinator)

@@ -152,10 +152,10 @@ def test_r39_an_erase_overtakes_a_promotion_of_its_group_even_if_the_group_is_no
     assert promotion.digest in state_of(promotion, back, erase(ROOT, ROOT, SIGNING)).conflict
 
 
-def test_a_set_is_obsolete_only_if_known_entries_lead_from_it_to_the_live_set():
+def test_r39_a_set_counts_only_when_its_line_is_complete():
     second = reshare(ROOT, SIGNING)
     third = reshare(ROOT, second)
-    assert only_side(third).obsolete == {second.set_hash}
+    assert only_side(third) == only_side()
     assert only_side(second, third).obsolete == {SIGNING.set_hash, second.set_hash}
 
 
@@ -209,7 +209,7 @@ def test_a_settlement_drops_a_rival_set_with_its_successors_and_its_erase():
     assert only_side(lost, successor).revoked == {"old"}
     # A withheld entry must not undo a revocation.
     after_gap = only_side(lost, reshare(ROOT, successor))
-    assert (after_gap.revoked, after_gap.unrevoked) == (set(), set())
+    assert (after_gap.revoked, after_gap.unrevoked) == ({"old"}, set())
 
 
 def test_keeping_a_set_drops_neither_its_successors_nor_the_rivals_of_a_later_epoch_or_another_group():
@@ -254,45 +254,44 @@ def test_r39_a_settlement_stands_whichever_entries_of_either_side_are_lost(lengt
         assert live_set(settlement, *known) == winning[-1].set_hash
 
 
-def test_a_settlement_drops_a_lone_set_only_where_it_is_known_not_to_precede_the_kept_set():
+def test_a_settlement_drops_an_earlier_set_only_when_the_line_of_the_kept_set_is_known():
     winning, losing = line_from(SIGNING, 3), line_from(SIGNING, 3)
     settlement = keep(ROOT, winning[2])
-    assert only_side(settlement, winning[2], *losing).dropped == {each.set_hash for each in losing[1:]}
-    assert only_side(settlement, *losing).dropped == {losing[2].set_hash}
-    rivals = (winning[0], losing[0])
-    assert only_side(settlement, *rivals).dropped == {each.set_hash for each in rivals}
+    assert only_side(settlement, *winning, *losing).dropped == {each.set_hash for each in losing}
+    assert only_side(settlement, winning[0], *losing).dropped == {losing[2].set_hash}
 
 
-def test_r39_a_gap_among_the_sets_that_follow_a_settlement_is_no_conflict():
-    kept, losing = reshare(ROOT, SIGNING), line_from(SIGNING, 4)
-    settlement = keep(ROOT, kept)
-    *earlier, newest = line_from(kept, 3, settlement)
-    for known in subsets([kept, *earlier, *losing]):
-        assert live_set(settlement, newest, *known) == newest.set_hash
+def test_r39_a_holder_with_its_line_is_never_replaced_by_another_line_without_a_conflict():
+    own = line_from(SIGNING, 2)
+    for known in subsets(line_from(SIGNING, 4)):
+        assert state_of(*own, *known).conflict or live_set(*own, *known) == own[-1].set_hash
 
 
-def test_r39_a_set_after_a_gap_can_be_chosen_if_the_kept_set_had_already_been_replaced():
-    kept, successor, lost_entry, newest = line_from(SIGNING, 4)
-    settlement = keep(ROOT, kept)
-    known = (kept, settlement, successor, newest)
-    assert state_of(*known).conflict == {successor.set_hash, newest.set_hash}
-    assert live_set(*known, lost_entry) == newest.set_hash
-    for chosen in (successor, newest):
-        assert live_set(*known, keep(settlement, chosen)) == chosen.set_hash
+def test_r39_a_withheld_settlement_does_not_drop_the_successors_of_the_kept_set():
+    own = line_from(SIGNING, 3)
+    assert live_set(*own, keep(ROOT, own[0])) == own[-1].set_hash
 
 
-def test_r39_a_set_that_follows_an_overruled_settlement_does_not_undo_the_one_that_stands():
-    first, second = reshare(ROOT, SIGNING), reshare(ROOT, SIGNING)
-    standing = keep(ROOT, first)
-    overruled = keep(standing, second)
-    known = (first, second, standing, overruled, change_policy(standing, ROOT, overruled.digest))
-    assert live_set(*known, line_from(second, 2, overruled)[-1]) == first.set_hash
+def test_r39_an_erase_of_an_unknown_set_retires_no_group():
+    kept, lost = reshare(ROOT, SPARE), reshare(ROOT, SPARE)
+    assert only_side(kept, keep(ROOT, kept), erase(ROOT, ROOT, lost)).retired == set()
 
 
-def test_r39_a_set_is_a_rival_if_it_names_another_predecessor_or_follows_a_gap_after_rivals():
-    own, other = line_from(SIGNING, 2), line_from(SIGNING, 4)
-    for rivals in ([own[0], other[1]], [*own, other[0], other[3]]):
-        assert state_of(*rivals).conflict == {each.set_hash for each in rivals}
+def test_r39_a_recovery_in_place_ends_the_earlier_sets_even_without_its_line():
+    withheld = reshare(ROOT, ROOT, "Refresh")
+    retires = (RetiredSets(MAIN, 2, withheld.set_hash),)
+    recovery = make("Recovery", ROOT, SPARE, reference(withheld, epoch=3), retires=retires)
+    side = only_side(recovery)
+    assert (side.sets[MAIN], side.obsolete) == (recovery.created_set, set())
+
+
+def test_r39_a_line_that_starts_at_an_unproved_set_is_a_rival_of_any_other_line():
+    sets = (reference(ROOT).named_set, SPARE.created_set)
+    switch = Entry(replace(change_policy(ROOT, ROOT).intent, history=HistoryLink(sets=sets)))
+    named, late = reshare(switch, SPARE), line_from(SPARE, 2, switch)[-1]
+    late = replace(late, intent=replace(late.intent, history=replace(late.link, starts_line=True)))
+    assert compute_state([switch, late]).sides[0].sets["spare"] == late.created_set
+    assert compute_state([switch, late, named]).conflict == {late.set_hash, named.set_hash}
 
 
 def test_an_earlier_settlement_says_nothing_about_the_line_that_a_later_one_keeps():

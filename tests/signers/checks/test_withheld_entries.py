@@ -1,0 +1,92 @@
+"""A coordinator that withholds some entries of a group can neither revive a losing set nor lock the vault."""
+
+import pytest
+
+from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.holder_actions import change_policy
+from tests.signers.node_records import code_after_sync
+from tests.signers.proved_vaults import (
+    NEW,
+    SIGNING,
+    TWIN,
+    Withholding,
+    announce,
+    complete,
+    created_set,
+    ids,
+    settlement,
+    status,
+    templates,
+    world,
+)
+from tests.signers.world import VAULT
+from wire.intents.intent import HistoryLink, NodeReplacement
+
+__all__ = ["templates", "world"]
+
+pytestmark = pytest.mark.slow
+
+
+def test_r38_a_node_joins_a_group_only_with_all_entries_that_lead_to_its_share(world):
+    first, _ = (world.run(world.ask.refresh(SIGNING)) for _ in range(2))
+    withheld = world.mailbox.entries.pop(first.digest)
+    request = world.ask.reshare("sx", group_id=SIGNING)
+    world.sync("x", "x")
+    assert code_after_sync(world, request, "x") == "missing_entries"
+    world.mailbox.entries[first.digest] = withheld
+    announce(world, "x")
+    assert world.run(request).state == SUCCEEDED
+    assert world.store("x").history.has(first.digest)
+
+
+def test_r38_a_dealer_refuses_to_start_a_new_line_from_a_set_that_has_an_entry(world):
+    link = HistoryLink(world.mailbox.tip, starts_line=True)
+    request = world.ask.reshare("sx", group_id=SIGNING, history=link)
+    assert code_after_sync(world, request, "s") == "unknown_history"
+
+
+def test_r39_a_losing_set_decides_nothing_although_the_kept_set_is_withheld_from_its_holders(world):
+    mailbox = world.mailbox
+    world.run(world.ask.share_to(TWIN, "fgst", role="recovery"))
+    with Withholding(world, "st") as losing:
+        world.run(world.ask.reshare("st", group_id=TWIN, eligible=ids(world, "st")))
+        lost = mailbox.groups[TWIN]
+    world.names = list("fg")
+    second = world.run(world.ask.reshare("fg", group_id=TWIN, eligible=ids(world, "fg")))
+    third = world.run(world.ask.refresh(TWIN))
+    world.names = list("ab")
+    losing.release("ab")
+    settled = complete(world, settlement(world, mailbox.tip, keeps=(created_set(world, "f", third),)), "ab")
+    del mailbox.entries[second.digest], mailbox.entries[third.digest]
+    mailbox.groups[TWIN] = lost
+    announce(world, "s")
+    assert status(world, "s").tip == settled.digest
+    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", TWIN), "s") == "source_retired"
+
+
+def withhold_replacement_of_a(world):
+    world.run(world.ask.share_to(TWIN, "ast"))
+    with Withholding(world, "stx") as withheld:
+        replaces = (NodeReplacement(*ids(world, "ax")),)
+        world.run(world.ask.reshare("xst", group_id=TWIN, eligible=ids(world, "st"), replaces=replaces))
+    world.names = list("abcdfy")
+    return withheld
+
+
+@pytest.mark.parametrize("holders", ["ab", "abc"])
+def test_r6_a_replaced_node_keeps_its_vote_for_as_long_as_the_main_group_needs_it(world, holders):
+    withheld = withhold_replacement_of_a(world)
+    world.run(world.ask.reshare(holders))
+    complete(world, change_policy(world, required_approvals=len(holders)), holders)
+    withheld.release(holders)
+    assert world.store("b").anchors.revoked(VAULT) == set()
+    assert world.run(world.ask.reshare("bcy")).state == SUCCEEDED
+    assert world.store("b").anchors.revoked(VAULT) == {world.node_id("a")}
+
+
+@pytest.mark.parametrize(("role", "revoked"), [("recovery", ""), ("signing", "a")])
+def test_r6_a_replacement_disables_no_recovery_group(world, role, revoked):
+    withheld = withhold_replacement_of_a(world)
+    world.run(world.ask.share_to(NEW, "af", role=role))
+    withheld.release("f")
+    assert world.store("f").anchors.revoked(VAULT) == set(ids(world, revoked))
