@@ -213,6 +213,13 @@ def test_a_node_asks_after_a_third_of_the_time_and_repeats_unanswered_questions(
         assert len(vault.relay("a")) == questions
 
 
+def test_a_node_asks_only_about_the_vaults_of_its_rule_and_never_asks_itself(vault):
+    own, other = map(vault.world.node_id, "ac")
+    rules = RULES.replace('vaults = ["*"]', f'vaults = ["{OTHER_VAULT}"]')
+    write_policies(vault.world, f"{rules}not_frozen_by = {[own, other]}", "a")
+    assert [(each.vault_id, each.holder) for each in vault.relay("a")] == [(OTHER_VAULT, other)]
+
+
 def test_many_questions_take_several_calls_but_never_endless_ones(vault, monkeypatch):
     monkeypatch.setattr(not_frozen_exchange, "MAX_MESSAGES", 1)
     vault.name("bc")
