@@ -211,4 +211,4 @@ def switch(main: Built, *others: Built) -> Built:
 
 def keep(after: Built, source: Built, winner: Built) -> Built:
     """Return a settlement in favour of one of a group's rival sets."""
-    return change_policy(after, source).settling(keeps=(winner.digest,))
+    return change_policy(after, source).settling(keeps=(winner.entry.created_set,))

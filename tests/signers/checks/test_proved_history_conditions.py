@@ -1,0 +1,260 @@
+"""Each condition under which a node stores an entry, or lets a request follow its history (R38, R39)."""
+
+from contextlib import closing
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+
+from signers.checks import proved_history
+from signers.checks.decision_facts import record_acceptance
+from signers.checks.proved_history import (
+    CONFLICT,
+    MISSING_ENTRIES,
+    UNKNOWN_HISTORY,
+    UNPROVED_REQUEST,
+    ProvedHistory,
+    check_link,
+    verify_for_vault,
+)
+from signers.checks.vouching import record_erased_group
+from signers.errors import RefusalError
+from signers.store.tables.anchors import first_anchor
+from signers.store.tables.history import HistoryStatus
+from signers.store.tables.requests import OPERATOR
+from tests.signers.history_node import HistoryNode, documents
+from tests.wire.builders import VAULT, card
+from tests.wire.history.entry_builders import (
+    build,
+    change_policy,
+    erase,
+    first_key,
+    keep,
+    new_group,
+    promote,
+    recover,
+    reshare,
+    switch,
+)
+from wire.intents.intent import HistoryLink
+
+ROOT = first_key(history=HistoryLink())
+SIGNING, SPARE = new_group(ROOT, ROOT, "signing", "de"), new_group(ROOT, ROOT, "spare", "fg", "recovery")
+CHANGE, RIVAL = (change_policy(ROOT, ROOT, erase_grace=grace) for grace in (1, 2))
+RECOVERY = recover(ROOT, SPARE, ROOT, "ax")
+SIGN = build("Sign", None, ROOT, ROOT.manifest, ROOT.set_hash)
+AGREED = HistoryStatus(VAULT, ROOT.digest.hex(), "", "", "")
+DISPUTED = replace(AGREED, conflict="ab", usable=f"{ROOT.policy.hash().hex()}:{ROOT.set_hash.hex()}")
+
+
+@pytest.fixture
+def node(tmp_path):
+    node = HistoryNode(tmp_path / "node", "a", ROOT)
+    with closing(node.store):
+        yield node
+
+
+def refusal(function, *arguments) -> str:
+    try:
+        function(*arguments)
+    except RefusalError as error:
+        return error.code
+    return ""
+
+
+def settle(node, built) -> str:
+    return refusal(node.checks.history.follow_settlement, node.anchor, built.intent)
+
+
+def revoke(node, names) -> None:
+    for name in names:
+        node.anchors.revoke(VAULT, card(name).node_id)
+
+
+def load_after_restart(node):
+    return ProvedHistory(node.store, node.data_key).compute(node.anchor).entries
+
+
+@pytest.mark.parametrize(
+    ("built", "status", "code"),
+    [
+        (change_policy(None, ROOT), None, ""),
+        (switch(ROOT), None, ""),
+        (CHANGE, None, UNKNOWN_HISTORY),
+        (CHANGE, AGREED, ""),
+        (change_policy(None, ROOT), AGREED, UNPROVED_REQUEST),
+        (change_policy(CHANGE, ROOT), AGREED, UNKNOWN_HISTORY),
+        (CHANGE, DISPUTED, CONFLICT),
+        (CHANGE.settling(), DISPUTED, ""),
+        (SIGN, DISPUTED, ""),
+        (SIGN.but(source=SIGNING.reference), DISPUTED, CONFLICT),
+        (SIGN.but(policy_hash=bytes(32)), DISPUTED, CONFLICT),
+    ],
+)
+def test_a_request_follows_the_latest_entry_and_is_allowed_by_every_side(built, status, code):
+    assert refusal(check_link, built.intent, status) == code
+
+
+def test_an_entry_must_be_well_formed_and_of_the_anchors_vault_and_key():
+    anchor, change = first_anchor(ROOT.intent, ROOT.certificate), documents(CHANGE)
+    for invalid in (documents(first_key()), replace(change, intent="{"), replace(change, decisions=())):
+        assert refusal(verify_for_vault, invalid, anchor) == "bad_decree"
+    for other in ({"root_keys": ()}, {"vault_id": "other"}, {"organisation_id": "other"}):
+        assert refusal(verify_for_vault, change, replace(anchor, **other)) == "bad_decree"
+
+
+def test_an_invalid_entry_is_refused_and_the_others_are_stored(node):
+    assert refusal(node.add, first_key(), ROOT) == "bad_decree"
+    assert (node.has(ROOT), node.is_filed(ROOT)) == (True, True)
+
+
+def test_a_stored_entry_is_neither_verified_nor_enforced_again(node):
+    node.add(ROOT)
+    node.checks.history.enforce = enforce = Mock()
+    node.checks.history.add(node.anchor, [replace(documents(ROOT), decisions=())])
+    enforce.assert_not_called()
+
+
+def test_an_entry_without_its_root_is_stored_and_changes_nothing(node):
+    node.hold(ROOT)
+    node.add(later := change_policy(CHANGE, ROOT))
+    assert (node.has(later), node.store.history.status(VAULT)) == (True, None)
+
+
+@pytest.mark.parametrize("is_accepted", [False, True])
+def test_r6_a_change_by_revoked_holders_needs_acceptance_or_a_later_entry_that_is_no_refresh(
+    node, is_accepted
+):
+    revoke(node, "bc")
+    assert refusal(node.add, CHANGE, ROOT, reshare(CHANGE, SIGNING)) == "bad_decree"
+    assert (node.has(CHANGE), node.has(ROOT)) == (False, True)
+    if is_accepted:
+        record_acceptance(node.store, CHANGE.digest.hex())
+    else:
+        node.add(reshare(CHANGE, SPARE, "gh"))
+    assert refusal(node.add, CHANGE) == ""
+
+
+def test_a_recovery_is_stored_even_if_a_dealer_was_revoked(node):
+    revoke(node, "f")
+    assert refusal(node.add, RECOVERY) == ""
+
+
+def test_only_a_governance_entry_by_an_erased_recovery_group_needs_the_holders_consent(node):
+    for group in (SPARE, ROOT):
+        record_erased_group(node.store, erase(None, ROOT, group).intent)
+    assert refusal(node.add, CHANGE, reshare(ROOT, SPARE)) == ""
+    assert refusal(node.add, RECOVERY) == "bad_decree"
+    node.store.requests.add_decision(RECOVERY.vote("a"), OPERATOR)
+    assert refusal(node.add, RECOVERY) == ""
+
+
+@pytest.mark.parametrize(
+    ("take_part", "code"),
+    [(HistoryNode.hold, "bad_decree"), (HistoryNode.join, "bad_decree"), (HistoryNode.file, "")],
+)
+def test_a_switch_from_another_policy_is_refused_by_a_node_that_has_or_receives_a_share(
+    node, take_part, code
+):
+    take_part(node, ROOT)
+    node.anchors.apply_change(CHANGE.intent, node.data_key)
+    assert refusal(node.add, switch(ROOT)) == code
+
+
+@pytest.mark.parametrize(
+    ("holders", "source", "code"),
+    [("abx", ROOT, "bad_decree"), ("abc", ROOT, ""), ("abx", reshare(None, ROOT), "")],
+)
+def test_a_switch_is_refused_if_a_later_main_set_has_other_holders(node, holders, source, code):
+    node.hold(reshare(None, ROOT, holders))
+    assert refusal(node.add, switch(source)) == code
+
+
+@pytest.mark.parametrize(("first", "second"), [(CHANGE, RIVAL), (RIVAL, CHANGE)])
+def test_in_a_conflict_a_node_stays_on_its_side_until_a_settlement_follows_another(node, first, second):
+    node.add(ROOT, first)
+    node.add(second)
+    assert node.anchor.policy_hash == first.new_policy.hash()
+    assert settle(node, change_policy(second, ROOT).settling(first)) == ""
+    assert node.anchor.policy_hash == second.new_policy.hash()
+
+
+def test_a_new_set_needs_its_line_and_starts_a_line_only_if_its_predecessor_has_no_entry(node):
+    refresh = reshare(ROOT, SIGNING)
+    intents = refresh.intent, refresh.but(history=HistoryLink(ROOT.digest, starts_line=True)).intent
+    for entry, codes in ((ROOT, [MISSING_ENTRIES, ""]), (SIGNING, ["", UNKNOWN_HISTORY])):
+        node.add(entry)
+        assert [refusal(node.checks.history.check_line, node.anchor, each) for each in intents] == codes
+
+
+def test_a_settlement_follows_a_side_and_overrules_exactly_the_others_with_enough_approvals(node):
+    node.add(ROOT, SIGNING, CHANGE, RIVAL)
+    change = change_policy(CHANGE, ROOT)
+    assert settle(node, change_policy(ROOT, ROOT).settling(CHANGE, RIVAL)) == UNKNOWN_HISTORY
+    assert settle(node, change.settling(RIVAL, SIGNING)) == UNKNOWN_HISTORY
+    assert settle(node, change.settling()) == CONFLICT
+    assert settle(node, change.settling(RIVAL, approvals=1)) == CONFLICT
+    assert settle(node, change.settling(CHANGE, RIVAL)) == ""
+
+
+def test_only_a_mere_receiver_of_shares_follows_a_settlement_of_an_unknown_conflict(node):
+    own = new_group(ROOT, ROOT, "own", "af", "recovery")
+    node.add(ROOT, SIGNING, SPARE, own)
+    for built in (CHANGE, promote(ROOT, SPARE, SIGNING), recover(ROOT, own, ROOT, "ax")):
+        assert settle(node, built.settling()) == UNKNOWN_HISTORY
+    node.hold(ROOT)
+    node.store.shares.retire([node.share(ROOT)], 1)
+    assert settle(node, RECOVERY.settling()) == ""
+    assert node.share(ROOT).erase_at == 1
+
+
+def test_a_settlement_keeps_only_a_known_set_of_a_group_that_has_rivals(node):
+    rivals = [reshare(ROOT, SIGNING) for _ in range(2)]
+    node.add(ROOT, SIGNING, SPARE, *rivals)
+    assert settle(node, keep(ROOT, ROOT, SPARE)) == UNKNOWN_HISTORY
+    assert settle(node, keep(ROOT, ROOT, reshare(ROOT, SIGNING))) == UNKNOWN_HISTORY
+    assert settle(node, keep(ROOT, ROOT, rivals[0])) == ""
+
+
+def test_a_settlement_must_not_create_a_rival_set(node):
+    node.add(ROOT, SPARE, CHANGE, RIVAL, second := reshare(ROOT, ROOT))
+    assert settle(node, recover(CHANGE, SPARE, ROOT, "ax").settling(RIVAL)) == CONFLICT
+    assert settle(node, recover(CHANGE, SPARE, second, "ax").settling(RIVAL)) == ""
+    assert settle(node, change_policy(CHANGE, ROOT).settling(RIVAL)) == ""
+
+
+def test_following_a_settlement_does_not_hide_a_side_that_was_stored_meanwhile(node):
+    node.add(ROOT, CHANGE, RIVAL)
+    history = node.checks.history
+    before = history.compute(node.anchor)
+    node.add(third := change_policy(ROOT, ROOT))
+    history.compute = Mock(side_effect=[before, history.compute(node.anchor)])
+    assert settle(node, change_policy(CHANGE, ROOT).settling(RIVAL)) == ""
+    assert third.digest.hex() in node.store.history.status(VAULT).conflict
+
+
+def test_a_stored_entry_is_verified_again_only_if_it_has_no_mac(node, monkeypatch):
+    monkeypatch.setattr(proved_history, "verify_for_vault", verify := Mock(wraps=verify_for_vault))
+    node.add(ROOT)
+    node.store.history.save(documents(CHANGE), proved=True)
+    for _ in range(2):
+        assert load_after_restart(node) == {each.digest: each.entry for each in (ROOT, CHANGE)}
+        assert verify.call_count == 2
+
+
+@pytest.mark.parametrize(("built", "field"), [(SIGNING, "policy"), (CHANGE, "new_policy")])
+def test_an_entry_whose_policy_was_changed_in_the_database_does_not_count(node, built, field):
+    node.add(ROOT, built)
+    changed = replace(documents(built), **{field: documents(RIVAL).new_policy})
+    sql = "UPDATE history SET documents = ? WHERE digest = ?"
+    node.store.database.execute(sql, (changed.encode().decode(), changed.digest))
+    assert load_after_restart(node).keys() == {ROOT.digest}
+
+
+@pytest.mark.parametrize(("other_vaults", "reads"), [(15, 0), (16, 1)])
+def test_the_entries_of_the_last_sixteen_vaults_stay_in_memory(node, other_vaults, reads):
+    node.add(ROOT)
+    node.store.history.get = read = Mock(wraps=node.store.history.get)
+    for vault_id in (*map(str, range(other_vaults)), VAULT):
+        node.checks.history.compute(replace(node.anchor, vault_id=vault_id))
+    assert read.call_count == reads

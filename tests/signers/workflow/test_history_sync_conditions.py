@@ -1,0 +1,145 @@
+"""Which past requests a node downloads, and what it learns from each kind (R28, R40)."""
+
+from contextlib import closing
+from dataclasses import replace
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from signers.checks.decision_facts import record_acceptance
+from signers.checks.vouching import was_erased
+from signers.workflow import history_sync
+from signers.workflow.context import NodeContext
+from tests.signers.history_node import HistoryNode, documents
+from tests.wire.builders import NOW, VAULT, policy
+from tests.wire.history.entry_builders import erase, first_key, new_group, recover, reshare, switch
+
+FIRST = first_key()
+SIGNING, SWITCH = new_group(None, FIRST, "signing", "ax"), switch(FIRST)
+
+
+class SyncingNode(HistoryNode):
+    """The node of holder a, with a downloader and a mock in place of the coordinator."""
+
+    def __init__(self, folder):
+        super().__init__(folder, "a", FIRST)
+        self.transport, self.fetcher = Mock(), Mock()
+        context = NodeContext(self.store, self.identity, self.data_key, self.checks, Mock())
+        self.sync = history_sync.HistorySync(context, self.fetcher)
+
+    def download(self, listed, answer=(), vault_id=VAULT) -> tuple[bool, list[list[str]]]:
+        """Return whether more requests are left, and the digests that each call has asked for."""
+        self.transport.fetch_entries = fetch = Mock(return_value=answer)
+        has_more = self.sync.download(self.transport, vault_id, listed)
+        return has_more, [call.args[1] for call in fetch.call_args_list]
+
+    def learn(self, built, vault_id=VAULT) -> None:
+        self.download([built.digest.hex()], [documents(built)], vault_id)
+
+    def logged(self) -> list[str]:
+        return [each.code for each in self.store.log_entries()]
+
+
+@pytest.fixture
+def node(tmp_path):
+    node = SyncingNode(tmp_path / "node")
+    with closing(node.store):
+        node.hold(FIRST)
+        yield node
+
+
+def test_a_node_stores_an_entry_fetches_its_attachments_and_asks_again_only_for_the_rest(node):
+    entry = documents(SWITCH)
+    listed = [entry.digest, "other"]
+    assert node.download(listed, [entry]) == (False, [listed, ["other"]])
+    node.fetcher.fetch_for_changes.assert_any_call(node.transport, [entry])
+    assert node.download(listed) == (False, [["other"]])
+
+
+def test_a_long_download_continues_in_the_next_turn_and_forgets_what_is_no_longer_listed(node, monkeypatch):
+    monkeypatch.setattr(history_sync, "MAX_HISTORIC_REQUESTS", 1)
+    monkeypatch.setattr(history_sync, "_CALLS_PER_TURN", 2)
+    assert node.download([*"abcd"]) == (True, [["a"], ["b"]])
+    assert node.download([*"bcd"]) == (True, [["c"], ["d"]])
+    assert node.download([*"abcd"]) == (False, [["a"]])
+
+
+def test_a_request_that_was_not_asked_for_or_is_of_another_vault_is_ignored(node):
+    node.download(["other"], [documents(SWITCH)])
+    node.learn(SWITCH, vault_id="other")
+    assert (node.has(SWITCH), node.logged()) == (False, [])
+
+
+def test_each_invalid_request_is_logged_once_and_at_most_a_thousand_are(node):
+    node.store.log, valid = Mock(), documents(FIRST)
+    for number in (0, *range(1001)):
+        invalid = replace(valid, intent=str(number))
+        transport = SimpleNamespace(fetch_entries=lambda *_, answer=invalid: [answer])
+        node.sync.download(transport, VAULT, [invalid.digest])
+        assert node.store.log.call_count == min(number + 1, 1000)
+
+
+def test_an_unproved_erase_is_remembered(node):
+    node.learn(erase(None, FIRST, SIGNING))
+    assert was_erased(node.store, VAULT, "signing")
+
+
+def test_a_recovery_into_a_new_group_is_checked_as_a_governance_change(node):
+    node.file(spare := new_group(None, FIRST, "spare", "fg", "recovery"))
+    node.learn(recover(None, spare, FIRST, "xy", into="new").but(not_before=NOW + 1))
+    assert node.anchor.main_group_id == "new"
+
+
+@pytest.mark.parametrize(("holders", "erase_at"), [("ab", 0), ("bc", NOW + policy().erase_grace)])
+def test_r28_a_node_that_was_replaced_while_it_slept_erases_its_share(node, holders, erase_at):
+    node.learn(second := reshare(None, FIRST, holders))
+    assert (node.has(second), node.is_filed(second), node.share(FIRST).erase_at) == (True, True, erase_at)
+
+
+def test_an_accepted_set_retires_no_share_of_its_own_epoch(node):
+    node.hold(own := reshare(None, FIRST))
+    rival = reshare(None, FIRST, "bc")
+    record_acceptance(node.store, rival.digest.hex())
+    node.learn(rival)
+    assert (node.has(rival), node.share(own).erase_at) == (True, 0)
+
+
+def test_r40_a_set_from_former_holders_waits_for_the_holders_acceptance(node):
+    node.file(second := reshare(None, FIRST, "bc"), reshare(None, second, "de"))
+    node.learn(stale := new_group(None, second, "new", "xy"))
+    assert (node.has(stale), node.is_filed(stale), node.logged()) == (False, False, ["unconfirmed_set"])
+    record_acceptance(node.store, stale.digest.hex())
+    node.learn(stale)
+    assert (node.has(stale), node.is_filed(stale)) == (True, True)
+
+
+def test_even_an_accepted_set_needs_a_chain_to_the_trust_anchor(node):
+    foreign = reshare(None, first_key())
+    record_acceptance(node.store, foreign.digest.hex())
+    node.learn(foreign)
+    assert (node.is_filed(foreign), node.logged()) == (False, ["bad_decree"])
+
+
+def test_a_proved_vault_silently_ignores_even_an_accepted_set_without_proofs(node):
+    node.add(SWITCH)
+    record_acceptance(node.store, SIGNING.digest.hex())
+    node.learn(SIGNING)
+    assert (node.has(SIGNING), node.is_filed(SIGNING), node.logged()) == (False, False, [])
+
+
+def test_a_set_of_the_switch_is_filed_when_its_request_shows_that_it_descends_from_the_nodes_own(node):
+    node.hold(SIGNING)
+    third = reshare(None, second := reshare(None, SIGNING))
+    node.add(switch(FIRST, third))
+    assert not node.is_filed(third)
+    node.learn(second)
+    node.learn(third)
+    assert node.is_filed(third)
+
+
+def test_a_request_of_an_epoch_that_the_switch_does_not_name_does_not_rewrite_the_tables(node):
+    node.add(SWITCH)
+    node.checks.history.enforce = enforce = Mock()
+    node.learn(reshare(None, FIRST))
+    enforce.assert_not_called()
