@@ -12,15 +12,15 @@ from foundation.audit import throttle
 from signers.errors import NodeError
 from signers.store.tables.requests import REFUSED
 from tests import fixture_cache
-from tests.signers.hostile.authority.oracle import THRESHOLD
+from tests.signers.hostile.authority.oracle import THRESHOLD, Shares
 from tests.signers.hostile.authority.scene import Scene
 from tests.signers.hostile.authority.vault import HONEST, FirstVault
 from tests.signers.world import DAY, ORGANISATION, VAULT
 from tests.tss.real_nodes import CoordinatorWithRealNodes, InProcessTransport
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.simulation import SYSTEM
-from tss.documents import parse_intent
-from tss.models import OPEN_STATES, HistoryEntry, TssRequest, UnconfirmedUpload, Voter
+from tss.documents import parse_intent, parse_manifest
+from tss.models import OPEN_STATES, HistoryEntry, ShareSet, TssRequest, UnconfirmedUpload, Voter
 from tss.restore.confirmations import accept_upload
 from tss.services import cancel_request
 from vaults import services
@@ -77,10 +77,12 @@ def _install(vault: FirstVault) -> CoordinatorWithRealNodes:
 def _continue(scene: Scene, site: CoordinatorWithRealNodes) -> str:
     """Return why the vault does not work, or "" if it does."""
     errors = _upload(scene, site)
+    _lift_quarantines(scene, site)
     failure = _complete(site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
     if failure and scene.oracle.is_forked:
         failure = _recover(scene, site) and failure
-    failure = failure or _sign(scene, site)
+    if not failure and (failure := _sign(scene, site)) and _end_quarantines(scene, site):
+        failure = _sign(scene, site)
     return failure and f"{failure}; refused uploads: {errors}"
 
 
@@ -108,6 +110,47 @@ def _accept_switches(site: CoordinatorWithRealNodes) -> bool:
     for digest in digests:
         accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
     return bool(digests)
+
+
+def _end_quarantines(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
+    """Follow "Quarantine" in docs/holders/disaster-recovery.md, and return whether any node needed that."""
+    missed = [(name, each) for name in HONEST for sets in _list_missed_sets(scene, name) for each in sets]
+    _lift_quarantines(scene, site)
+    for group in sorted({each.group for name, each in missed if _is_renewable(scene, name, each)}):
+        failure = _complete(site, "Refresh", Group.objects.get(pk=group))
+        scene.counts[f"Refreshes for a quarantined node, {'failed' if failure else 'completed'}"] += 1
+    _lift_quarantines(scene, site)
+    return bool(missed)
+
+
+def _lift_quarantines(scene: Scene, site: CoordinatorWithRealNodes) -> None:
+    """Run `quarantine lift` on the nodes that have missed only abandoned sets."""
+    for name, node in site.nodes.items():
+        missed = _list_missed_sets(scene, name)
+        if all(sets and not any(_is_renewable(scene, name, each) for each in sets) for sets in missed):
+            scene.counts["quarantines lifted"] += node.store.shares.lift_quarantine(VAULT)
+
+
+def _list_missed_sets(scene: Scene, name: str) -> list[list[Shares]]:
+    """Return the sets that each of a node's quarantines can mean, because a quarantine names no group.
+
+    A node that has lost no share gets no remedy, so that a false quarantine remains a violation.
+    """
+    held = scene.observe(name).held
+    sets = scene.oracle.sets if scene.lost[name] else []
+    lacking = [each for each in sets if name in each.members and each.hash not in held]
+    return [
+        [each for each in lacking if (each.role, each.epoch) == (quarantine.role, quarantine.epoch)]
+        for quarantine in scene.world.store(name).shares.quarantines()
+    ]
+
+
+def _is_renewable(scene: Scene, name: str, shares: Shares) -> bool:
+    """Return whether a Refresh would give the node a successor of the set."""
+    sets = ShareSet.objects.filter(group=shares.group, group__retired_at=None)
+    rosters = [parse_manifest(each.manifest) for each in sets.filter(active=True)]
+    is_holder = any(scene.world.node_id(name) in each.node_ids for each in rosters)
+    return is_holder and sets.filter(certificate_hash=shares.hash).exists()
 
 
 def _sign(scene: Scene, site: CoordinatorWithRealNodes) -> str:

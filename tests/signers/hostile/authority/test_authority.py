@@ -6,16 +6,22 @@ runs the long search, and takes each rule out.
 
 import logging
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from functools import cache, partial
 
 import pytest
 
+from tests.signers.hostile.authority import steps
 from tests.signers.hostile.authority.fixes import FIXES
 from tests.signers.hostile.authority.machine import PROVED, THEMES, HostileHistory
+from tests.signers.hostile.authority.replacement import check_replacement
+from tests.signers.hostile.authority.scene import Conduct, Scene
 from tests.signers.hostile.authority.vault import FirstVault, build_first_vault
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search
+from tests.signers.world import VAULT
 
 pytestmark = [pytest.mark.slow, pytest.mark.django_db]
 
@@ -31,6 +37,42 @@ def make_search(vaults) -> Iterator[Callable[..., Search]]:
     logging.disable(logging.WARNING)
     yield partial(Search, partial(HostileHistory, vaults), THEMES)
     logging.disable(logging.NOTSET)
+
+
+@pytest.fixture
+def scene(vaults) -> Iterator[Scene]:
+    with closing(Scene(vaults(PROVED), Counter(), "")) as made:
+        yield made
+
+
+def restore_into_quarantine(scene: Scene, name: str) -> None:
+    """Restore a node from its first backup, and show it the certificates that it has forgotten."""
+    steps.restore(scene, name)
+    scene.world.nodes[name].runner.lifecycle.handle_certificates(scene.coordinator.certificates)
+    assert scene.world.store(name).shares.quarantine(VAULT)
+
+
+@pytest.mark.story
+def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_a_retired_group(scene: Scene) -> None:
+    """The Signing group needs g, which has lost its share of a Main group that no Refresh can renew."""
+    steps.change_policy(scene, 0, "now", Conduct(told=""))
+    steps.go_back(scene, 1)
+    steps.recover(scene, False, "now", Conduct(told=""))
+    restore_into_quarantine(scene, "g")
+    steps.recover(scene, False, "now", Conduct(told=""))
+    check_replacement(scene)
+    assert scene.counts["vaults continued by the real coordinator"] == 1
+    assert scene.counts["quarantines lifted"] == 1
+
+
+@pytest.mark.story
+def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_the_main_group(scene: Scene) -> None:
+    steps.recover(scene, False, "now", Conduct())
+    restore_into_quarantine(scene, "g")
+    check_replacement(scene)
+    assert scene.counts["vaults continued by the real coordinator"] == 1
+    assert scene.counts["Refreshes for a quarantined node, completed"] == 1
+    assert scene.counts["quarantines lifted"] == 0
 
 
 def test_a_short_search_finds_no_violation(make_search) -> None:
