@@ -164,7 +164,12 @@ class ShareLifecycle(NodePart):
             if other.session_id != held.session_id:
                 self.abandon(other.session_id)
         self._store.shares.set_final(held.session_id, certificate.encode())
-        self._store.shares.lift_older_quarantine(held.vault_id, held.role, held.epoch)
+        # A quarantine names the role that the group had then, and a RoleChange may have followed.
+        roles = {each.role for each in group if each.sealed}
+        if ceremony.source and (source := ceremony.intent.source) and source.group_id == held.group_id:
+            roles.add(ceremony.source.statement.context.role)
+        for role in roles:
+            self._store.shares.lift_older_quarantine(held.vault_id, role, held.epoch)
 
     def open_pending(self, held: ShareRecord) -> KeyShare:
         """Decrypt a share that has no certificate yet."""

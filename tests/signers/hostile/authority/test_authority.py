@@ -19,6 +19,7 @@ from tests.signers.hostile.authority.machine import PROVED, THEMES, HostileHisto
 from tests.signers.hostile.authority.replacement import check_replacement
 from tests.signers.hostile.authority.scene import Conduct, Scene
 from tests.signers.hostile.authority.vault import FirstVault, build_first_vault
+from tests.signers.hostile.facts import MAIN, SIGNING
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search
 from tests.signers.world import VAULT
@@ -73,6 +74,18 @@ def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_the_main_gro
     assert scene.counts["vaults continued by the real coordinator"] == 1
     assert scene.counts["Refreshes for a quarantined node, completed"] == 1
     assert scene.counts["quarantines lifted"] == 0
+
+
+@pytest.mark.parametrize("name", ["c", "i"], ids=["older share", "no share"])
+def test_r30_a_refresh_ends_a_quarantine_after_the_group_has_changed_its_role(
+    scene: Scene, name: str
+) -> None:
+    steps.replace_holder(scene, 3, False, "now", Conduct(told=""))
+    restore_into_quarantine(scene, name)
+    steps.promote(scene, MAIN, False, "now", Conduct(told=""))
+    steps.refresh(scene, SIGNING, "now", Conduct(told=""))
+    assert scene.counts["Refresh completed, proved"] == 1
+    assert scene.world.store(name).shares.quarantine(VAULT) is None
 
 
 def test_a_short_search_finds_no_violation(make_search) -> None:
