@@ -19,8 +19,14 @@ class HistoryCoordinator(Coordinator):
         self.certificates: Sequence[bytes] = ()
         self.decrees: Sequence[Entry] = ()
         self._left_out = ""
+        self.mailbox.tamper_policies = self._replace_news
+
+    def _replace_news(self, node_id: str, news: dict[str, Any]) -> None:
         nothing = {name: [] for name in ("certificates", "decrees", "groups", "statements", "history")}
-        self.mailbox.tamper_policies = lambda _, news: news.update(nothing | self._news)
+        news.update(nothing | self._news)
+        # A node would discard the whole response as malformed.
+        if not news["history"]:
+            del news["history"]
 
     def _documents(self, request: Request, with_vetoes: bool = False) -> dict[str, Any]:
         documents = super()._documents(request, with_vetoes)

@@ -88,6 +88,14 @@ def test_r30_a_refresh_ends_a_quarantine_after_the_group_has_changed_its_role(
     assert scene.world.store(name).shares.quarantine(VAULT) is None
 
 
+@pytest.mark.parametrize("way", ["decrees", "downloads"])
+def test_each_way_of_delivery_reaches_a_node(scene: Scene, way: str) -> None:
+    steps.change_policy(scene, 0, "now", Conduct(told=""))
+    assert scene.observe("g").policy != scene.view.policy
+    scene.give("g", scene.view.requests, way)
+    assert scene.observe("g").policy == scene.view.policy
+
+
 def test_a_short_search_finds_no_violation(make_search) -> None:
     search = make_search(1)
     for theme in ("former holders", "conflicts"):
