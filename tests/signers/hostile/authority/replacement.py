@@ -79,6 +79,8 @@ def _continue(scene: Scene, site: CoordinatorWithRealNodes) -> str:
     errors = _upload(scene, site)
     _lift_quarantines(scene, site)
     failure = _complete(site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
+    if failure and _accept_revoked_approvals(scene, site):
+        failure = _complete(site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
     if failure and scene.oracle.is_forked:
         failure = _recover(scene, site) and failure
     if not failure and (failure := _sign(scene, site)) and _end_quarantines(scene, site):
@@ -110,6 +112,25 @@ def _accept_switches(site: CoordinatorWithRealNodes) -> bool:
     for digest in digests:
         accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
     return bool(digests)
+
+
+def _accept_revoked_approvals(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
+    """Run `changes accept` for real changes that other nodes have applied, on the nodes that have revoked an
+    approver. Return whether there were any. See "Entries" in docs/reference/vault-history.md.
+    """
+    entries = {name: scene.observe(name).entries for name in HONEST}
+    applied = frozenset().union(*entries.values())
+    changes = [each for each in scene.requests if each.intent.type in ("PolicyChange", "RoleChange")]
+    waiting = [
+        (node, change.digest)
+        for name, node in site.nodes.items()
+        for change in changes
+        if change.digest in applied - entries[name] and node.store.anchors.revoked(VAULT) & {*change.approved}
+    ]
+    for node, digest in waiting:
+        node.accept_change(digest)
+    scene.counts["changes accepted despite a revoked approval"] += len(waiting)
+    return bool(waiting)
 
 
 def _end_quarantines(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
