@@ -5,6 +5,7 @@ a link from a set that this node knows to be replaced counts only if today's hol
 node that does not know of the replacement cannot tell: only a proved history protects that node.
 """
 
+from collections import deque
 from itertools import pairwise
 
 from mpc.certificate import Certificate
@@ -73,8 +74,9 @@ class Vouching:
 
     def _are_links_vouched(self, path: list[Certificate], base_group: str) -> bool:
         anchors, main = self._store.anchors, self._load_newest(self._anchor.main_group_id)
-        is_current = base_group and path[0] == self._load_newest(base_group)
-        successors = {} if is_current else self._map_successors()
+        # A set that a current set has dealt directly is the usual case, and needs no search.
+        is_direct = path[:-1] == [self._load_newest(base_group)]
+        successors = {} if is_direct else self._map_successors()
         revoked, own_key = anchors.revoked(self._anchor.vault_id), self._store.card().signing_key
         # `current` is the set that has taken the place of the link's source, if any.
         current, is_signing_group = (self._load_newest(base_group) or main) if base_group else None, False
@@ -109,17 +111,21 @@ class Vouching:
         """Return, for each ancestor of a group's newest set, the set whose holders have taken its place."""
         anchors, main = self._store.anchors, self._load_newest(self._anchor.main_group_id)
         successors: dict[bytes, Certificate] = {}
-        for group_id in anchors.groups(self._anchor.vault_id):
-            dealt = anchors.newest_certificate(group_id)
-            current = self._load_newest(group_id) or main or dealt
+        groups = anchors.groups(self._anchor.vault_id)
+        lines = deque((anchors.newest_certificate(each), self._load_newest(each) or main) for each in groups)
+        while lines:
+            dealt, current = lines.popleft()
+            current = current or dealt
             while dealt is not None and current is not None and dealt.hash() not in successors:
                 successors[dealt.hash()], source = current, self._load_source(dealt)
                 if source is not None and not _is_in_place(source, dealt):
                     # Apart from a Recovery group, only the Main group deals to another group.
                     own_group = self._load_newest(self._group_of(source))
                     is_recovery = source.statement.context.role == "recovery"
-                    current = own_group or (None if is_recovery and not self._group_of(source) else main)
-                    current = current or source
+                    guess = own_group or (None if is_recovery and not self._group_of(source) else main)
+                    # This comes after every group's own line, which may lead to the same set.
+                    lines.append((source, guess))
+                    break
                 dealt = source
         return successors
 

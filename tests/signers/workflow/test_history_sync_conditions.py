@@ -143,3 +143,22 @@ def test_a_request_of_an_epoch_that_the_switch_does_not_name_does_not_rewrite_th
     node.checks.history.enforce = enforce = Mock()
     node.learn(reshare(None, FIRST))
     enforce.assert_not_called()
+
+
+@pytest.mark.parametrize("into", [{}, {"into": "new"}], ids=["in place", "into a new group"])
+def test_r40_former_holders_recover_nothing_although_their_group_s_creation_was_withheld(node, into):
+    node.know(spare := new_group(None, FIRST, "spare", "fg", "recovery"))
+    node.learn(replaced := reshare(None, spare, "eh"))
+    assert node.is_filed(replaced)
+    node.learn(recover(None, spare, FIRST, "xy", **into).but(not_before=NOW + 1))
+    assert (node.anchor.main_group_id, node.share(FIRST).erase_at) == ("main", 0)
+
+
+@pytest.mark.parametrize("group_id", ["backup", "spare"])
+def test_r40_former_holders_cannot_repeat_a_true_recovery_whatever_the_order_of_group_ids(node, group_id):
+    node.know(spare := new_group(None, FIRST, group_id, "fg", "recovery"))
+    node.hold(second := recover(None, spare, FIRST, "ab"))
+    node.learn(replaced := reshare(None, spare, "eh"))
+    assert node.is_filed(replaced)
+    node.learn(recover(None, spare, second, "xy"))
+    assert not node.share(second).erase_at
