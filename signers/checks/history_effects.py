@@ -150,7 +150,7 @@ def _schedule_erasures(store: NodeStore, data_key: DataKey, side: Side, vault_id
         if set_hash in side.obsolete and not is_kept:
             successor = store.anchors.certificate(live.certificate_hash, data_key)
             # A node that was restored from an old backup may have one of the last shares that are left (R30).
-            if not (successor and own_id in holders_of(successor) and successor.hash() not in held):
+            if successor and (own_id not in holders_of(successor) or successor.hash() in held):
                 store.shares.retire([share], store.now() + policy.erase_grace)
         elif is_kept and side.settled and share.group_id not in side.retired:
             store.shares.cancel_erasure(share.session_id)

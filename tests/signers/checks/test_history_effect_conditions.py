@@ -225,6 +225,13 @@ def test_r30_a_holder_keeps_its_old_share_until_it_has_the_live_share(node):
     assert [node.share(each).erase_at for each in (UNPROVED, SIGNING, REFRESHED)] == [0, AFTER_GRACE, 0]
 
 
+def test_r30_a_holder_keeps_its_old_share_while_the_holders_of_the_live_set_are_unknown(node):
+    node.hold(ROOT)
+    recovery = recover(ROOT, SPARE, ROOT, "ab")
+    node.add(ROOT, SPARE, recovery, keep(recovery, recovery, reshare(recovery, recovery, "ab")))
+    assert not node.share(ROOT).erase_at
+
+
 def test_r26_a_former_holder_erases_its_share_once_entries_lead_from_it_to_the_live_set(node):
     node.hold(SIGNING)
     newest = reshare(ROOT, REFRESHED, "xy")
