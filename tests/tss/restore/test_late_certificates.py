@@ -12,11 +12,12 @@ from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_PREPARED
 from signers.coordinator.responses import EndedCeremony, HistoryDocuments
 from signers.errors import RefusalError
 from signers.workflow import ceremony_runner
-from tests.tss.real_vaults import coordinator, current_main_group, upload_history
+from tests.tss.real_vaults import SIGN, coordinator, current_main_group, upload_history
 from tests.tss.restore.helpers import (
     add_nodes,
     assert_vault_works,
     change_policy,
+    deal_group,
     filter_responses,
     only,
     reshare,
@@ -29,6 +30,7 @@ from tss import proofs
 from tss.documents import load_certificate, parse_intent
 from tss.models import Message, ShareSet, TssRequest
 from tss.nodes import entries
+from vaults.models import Group
 from vaults.services import HolderChoice
 from wire.history.proofs import prove_dealing, prove_holding
 
@@ -93,26 +95,33 @@ def deliver(site, name, entry):
     node.runner.lifecycle.adopt_known()
 
 
-def hand_over(site, monkeypatch, withheld=""):
-    """Replace all holders. The new ones do not get the entry with the digest `withheld`."""
-    load = entries._load_entry
-    with monkeypatch.context() as patch:
-        patch.setattr(entries, "_load_entry", lambda *where: None if where[1] == withheld else load(*where))
-        reshare(site, *NEW)
-        sync(site)
-    assert not site.nodes["Dave"].store.history.has(withheld)
-
-
-def test_a_new_holder_joins_although_an_earlier_share_set_is_lost(coordinator, monkeypatch):
+def test_new_holders_alone_can_restore_the_line_of_their_share_set(coordinator):
     add_nodes(coordinator, *NEW, "Fred")
     dump = transaction.savepoint()
-    refresh = coordinator.succeed("Refresh", current_main_group(coordinator))
-    hand_over(coordinator, monkeypatch, refresh.digest)
+    coordinator.succeed("Refresh", current_main_group(coordinator))
+    reshare(coordinator, *NEW)
     transaction.savepoint_rollback(dump)
     with only(coordinator, *NEW, "Fred"):
         assert upload_history(coordinator) == []
         reshare(coordinator, *NEW, "Fred")
         assert_vault_works(coordinator)
+
+
+def test_a_new_holder_joins_although_an_earlier_share_set_of_another_group_is_lost(coordinator, monkeypatch):
+    add_nodes(coordinator, *NEW, "Fred")
+    dump, load = transaction.savepoint(), entries._load_entry
+    withheld = coordinator.succeed("Refresh", current_main_group(coordinator)).digest
+    with monkeypatch.context() as patch:
+        patch.setattr(entries, "_load_entry", lambda *where: None if where[1] == withheld else load(*where))
+        group_id = deal_group(coordinator, *NEW).target_group_id
+        sync(coordinator)
+    assert not coordinator.nodes["Dave"].store.history.has(withheld)
+    transaction.savepoint_rollback(dump)
+    with only(coordinator, *NEW, "Fred"):
+        assert upload_history(coordinator) == []
+        holders = [HolderChoice(node.identity.node_id) for node in coordinator.nodes.values()]
+        coordinator.succeed("Reshare", Group.objects.get(pk=group_id), holders=holders, threshold=2)
+        assert coordinator.succeed("Sign", Group.objects.get(pk=group_id), batch=SIGN).state == "Succeeded"
 
 
 def test_identity_keys_do_not_complete_a_ceremony_that_failed_after_prepared(coordinator, monkeypatch):
