@@ -239,5 +239,7 @@ def populated_server() -> Iterator[PopulatedServer]:
         }
         for name in ("desk-log_export", "desk-payments", "desk-book_export"):
             del jobs[name]  # These are downloads, not pages.
+        for name in ("desk-prove_history", "desk-settle_conflict"):
+            del jobs[name]  # These need another state of the vault, and have their own test.
         with serve() as origin:
             yield PopulatedServer(coordinator, origin, _pages(coordinator.vault), requests, jobs, codes)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pyotp
@@ -20,6 +21,7 @@ from tests.services.browser import PHONE, chromium, tab
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import RequestType, TssRequest
 from vaults import services as vaults
+from vaults.models import Vault
 
 pytestmark = [pytest.mark.slow, pytest.mark.django_db]
 
@@ -93,6 +95,33 @@ def test_every_page_passes_the_browser_checks_and_shows_no_raw_api_terms(
             expect(at.page.locator(".messagelist")).to_have_count(0)
             assert API_WORDS.findall(at.page.locator("main").inner_text()) == [], name
         at.check()
+
+
+def commit_change(vault, **columns):
+    """Change the vault's row outside the test's transaction, so that the server sees the change."""
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(Vault.objects.filter(pk=vault.pk).update, **columns).result()
+        thread.submit(lambda: connection.close()).result()
+
+
+@pytest.mark.story
+@pytest.mark.parametrize(
+    ("link", "column", "value"),
+    [("Switch to a proved history", "history_tip", ""), ("Settle the conflict", "history_conflict", True)],
+)
+def test_the_history_forms_pass_the_browser_checks(live_coordinator, browser, sessions, link, column, value):
+    vault = Vault.objects.get(pk=live_coordinator.coordinator.vault.pk)
+    commit_change(vault, **{column: value})
+    try:
+        with tab(browser, live_coordinator.origin, storage_state=sessions["adele"]) as at:
+            at.open(reverse("admin:vault", args=[vault.pk]))
+            at.keep_all(f"{column}-panel")
+            at.open(at.page.get_by_role("link", name=link).get_attribute("href"))
+            at.keep_all(f"{column}-form")
+            expect(at.page.locator(".messagelist")).to_have_count(0)
+            at.check()
+    finally:
+        commit_change(vault, **{column: getattr(vault, column)})
 
 
 @pytest.mark.long_story
