@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 
+from signers.checks.vouching import descends
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
@@ -96,7 +97,7 @@ def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, root: Inte
     # A switch proves only the Main group's set. Former holders may have invented the others that it names.
     is_hearsay = live.certificate_hash not in {*proved, *held} and live.group_id != root.target.group_id
     for own in held.keys() - proved - {live.certificate_hash}:
-        if is_hearsay and held[own] <= live.epoch and not anchors.descends(certificate, own, data_key):
+        if is_hearsay and held[own] <= live.epoch and not descends(store, data_key, certificate, own):
             anchors.unfile([live.certificate_hash], root.vault_id, data_key)
             return
         # A ceremony from before the switch may have ended after it. Its holders have no other shares (R26).
@@ -115,7 +116,10 @@ def _find_needed_voters(store: NodeStore, data_key: DataKey, side: Side) -> set[
         store.anchors.revoked(tip.intent.vault_id),
         tip.policy.required_approvals if tip.policy else 0,
     )
-    for group_id in side.sets.keys() - side.retired if side.revoked else ():
+    for group_id in side.sets if side.revoked else ():
+        # Unlike `side.retired`, this leaves in a Recovery group whose Erase came too late to act on.
+        if store.anchors.is_out_of_use(tip.intent.vault_id, group_id):
+            continue
         if certificate := store.anchors.certificate(side.sets[group_id].certificate_hash, data_key):
             context, holders = certificate.statement.context, holders_of(certificate).keys()
             is_deciding = context.role == "recovery" or group_id == side.governance.main_group_id

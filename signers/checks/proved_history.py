@@ -12,7 +12,7 @@ from signers.checks import history_effects
 from signers.checks.approvals import load_exclusions
 from signers.checks.decision_facts import advise_acceptance, has_consent, is_accepted
 from signers.checks.vote_counting import count_votes
-from signers.checks.vouching import was_erased
+from signers.checks.vouching import descends, was_erased
 from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
@@ -22,13 +22,13 @@ from signers.store.tables.history import HistoryStatus
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
-from wire.history.state import Entry, VaultState, compute_side, compute_state, find_dealings
+from wire.history.state import Entry, VaultState, compute_side, compute_state, find_dealings, list_chain
 from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, Intent
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
 UNKNOWN_HISTORY, UNPROVED_REQUEST, CONFLICT = "unknown_history", "unproved_request", "history_conflict"
-MISSING_ENTRIES = "missing_entries"
+MISSING_ENTRIES, DISPUTED_SOURCE = "missing_entries", "disputed_source"
 _MAX_CACHED_VAULTS = 16
 
 
@@ -164,6 +164,30 @@ class ProvedHistory:
             x.created_set == new.replaced_set for x in self._load(anchor).values()
         ):
             raise RefusalError(UNKNOWN_HISTORY, "the request denies that the group's shares have an entry")
+
+    def check_fits_switch(self, anchor: TrustAnchor, intent: Intent, source: Certificate) -> None:
+        """Refuse to use a set from before the switch that contradicts it, unless the holder accepts that.
+
+        No entry shows this conflict to other nodes. It cannot always be refused, because former holders may
+        have invented the set that the switch names.
+        """
+        store, entries = self._store, self._load(anchor).values()
+        if (
+            intent.source is None
+            or is_accepted(store, intent)
+            or any(x.set_hash == source.hash() for x in entries)
+        ):
+            return
+        chain = list_chain({each.digest: each for each in entries}, Entry(intent).link.after)
+        for named in (each for root in chain[:1] for each in root.link.sets):
+            is_own_group = named.group_id == intent.source.group_id
+            if is_own_group and not descends(store, self._data_key, source, named.certificate_hash):
+                raise RefusalError(
+                    DISPUTED_SOURCE,
+                    "the Main group's switch to a proved history names other shares of this group, so this"
+                    " node may have been removed from it. Only if the other holders confirm that your shares"
+                    f" are the current ones, run `changes accept {intent.digest().hex()}` on this node",
+                )
 
     def follow_settlement(self, anchor: TrustAnchor, intent: Intent) -> None:
         """Check that a request would settle the vault's conflict, and show its side to the other checks.

@@ -262,6 +262,10 @@ class RequestChecks:
                 store, peers, intent, intent.source, documents, manifest, source_manifest
             )
             type_rules.check_eligible(intent, source_manifest, vault_policy)
+            if intent.history is not None and find_certified_share(
+                store.shares, intent.source.group_id, certificate.hash()
+            ):
+                self.history.check_fits_switch(self.load_anchor(intent), intent, certificate)
         if intent.export is not None:
             peers.check_recipient(intent.export, intent.vault_id)
             if intent.export.node_id in store.anchors.revoked(intent.vault_id):

@@ -30,6 +30,19 @@ def was_erased(store: NodeStore, vault_id: str, group_id: str) -> bool:
     return bool(store.facts.about(f"erased group {vault_id} {group_id}"))
 
 
+def descends(store: NodeStore, data_key: DataKey, certificate: Certificate, ancestor_hash: bytes) -> bool:
+    """Return whether a set is the set with this hash, or follows from it by Refreshes and Reshares alone.
+
+    A path through another group would let that group's former holders invent a successor.
+    """
+    while certificate.hash() != ancestor_hash:
+        source = store.anchors.certificate(certificate.statement.context.previous_certificate_hash, data_key)
+        if source is None or not _is_in_place(source, certificate):
+            return False
+        certificate = source
+    return True
+
+
 class Vouching:
     """The check of one vault's certificates, which must already be verified back to the trust anchor.
 

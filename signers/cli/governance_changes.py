@@ -5,6 +5,7 @@ import re
 import click
 
 from signers.checks import freeze_checks
+from signers.checks.proved_history import DISPUTED_SOURCE
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
 from signers.workflow import governance_status, request_status
@@ -85,6 +86,8 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
     Your node ignores a change that needs a withdrawn approval, or for which only former holders vouch. It
     also ignores a RoleChange or a Recovery if you approved an Erase of the new Main group. It then refuses
     later requests. Ask the other holders first, and compare the digest with them.
+
+    This also lets your node take part in a request that it has refused with `disputed_source`.
     """
     text = "".join(request.split()).lower()
     with context.unlock_node() as node:
@@ -97,7 +100,8 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
         if node.store.history.has(digest):
             raise NodeError("already_applied", f"this node has already applied request {request}")
         if (record := node.store.requests.get(digest)) is not None:
-            if not record.intent or Intent.parse(record.intent.encode()).type not in _CHANGE_TYPES:
+            is_change = record.intent and Intent.parse(record.intent.encode()).type in _CHANGE_TYPES
+            if not is_change and record.code != DISPUTED_SOURCE:
                 raise NodeError(
                     "not_a_change", f"request {record.request_id} changes no policy and no holders"
                 )

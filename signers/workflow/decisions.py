@@ -7,6 +7,7 @@ from dataclasses import replace
 from signers.checks import CheckedRequest, decision_facts
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
 from signers.checks.local_policy import LocalPolicy
+from signers.checks.proved_history import DISPUTED_SOURCE
 from signers.checks.request_warnings import warn_of_silent_nodes
 from signers.checks.roster import UNPINNED
 from signers.checks.verdict import ALREADY_ENDED, NOT_AUTOMATIC, TEMPORARY_REFUSALS
@@ -241,7 +242,10 @@ class RequestDecisions(NodePart):
             ):
                 continue
             is_temporary = record.code in TEMPORARY_REFUSALS and record.digest not in unreported
-            if changed or (is_temporary and self._checks.is_due(record, policy)):
+            is_accepted = record.code == DISPUTED_SOURCE and decision_facts.is_accepted(
+                store, Intent.parse(record.intent.encode())
+            )
+            if changed or is_accepted or (is_temporary and self._checks.is_due(record, policy)):
                 self._check_and_record(record.documents(), policy)
 
     def recheck_waiting(self, policy: LocalPolicy) -> None:

@@ -62,6 +62,11 @@ inline find_kept(among, result) {
 #else
 #define HAS_LINE(set) (!(line[set] & ~counted))
 #endif
+#ifdef WITHOUT_ERASED_ENTRY
+#define CAN_BE_ERASED(set) (!HAS(dropped, set))
+#else
+#define CAN_BE_ERASED(set) (HAS(dealt, set) || live[group[set]] == set)
+#endif
 #define ARE_RELATED(first, second) (HAS(line[first], second) || HAS(line[second], first))
 
 /* Sets `decided` to the set of group `i` that these governance entries have kept or created last. */
@@ -130,8 +135,7 @@ inline compute_side(tip, settlements) {
         :: else
         fi;
         if
-        :: HAS(counted, i) && kind[i] == ERASE && !HAS(overruled, i) &&
-           (HAS(dealt, target[i]) || live[group[i]] == target[i]) ->
+        :: HAS(counted, i) && kind[i] == ERASE && !HAS(overruled, i) && CAN_BE_ERASED(target[i]) ->
             erased = erased | BIT(i); retired = retired | BIT(group[i])
         :: HAS(chain[tip], i) && (kind[i] == RECOVER || kind[i] == REPLACE) && HAS(counted, target[i]) ||
            HAS(dealt, i) && epoch[i] > 1 && (live[group[i]] == i || HAS(obsolete, i)) ->

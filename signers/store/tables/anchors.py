@@ -230,14 +230,6 @@ class AnchorStore(Table):
                 check_group_vault(self._database, vault_id, group_id)
             self.store_certificate(certificate, vault_id, group_id, data_key)
 
-    def descends(self, certificate: Certificate, ancestor_hash: bytes, data_key: DataKey) -> bool:
-        """Return whether the stored certificates lead from a set back to the set with this hash."""
-        while (previous := certificate.statement.context.previous_certificate_hash) != ancestor_hash:
-            if (source := self.certificate(previous, data_key)) is None:
-                return False
-            certificate = source
-        return True
-
     def make_newest(self, certificate: Certificate, vault_id: str, group_id: str, data_key: DataKey) -> None:
         """File a set as the newest of its group. Raises as `trust` does."""
         epoch = certificate.statement.context.epoch

@@ -207,3 +207,60 @@ def test_r39_a_recovery_group_that_was_erased_before_the_switch_needs_the_holder
     node.accept_change(recovery.digest)
     node.checks.history.add(node.anchor(VAULT), entries)
     assert active_groups(world, "a") == []
+
+
+def test_r39_a_rival_of_the_switched_main_set_neither_deals_nor_votes(unproved):
+    world, mailbox = unproved, unproved.mailbox
+    with Withholding(world, "cd"):
+        world.run(world.ask.reshare("cd", eligible=ids(world, "cd")))
+        rival = mailbox.groups[GROUP]
+    world.names = list("ab")
+    world.run(world.ask.reshare("ab", eligible=ids(world, "ab")))
+    complete(world, switch(world), "ab")
+    mailbox.groups[GROUP] = rival
+    announce(world, "c")
+    refresh = world.ask.refresh(GROUP, history=HistoryLink(mailbox.tip, starts_line=True))
+    for request in (refresh, change_policy(world)):
+        assert code_after_sync(world, request, "c") == "disputed_source"
+    assert world.command("c", "changes", "accept", refresh.digest, "--yes").exit_code == 0
+
+
+def test_r39_holders_whose_removal_before_the_switch_is_withheld_need_to_accept_a_recovery(unproved):
+    world, mailbox = unproved, unproved.mailbox
+    world.run(world.ask.reshare("fgst", group_id=SPARE))
+    old, seen, world.names = mailbox.groups[SPARE], len(mailbox.certificates), list("abst")
+    hidden = [world.run(world.ask.reshare("st", group_id=SPARE, eligible=ids(world, "st")))]
+    hidden.append(world.run(world.ask.refresh(SPARE)))
+    complete(world, switch(world), "ab")
+    del mailbox.certificates[seen:]
+    for each in hidden:
+        mailbox.entries.pop(each.digest, None)
+        mailbox.requests.remove(each)
+    mailbox.groups[SPARE] = old
+    announce(world, "f")
+    recovery = world.ask.recovery_into(NEW, "fg", SPARE, eligible=ids(world, "fg"))
+    assert code_after_sync(world, recovery, "f") == "disputed_source"
+    assert world.command("f", "changes", "accept", recovery.digest, "--yes").exit_code == 0
+    assert code_after_sync(world, recovery, "f") == ""
+
+
+def test_r40_a_set_that_descends_through_another_group_erases_no_recovery_share(unproved):
+    world, mailbox = unproved, unproved.mailbox
+    world.run(world.ask.recovery({"a": "s"}, SPARE))
+    former, reshared = mailbox.groups[GROUP], world.run(world.ask.reshare("xy"))
+    mailbox.entries[reshared.digest] = mailbox.entry_of(reshared)
+    announce(world, "f")
+    true, mailbox.groups[GROUP] = mailbox.groups[GROUP], former
+    del mailbox.groups[SPARE]
+    certificate, invented = former.certificate, {}
+    for ask in (lambda: world.ask.share_to(SPARE, "bc", role="recovery"), lambda: world.ask.refresh(SPARE)):
+        certificate = invent_set(world, request := ask(), certificate, "bc")
+        invented[request.digest] = as_completed(world, request, certificate)
+        mailbox.requests.remove(request)
+    mailbox.groups[GROUP] = true
+    complete(world, switch(world), "xy")
+    announce(world, "f")
+    mailbox.entries |= invented
+    announce(world, "f")
+    world.sync("f")
+    assert active_groups(world, "f") == [SPARE]
