@@ -10,7 +10,7 @@ from signers.store.tables.anchors import holders_of, parse_certificate
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.notice_queue import EVENT, HolderNotice
 from signers.store.tables.share_set_rules import ABANDONED
-from wire.history.state import Side, VaultState, list_chain
+from wire.history.state import Entry, Side, VaultState, list_chain
 from wire.intents import erase_proof
 from wire.intents.intent import (
     CONVERTED,
@@ -87,16 +87,25 @@ def describe_conflict(status: HistoryStatus) -> str:
 
 def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, root: Intent, live: NamedSet) -> None:
     """Make a live set the newest of its group, whatever this node believed without proofs."""
-    anchors, proved = store.anchors, {entry.set_hash for entry in state.entries.values()}
-    if (certificate := anchors.certificate(live.certificate_hash, data_key)) is None:
+    anchors = store.anchors
+    proved = {entry.set_hash: entry.intent.target.group_id for entry in state.entries.values()}
+    # Nothing has verified that the hash in a settlement's `keeps` belongs to this vault.
+    is_verified = live.certificate_hash in proved or live in Entry(root).link.sets
+    if not is_verified or (certificate := anchors.certificate(live.certificate_hash, data_key)) is None:
         # A settlement names this set, and the coordinator may withhold it from the holders of a losing one.
         anchors.retire(root.vault_id, [RetiredSets(live.group_id, live.epoch - 1, b"")])
+        return
+    # A switch can name any set of the vault under any group id.
+    own_share = store.shares.of_session(certificate.statement.context.session_id().hex())
+    if live.group_id != (
+        own_share.group_id if own_share else proved.get(live.certificate_hash, live.group_id)
+    ):
         return
     shares = store.shares.final_of_group(live.group_id)
     held = {parse_certificate(each.certificate).hash(): each.epoch for each in shares}
     # A switch proves only the Main group's set. Former holders may have invented the others that it names.
     is_hearsay = live.certificate_hash not in {*proved, *held} and live.group_id != root.target.group_id
-    for own in held.keys() - proved - {live.certificate_hash}:
+    for own in held.keys() - proved.keys() - {live.certificate_hash}:
         if is_hearsay and held[own] <= live.epoch and not descends(store, data_key, certificate, own):
             anchors.unfile([live.certificate_hash], root.vault_id, data_key)
             return

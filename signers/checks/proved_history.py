@@ -23,7 +23,7 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
 from wire.history.state import Entry, VaultState, compute_side, compute_state, find_dealings, list_chain
-from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, Intent
+from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, ROLE_CHANGE, Intent
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -165,29 +165,34 @@ class ProvedHistory:
         ):
             raise RefusalError(UNKNOWN_HISTORY, "the request denies that the group's shares have an entry")
 
-    def check_fits_switch(self, anchor: TrustAnchor, intent: Intent, source: Certificate) -> None:
-        """Refuse to use a set from before the switch that contradicts it, unless the holder accepts that.
+    def check_unproved_sets(self, anchor: TrustAnchor, intent: Intent, source: Certificate) -> None:
+        """Check a request's share sets that have no entry, on a node that holds a share of the source.
 
-        No entry shows this conflict to other nodes. It cannot always be refused, because former holders may
-        have invented the set that the switch names.
+        No entry shows other nodes that the switch contradicts or omits this node's set. The holder can still
+        accept the request, because former holders may have invented the set that the switch names.
         """
-        store, entries = self._store, self._load(anchor).values()
-        if (
-            intent.source is None
-            or is_accepted(store, intent)
-            or any(x.set_hash == source.hash() for x in entries)
-        ):
+        store, entries = self._store, {each.digest: each for each in self._load(anchor).values()}
+        chain = list_chain(entries, Entry(intent).link.after)
+        if intent.source is None or not chain:
             return
-        chain = list_chain({each.digest: each for each in entries}, Entry(intent).link.after)
-        for named in (each for root in chain[:1] for each in root.link.sets):
-            is_own_group = named.group_id == intent.source.group_id
-            if is_own_group and not descends(store, self._data_key, source, named.certificate_hash):
-                raise RefusalError(
-                    DISPUTED_SOURCE,
-                    "the Main group's switch to a proved history names other shares of this group, so this"
-                    " node may have been removed from it. Only if the other holders confirm that your shares"
-                    f" are the current ones, run `changes accept {intent.digest().hex()}` on this node",
-                )
+        proved = {chain[0].intent.target.certificate_hash, *(each.set_hash for each in entries.values())}
+        # The target's votes need only identity keys, and its shares may be invented or erased.
+        if intent.type == ROLE_CHANGE and intent.target.certificate_hash not in proved:
+            raise RefusalError(
+                "target_not_certified", "no entry proves that the group has shares: refresh them first"
+            )
+        named = (each for each in chain[0].link.sets if each.group_id == intent.source.group_id)
+        if not (
+            source.hash() in proved
+            or is_accepted(store, intent)
+            or any(descends(store, self._data_key, source, each.certificate_hash) for each in named)
+        ):
+            raise RefusalError(
+                DISPUTED_SOURCE,
+                "the vault's proved history does not name this node's shares of the group, so this node may"
+                " have been removed from it. Only if the other holders confirm that your shares are the"
+                f" current ones, run `changes accept {intent.digest().hex()}` on this node",
+            )
 
     def follow_settlement(self, anchor: TrustAnchor, intent: Intent) -> None:
         """Check that a request would settle the vault's conflict, and show its side to the other checks.

@@ -265,7 +265,7 @@ class RequestChecks:
             if intent.history is not None and find_certified_share(
                 store.shares, intent.source.group_id, certificate.hash()
             ):
-                self.history.check_fits_switch(self.load_anchor(intent), intent, certificate)
+                self.history.check_unproved_sets(self.load_anchor(intent), intent, certificate)
         if intent.export is not None:
             peers.check_recipient(intent.export, intent.vault_id)
             if intent.export.node_id in store.anchors.revoked(intent.vault_id):

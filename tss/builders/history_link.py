@@ -46,6 +46,8 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
             "history. Delete the group and create it again.",
             params.names.target,
         )
+    if params.type == RequestType.ROLE_CHANGE:
+        _check_has_proved_shares(params, draft.target)
     if (state := _load_conflict(params)) is None:
         return HistoryLink(
             after=tip, starts_line=_starts_line(params, draft.source.active_set.reference().named_set)
@@ -63,6 +65,22 @@ def count_approvals_to_settle(params: RequestParams, holders: int) -> int:
     """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
     state = _load_conflict(params)
     return state.approvals_to_settle(params.type, holders) if state else 0
+
+
+def _check_has_proved_shares(params: RequestParams, group: Group) -> None:
+    """Raise ServiceError 2029 unless an entry proves the shares of a group that is to become Main."""
+    if (state := history.load_state(params.vault.pk)) is None:
+        return
+    proved = {
+        *history_sides.map_dealings(state),
+        *(x.chain[0].intent.target.certificate_hash for x in state.sides),
+    }
+    if bytes.fromhex(group.share_sets.latest("epoch").certificate_hash) not in proved:
+        raise wrong_state(
+            "The group's key shares are older than the vault's proved history, so nodes cannot tell that "
+            "they still exist. Run a Refresh or a Reshare of the group first.",
+            params.names.target,
+        )
 
 
 def _starts_line(params: RequestParams, source: NamedSet) -> bool:

@@ -232,6 +232,12 @@ def test_r30_a_holder_keeps_its_old_share_while_the_holders_of_the_live_set_are_
     assert not node.share(ROOT).erase_at
 
 
+def test_r36_a_settlement_files_no_set_that_has_no_entry(node):
+    node.know(REFRESHED)
+    node.add(ROOT, SIGNING, keep(ROOT, ROOT, REFRESHED))
+    assert not node.is_filed(REFRESHED)
+
+
 def test_r26_a_former_holder_erases_its_share_once_entries_lead_from_it_to_the_live_set(node):
     node.hold(SIGNING)
     newest = reshare(ROOT, REFRESHED, "xy")

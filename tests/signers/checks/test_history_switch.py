@@ -30,7 +30,7 @@ from tests.signers.proved_vaults import (
 )
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import GROUP, VAULT
-from wire.intents.intent import HistoryLink, RetiredSets
+from wire.intents.intent import HistoryLink, NamedSet, RetiredSets
 
 __all__ = ["templates", "unproved"]
 
@@ -196,7 +196,11 @@ def test_r39_a_recovery_group_that_was_erased_before_the_switch_needs_the_holder
     world.run(world.ask.erase(SPARE))
     complete(world, switch(world, (GROUP, SIGNING)), "ab")
     world.names = list("fgxy")
-    recovery = world.run(world.ask.recovery_into(NEW, "xy", SPARE))
+    recovery = world.ask.recovery_into(NEW, "xy", SPARE)
+    for name in "fg":
+        assert code_after_sync(world, recovery, name) == "disputed_source"
+        world.nodes[name].accept_change(recovery.digest)
+    world.run(recovery)
     node = world.nodes["a"]
     entries = node.transport.fetch_entries(VAULT, list(world.mailbox.entries))
     assert (
@@ -264,3 +268,32 @@ def test_r40_a_set_that_descends_through_another_group_erases_no_recovery_share(
     announce(world, "f")
     world.sync("f")
     assert active_groups(world, "f") == [SPARE]
+
+
+def test_r38_a_group_is_promoted_only_after_an_entry_has_proved_its_shares(unproved):
+    world = unproved
+    complete(world, switch(world), "ab")
+    assert code_after_sync(world, world.ask.role_change(SIGNING), "a") == "target_not_certified"
+    world.run(world.ask.refresh(SIGNING))
+    announce(world, "a")
+    assert code_after_sync(world, world.ask.role_change(SIGNING), "a") == ""
+
+
+def test_r36_a_switch_cannot_file_the_next_main_set_under_another_group(unproved):
+    def hide_last_round(node_id, answer):
+        answer["messages"] = [each for each in answer["messages"] if each["round"] <= 2 or node_id in last]
+        answer["ended"], answer["certificates"] = [], []
+
+    world, mailbox, last = unproved, unproved.mailbox, ids(unproved, "d")
+    old, world.names, mailbox.tamper = mailbox.groups[GROUP], list("abcd"), hide_last_round
+    mailbox.tamper_policies = lambda _, news: news.update(certificates=[], groups=[])
+    world.approve(world.ask.refresh(GROUP))
+    world.sync(*"abcd" * 8)
+    late, mailbox.groups[GROUP] = mailbox.groups[GROUP], old
+    switching = switch(world)
+    sets = (*switching.intent.history.sets, NamedSet(OTHER, 2, late.certificate.hash()))
+    complete(world, with_intent(world, switching, history=HistoryLink(sets=sets)), "ab")
+    mailbox.groups[GROUP], mailbox.tamper, mailbox.tamper_policies = late, None, None
+    world.sync(*"a" * 3)
+    announce(world, "a")
+    assert code_after_sync(world, change_policy(world), "a") == ""

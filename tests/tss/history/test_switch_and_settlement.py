@@ -33,6 +33,7 @@ from tests.tss.simulation import SYSTEM, reload_request
 from tss import proofs, services
 from tss.documents import parse_certificate, parse_intent
 from vaults import representation, upgrades
+from vaults.errors import ServiceError
 from vaults.models import Node, Vault
 from vaults.services import HolderChoice
 from wire.intents import erase_proof
@@ -114,6 +115,15 @@ def test_a_switch_that_names_an_outdated_set_ends_and_can_be_resubmitted(keyed, 
     again = services.resubmit_request(actor=keyed.actor, request=reload_request(request))
     assert active_set_hash(signing_group) in [each.certificate_hash for each in intent(again).history.sets]
     assert again.new_policy == request.new_policy
+
+
+def test_a_group_from_before_the_switch_needs_a_refresh_to_be_promoted(keyed, signing_group, unproved):
+    apply_change(keyed, **SWITCH, policy=allow("RoleChange", "Refresh"))
+    promotion = {"type": "RoleChange", "original_main": "retired"}
+    with pytest.raises(ServiceError, match="Run a Refresh"):
+        keyed.request(signing_group, **promotion)
+    keyed.succeeded(signing_group, type="Refresh")
+    assert keyed.request(signing_group, **promotion).state == "AwaitingApproval"
 
 
 def test_a_conflict_stops_all_requests_but_settlements_if_the_policies_differ(keyed, signing_group):
