@@ -109,6 +109,7 @@ nav:
       - reference/csv-files.md
       - reference/contract-calls.md
       - reference/decoding.md
+      - reference/deposit-networks.md
       - reference/request-storage.md
       - reference/vertex-api.md
       - reference/public-interface.md

@@ -1,7 +1,7 @@
 """Conversion between the client's arguments and attributes, and the API's JSON fields."""
 
 from collections.abc import Mapping
-from dataclasses import fields
+from dataclasses import MISSING, fields
 from decimal import Decimal
 from typing import Any, TypeVar
 
@@ -38,7 +38,11 @@ def without_none(**values: Any) -> dict[str, Any]:
 def from_api_fields(cls: type[T], body: ResponseBody, **values: Any) -> T:
     """Build the dataclass `cls` from `values`, and take its other fields from a response."""
     for field in fields(cls):  # type: ignore[arg-type]
-        value, convert = body[_API_NAMES.get(field.name, field.name)], _NUMBER_TYPES.get(field.type)
+        name = _API_NAMES.get(field.name, field.name)
+        # Older coordinators do not send the fields that have a default.
+        if name not in body and field.default is not MISSING:
+            continue
+        value, convert = body[name], _NUMBER_TYPES.get(field.type)
         values.setdefault(field.name, convert(value) if convert and value is not None else value)
     return cls(**values)
 

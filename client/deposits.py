@@ -26,7 +26,8 @@ class Deposit:
     """An incoming payment. Credit it only in the state "Confirmed", and once for each `deposit_id`.
 
     `external_id` is that of the receiving address. `internal` means that the vault paid itself. `resembles`
-    is the known address that `sender` imitates. Times are in Unix milliseconds.
+    is the known address that `sender` imitates. Times are in Unix milliseconds. `hold_reason` says why a
+    final deposit stays "Mined". Coordinators before 0.5.0 do not send the last four fields.
     """
 
     deposit_id: str
@@ -51,6 +52,10 @@ class Deposit:
     mined_timestamp: int
     created_timestamp: int
     updated_timestamp: int
+    amount_base_units: int | None = None
+    decimals: int | None = None
+    hold_reason: str | None = None
+    settled_by: str | None = None
 
 
 @dataclass(frozen=True)
@@ -85,6 +90,8 @@ class TotalBalances:
     rescan: ResponseBody | None
     error: str | None
     assets: tuple[RecordedBalance, ...]
+    held_deposits: int = 0
+    untraced_blocks: int = 0
 
 
 class AddressFilters(TypedDict, total=False):
@@ -113,6 +120,7 @@ class DepositFilters(TypedDict, total=False):
     external_id: str | list[str]
     transaction_hash: str | list[str]
     internal: bool
+    held: bool
     min_created_timestamp: int
     max_created_timestamp: int
     min_updated_timestamp: int

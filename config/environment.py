@@ -141,16 +141,21 @@ def read_rpc_providers(name: str) -> dict[int, str | list[str]]:
 
 def read_confirmations(name: str) -> dict[int, int]:
     """Return the confirmation depth of each chain id, from items such as 137=128 in the variable `name`."""
-    depths = {}
+    return read_chain_numbers(name, "BLOCKS")
+
+
+def read_chain_numbers(name: str, unit: str) -> dict[int, int]:
+    """Return a positive number for each chain id. `unit` names the numbers in an error message."""
+    numbers = {}
     for item in read_list(name):
         match = re.fullmatch(r"([1-9][0-9]{0,15})=([1-9][0-9]{0,5})", item)
-        if match is None or int(match[1]) in depths:
+        if match is None or int(match[1]) in numbers:
             raise InvalidSetting(
-                f"{name} must be a comma-separated list with one CHAIN_ID=BLOCKS pair for each chain,"
+                f"{name} must be a comma-separated list with one CHAIN_ID={unit} pair for each chain,"
                 " such as 137=128."
             )
-        depths[int(match[1])] = int(match[2])
-    return depths
+        numbers[int(match[1])] = int(match[2])
+    return numbers
 
 
 def read_chain_ids(name: str) -> tuple[int, ...]:

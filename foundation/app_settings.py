@@ -117,6 +117,8 @@ class AppSettings:
     CHAINS_WITHOUT_DEPOSITS: Collection[int] = ()
     CHAINS_WITHOUT_TRACES: Collection[int] = ()
     CHAINS_WITHOUT_BLOOMS: Collection[int] = ()
+    # The most requests a second that the scan for deposits sends, by chain id.
+    DEPOSIT_SCAN_RATES: Mapping[int, int] = {}
     # The pause between two comparisons of all of a vault's recorded balances with the chain.
     BALANCE_CHECK_S: int = 60 * 60
     # A signed transfer that is not mined after this long counts as stuck in the metrics.

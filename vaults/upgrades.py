@@ -15,6 +15,7 @@ from product import VERSION
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import ReleaseUpgrade, Upgrade, Vault
+from vaults.signals import upgrade_reopening
 from wire.intents.intent import PROVED_HISTORY_SINCE
 from wire.software_version import parse_version
 
@@ -88,7 +89,7 @@ def finish(actor: Actor) -> None:
 def reopen(actor: Actor, target: str) -> None:
     """Stop writing what release `target` would misread, before a rollback. What has been written stays.
 
-    Raises ServiceError 2029 if a vault has a proved history that the release could not read.
+    Raises ServiceError 2029 if the release would misread a proved history, or the rows of another app.
     """
     proved = Vault.objects.exclude(history_tip="").order_by("created_at").first()
     if proved and parse_version(target) < parse_version(PROVED_HISTORY_SINCE):
@@ -97,6 +98,7 @@ def reopen(actor: Actor, target: str) -> None:
             f"releases before {PROVED_HISTORY_SINCE} cannot read."
         )
     with transaction.atomic():
+        upgrade_reopening.send(None, target=target)
         for version, table in _TABLES.items():
             is_open = table.objects.filter(version=version, finished_at=None).exists()
             if parse_version(version) > parse_version(target) and not is_open:

@@ -13,6 +13,7 @@ These are optional:
 * WEBHOOK_PORTS: comma-separated ports that webhooks may be sent to.
 * ETHEREUM_NODES: comma-separated RPC providers, as 1=https://... Repeat a chain id for failover.
 * ETHEREUM_CONFIRMATIONS: comma-separated confirmation depths, as 137=128.
+* DEPOSIT_SCAN_RATES: the most requests a second of the scan for deposits, as 8453=20.
 * CHAINS_WITHOUT_DEPOSITS, CHAINS_WITHOUT_TRACES and CHAINS_WITHOUT_BLOOMS: comma-separated chain ids.
 * WEBAUTHN_RP_ID: by default the first host name in ALLOWED_HOSTS.
 * WEBAUTHN_ORIGINS: comma-separated; by default https:// with each allowed host at or under WEBAUTHN_RP_ID.
@@ -32,6 +33,7 @@ from config.database import postgres_settings
 from config.environment import (
     InvalidSetting,
     read_chain_ids,
+    read_chain_numbers,
     read_choice,
     read_confirmations,
     read_list,
@@ -163,6 +165,7 @@ QUORATE = (QUORATE | _limits | _tokens) | {
     "WEBHOOK_PORTS": read_ports("WEBHOOK_PORTS") or QUORATE["WEBHOOK_PORTS"],
     "ETHEREUM_NODES": read_rpc_providers("ETHEREUM_NODES"),
     "ETHEREUM_CONFIRMATIONS": read_confirmations("ETHEREUM_CONFIRMATIONS"),
+    "DEPOSIT_SCAN_RATES": read_chain_numbers("DEPOSIT_SCAN_RATES", "REQUESTS_PER_SECOND"),
     "CHAINS_WITHOUT_DEPOSITS": read_chain_ids("CHAINS_WITHOUT_DEPOSITS"),
     "CHAINS_WITHOUT_TRACES": read_chain_ids("CHAINS_WITHOUT_TRACES"),
     "CHAINS_WITHOUT_BLOOMS": read_chain_ids("CHAINS_WITHOUT_BLOOMS"),

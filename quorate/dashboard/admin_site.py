@@ -22,7 +22,11 @@ _DISABLED_VIEWS = ("autocomplete", "view_on_site")
 _NAVIGATION: tuple[tuple[str, str, tuple[str, ...]], ...] = (
     ("Overview", "admin:index", ()),
     ("Inbox", "admin:inbox", ()),
-    ("Vaults", "admin:vaults", ("vault/", "transfer/", "deposit/", "desk/vault/", "desk/transfer/")),
+    (
+        "Vaults",
+        "admin:vaults",
+        ("vault/", "transfer/", "deposit/", "desk/vault/", "desk/transfer/", "desk/deposit/"),
+    ),
     ("Requests", "admin:requests", ("request/", "states/", "desk/request/")),
     ("Nodes", "admin:nodes", ("desk/node/",)),
     ("Organisation", "desk:home", ("desk/in/", "desk/person/", "desk/key/", "desk/webhook/")),

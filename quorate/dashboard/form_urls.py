@@ -4,7 +4,7 @@ from django.urls import path
 
 from quorate.dashboard.address_book import contract_form, draft_page, entry_forms, table_pages
 from quorate.dashboard.audit import audit_log
-from quorate.dashboard.deposits import address_forms, sweep_form
+from quorate.dashboard.deposits import address_forms, settlement_forms, sweep_form
 from quorate.dashboard.exports import payments_csv
 from quorate.dashboard.onboarding import vault_setup_form
 from quorate.dashboard.organisation import api_keys, invitations, members, nodes, organisation_page, webhooks
@@ -63,6 +63,7 @@ urlpatterns = [
     path(f"{_VAULT}addresses/watch/", address_forms.watch, name="watch_address"),
     path(f"{_VAULT}addresses/first-free/", address_forms.state_first_free, name="first_free_index"),
     path(f"{_VAULT}rescan/", address_forms.rescan, name="rescan"),
+    path(f"{_VAULT}balance/<int:balance_id>/adjust/", settlement_forms.adjust, name="adjust_balance"),
     path(f"{_VAULT}bitcoins/", bitcoin_form.pay_bitcoin, name="bitcoins"),
     path(f"{_VAULT}text/", sign_forms.sign_message, name="message"),
     path(f"{_VAULT}unfreeze/", unfreeze_form.unfreeze, name="unfreeze"),
@@ -98,4 +99,5 @@ urlpatterns = [
     path("transfer/<id:transfer_id>/replace/", fee_bump_forms.replace_transfer, name="replace_transfer"),
     path("transfer/<id:transfer_id>/fill-gap/", fee_bump_forms.fill_gap, name="fill_gap"),
     path("transfer/<id:transfer_id>/settle/", settlement_form.settle, name="settle_transfer"),
+    path("deposit/<id:deposit_id>/settle/", settlement_forms.settle, name="settle_deposit"),
 ]

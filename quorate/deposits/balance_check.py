@@ -7,13 +7,14 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any
 
+from django.db.models import Exists, OuterRef
+
 from foundation.app_settings import app_settings
-from foundation.events import outbox
 from foundation.runtime import db_clock
+from quorate.deposits.evidence import read_pinned_balance
 from quorate.deposits.leased_chain import LeasedChain
-from quorate.deposits.ledger import Ledger
-from quorate.deposits.models import AddressBalance, VaultScan
-from quorate.deposits.representation import serialize_balance
+from quorate.deposits.ledger import Ledger, emit_balance_event
+from quorate.deposits.models import AddressBalance, BalanceReading, VaultScan
 from quorate.payments.balances import list_balance_assets, try_read_balance
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import WatchedAddress
@@ -69,7 +70,10 @@ def _compare(chain: LeasedChain, rows: Sequence[AddressBalance]) -> set[str]:
     number, block_hash = chain.cursor.tip
 
     def read(row: AddressBalance) -> int | ServiceError:
-        return try_read_balance(chain.provider, row.address.address, row.token, number)
+        asked = chain.provider, row.address.address, row.token
+        pinned = read_pinned_balance(*asked, block_hash) if block_hash else None
+        # A provider without EIP-1898 gets the block's number, whose hash is checked afterwards.
+        return try_read_balance(*asked, number) if pinned is None else pinned
 
     readings = list(zip(rows, chain.map(read, rows), strict=True))
     block = chain.provider.block(number)
@@ -88,9 +92,32 @@ def _compare(chain: LeasedChain, rows: Sequence[AddressBalance]) -> set[str]:
             block_number=number, block_hash=block.hash
         )
         for row in changed:
-            outbox.emit(
-                organisation_id=str(row.address.vault.organisation_id),
-                type="quorate.balance.unexplained",
-                data={"data_type": "AddressBalance", **serialize_balance(row), "block_number": number},
-            )
+            emit_balance_event("unexplained", row, number)
+        if block_hash:
+            _store_readings(chain, [(row, actual) for row, actual in readings if isinstance(actual, int)])
     return {row.token for row, actual in readings if not isinstance(actual, int)}
+
+
+def _store_readings(chain: LeasedChain, readings: Sequence[tuple[AddressBalance, int]]) -> None:
+    """Store each balance that may differ from its last reading, so that it ends an interval."""
+    number, block_hash = chain.cursor.tip
+    stored = BalanceReading.objects.filter(
+        **{name: OuterRef(name) for name in ("address", "chain_id", "token")}
+    )
+    # Release 0.4.0 kept balances, but no readings.
+    unread = AddressBalance.objects.filter(~Exists(stored), pk__in=[row.pk for row, _ in readings if row.pk])
+    first_time = set(unread.values_list("pk", flat=True))
+    rows = [
+        BalanceReading(
+            address=row.address,
+            chain_id=chain.chain_id,
+            token=row.token,
+            balance=actual,
+            block_number=number,
+            block_hash=block_hash,
+            is_final=block_hash == chain.cursor.final_hash,
+        )
+        for row, actual in readings
+        if row.is_due or actual != row.balance or row.pk in first_time
+    ]
+    BalanceReading.objects.bulk_create(rows, ignore_conflicts=True)

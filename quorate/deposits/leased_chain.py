@@ -4,19 +4,22 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
+from functools import cache
 from typing import Any, TypeVar
 
 from django.db import transaction
 
+from foundation.app_settings import app_settings
 from foundation.runtime.leases import Lease
 from foundation.runtime.thread_pool import release_connection
 from quorate.deposits.models import ChainCursor
+from quorate.payments.pacing import Pacer
 from quorate.payments.provider import RpcProvider
 
 T = TypeVar("T")
 R = TypeVar("R")
 
-# Fewer requests are sent at once after a failure, which may have been a rate limit.
+# Fewer requests are sent at once after a failure, because the provider may be overloaded.
 _MAX_REQUESTS = 8
 
 
@@ -26,7 +29,8 @@ class LeasedChain:
     def __init__(self, lease: Lease[ChainCursor]) -> None:
         self._lease, self._renewed = lease, time.monotonic()
         self.cursor, self.chain_id = lease.row, lease.row.chain_id
-        self.provider = RpcProvider(self.chain_id, "deposits")
+        pacer = _get_pacer(self.chain_id, app_settings.DEPOSIT_SCAN_RATES.get(self.chain_id, 0))
+        self.provider = RpcProvider(self.chain_id, "deposits", pacer)
 
     def map(self, request: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
         """Yield the results of parallel requests in order, up to the first error. That is then raised."""
@@ -58,3 +62,8 @@ class LeasedChain:
         self._lease.fenced_row().update(**columns)
         for name, value in columns.items():
             setattr(self.cursor, name, value)
+
+
+@cache
+def _get_pacer(chain_id: int, rate: int) -> Pacer:
+    return Pacer(rate)

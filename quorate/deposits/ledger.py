@@ -3,12 +3,14 @@
 from collections import defaultdict
 from uuid import UUID
 
+from foundation.events import outbox
 from quorate.deposits.matching import QUERY_SIZE
 from quorate.deposits.models import AddressBalance, AssetAtAddress, VaultScan
+from quorate.deposits.representation import serialize_balance
 
 
 class Ledger:
-    """Changes to the balances on one chain. Save them in a transaction that has renewed the chain's lease."""
+    """Changes to the balances on one chain. Save them in a transaction that has locked the chain's cursor."""
 
     def __init__(self, chain_id: int) -> None:
         self._chain_id = chain_id
@@ -31,6 +33,12 @@ class Ledger:
         row = self._changes[key]
         row.balance += amount
         row.unexplained += amount if is_unexplained else 0
+        return row
+
+    def explain(self, source: AssetAtAddress, amount: int) -> AddressBalance:
+        """Take a signed amount out of `unexplained`. The balance stays, because it follows the chain."""
+        row = self.add(source, 0)
+        row.unexplained -= amount
         return row
 
     def save(self) -> None:
@@ -62,6 +70,19 @@ class Ledger:
                 balance, unexplained = read_total(scan, row.token)
                 scan.totals[row.token] = [str(balance + row.balance), str(unexplained + row.unexplained)]
             scan.save(update_fields=["totals"])
+
+
+def emit_balance_event(name: str, row: AddressBalance, block_number: int, **details: str) -> None:
+    outbox.emit(
+        organisation_id=str(row.address.vault.organisation_id),
+        type=f"quorate.balance.{name}",
+        data={
+            "data_type": "AddressBalance",
+            **serialize_balance(row),
+            "block_number": block_number,
+            **details,
+        },
+    )
 
 
 def read_total(scan: VaultScan, token: str) -> tuple[int, int]:

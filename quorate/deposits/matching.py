@@ -5,11 +5,14 @@ The blocks' addresses are looked up in an index, so the cost does not grow with 
 
 import uuid
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
+from django.db.models import Q
+
 from chains.addresses import evm_checksum_address
-from quorate.deposits.models import Deposit, Outflow
+from chains.evm_networks import evm_chain
+from quorate.deposits.models import Deposit, DepositState, HoldReason, Outflow
 from quorate.deposits.reading.blocks import BlockContents, Movement
 from quorate.payments.balances import list_balance_assets
 from quorate.payments.models import WatchedAddress
@@ -32,7 +35,7 @@ class Matcher:
     """The watched addresses that occur in some blocks, of all vaults or of the one with `vault_id`."""
 
     def __init__(self, chain_id: int, blocks: Sequence[BlockContents], vault_id: uuid.UUID | None) -> None:
-        self._chain_id, self._blocks = chain_id, blocks
+        self.chain_id, self.blocks, self._vault_id = chain_id, blocks, vault_id
         movements = (each for block in blocks for each in (*block.transactions, *block.inner))
         seen = list({address for each in movements for address in (each.sender, each.recipient)})
         rows = [
@@ -46,19 +49,26 @@ class Matcher:
         for row in rows:
             row.vault = vaults[row.vault_id]
             self._watched[row.address].append(row)
-        self._assets = {
-            (vault.pk, asset.contract.lower()): asset
-            for vault in vaults.values()
-            for asset in list_balance_assets(policies.current_policy(vault).book, chain_id)
-        }
+        self._assets: dict[uuid.UUID, dict[str, NamedToken]] = {}
+        mined = Deposit.objects.filter(self.select_rows(), state=DepositState.MINED)
+        self._mined = {each.pk: each for each in mined.prefetch_related("address__vault")}
+
+    def select_rows(self, first: int | None = None) -> Q:
+        """Return the condition for the stored rows of these blocks, or of those from `first` on."""
+        numbers = self.blocks[0].header.number if first is None else first, self.blocks[-1].header.number
+        of_vault = Q() if self._vault_id is None else Q(address__vault=self._vault_id)
+        return Q(chain_id=self.chain_id, block_number__range=numbers) & of_vault
+
+    def is_listed(self, address: WatchedAddress, token: str) -> bool:
+        return token.lower() in self._get_assets(address.vault)
 
     def list_missing_receipts(self) -> list[tuple[BlockContents, str]]:
         """Return the block and the hash of each transaction whose status or fee is needed and unknown."""
-        calls = (each for block in self._blocks for each in block.inner if each.token == COIN)
+        calls = (each for block in self.blocks for each in block.inner if each.token == COIN)
         paying = {each.transaction_hash for each in calls if each.recipient in self._watched}
         return [
             (block, each.transaction_hash)
-            for block in self._blocks
+            for block in self.blocks
             for each in block.transactions
             if each.transaction_hash not in block.receipts
             and (
@@ -69,13 +79,13 @@ class Matcher:
         ]
 
     def list_deposits(self) -> Iterator[Deposit]:
-        """Yield unsaved deposits without a state.
+        """Yield the deposits that the blocks propose, as unsaved rows.
 
         Position 0 is the transaction's own value. The events or calls that pay one asset to one address count
         from 1. So a position depends neither on the block, nor on the address book or the trace's format.
         """
-        for block in self._blocks:
-            counts = Counter[tuple[str, str, str]]()
+        for block in self.blocks:
+            counts, unseen = Counter[tuple[str, str, str]](), self._find_untraced(block)
             for movement in block.list_movements():
                 if not movement.amount or movement.recipient not in self._watched:
                     continue
@@ -83,9 +93,14 @@ class Matcher:
                 counts[key] += not movement.is_transaction_value
                 position = 0 if movement.is_transaction_value else counts[key]
                 senders = {each.vault_id for each in self._watched.get(movement.sender, ())}
-                for address, asset in self._owners(movement.recipient, movement.token):
+                for address in self._watched[movement.recipient]:
+                    id = deposit_id(address.vault_id, self.chain_id, movement, position)
+                    unseen.pop(id, None)
+                    asset = self._get_assets(address.vault).get(movement.token) or self._find_former_asset(id)
+                    if asset is None:
+                        continue
                     yield Deposit(
-                        id=deposit_id(address.vault_id, self._chain_id, movement, position),
+                        id=id,
                         organisation_id=address.vault.organisation_id,
                         vault=address.vault,
                         transaction_hash=movement.transaction_hash,
@@ -96,26 +111,57 @@ class Matcher:
                         mined_at=block.header.time,
                         **self._columns(block, address, asset),
                     )
+            yield from unseen.values()
+
+    def _find_untraced(self, block: BlockContents) -> dict[uuid.UUID, Deposit]:
+        """Return the recorded internal calls that this reading cannot contradict, for lack of their trace.
+
+        Most providers can trace a block only for some minutes, which ends before it is final.
+        """
+        found = {}
+        for id, each in self._mined.items():
+            is_call = each.token == COIN and each.position and each.doubt != HoldReason.NOT_IN_FINAL_BLOCK
+            if is_call and each.block_hash == block.header.hash and each.transaction_hash in block.untraced:
+                receipt = block.receipts.get(each.transaction_hash)
+                if receipt is None or receipt.succeeded:
+                    coin = self._get_assets(each.address.vault)[COIN]
+                    each.asset, each.decimals = coin.symbol, coin.decimals
+                    found[id] = each
+        return found
+
+    def _find_former_asset(self, id: uuid.UUID) -> NamedToken | None:
+        """Return the token of a recorded deposit, which counts even if it has left the address book."""
+        row = self._mined.get(id)
+        return NamedToken(evm_chain(row.chain_id), row.token, row.asset, row.decimals) if row else None
 
     def list_outflows(self) -> Iterator[Outflow]:
-        for block in self._blocks:
-            sums = Counter[tuple[WatchedAddress, NamedToken]]()
-            for movement in block.list_movements():
-                for owner in self._owners(movement.sender, movement.token):
-                    sums[owner] += movement.amount
-            for (address, asset), amount in (+sums).items():
-                yield Outflow(amount=amount, **self._columns(block, address, asset))
+        for block in self.blocks:
+            reported = self._sum_by_sender(block.list_movements())
+            signed = self._sum_by_sender(block.list_signed_movements() if reported else ())
+            for (address, asset), amount in reported.items():
+                columns = self._columns(block, address, asset)
+                yield Outflow(amount=amount, signed_amount=min(amount, signed[address, asset]), **columns)
 
-    def _owners(self, address: str, token: str) -> Iterator[tuple[WatchedAddress, NamedToken]]:
-        """Yield the address's row in each vault whose address book has the token."""
-        for row in self._watched.get(address, ()):
-            if asset := self._assets.get((row.vault_id, token)):
-                yield row, asset
+    def _sum_by_sender(self, movements: Iterable[Movement]) -> Counter[tuple[WatchedAddress, NamedToken]]:
+        sums = Counter[tuple[WatchedAddress, NamedToken]]()
+        for movement in movements:
+            for address in self._watched.get(movement.sender, ()):
+                if asset := self._get_assets(address.vault).get(movement.token):
+                    sums[address, asset] += movement.amount
+        return +sums
+
+    def _get_assets(self, vault: Vault) -> dict[str, NamedToken]:
+        """Return a vault's assets by their contracts. The network's coin contract stands for the coin."""
+        if vault.pk not in self._assets:
+            listed = list_balance_assets(policies.current_policy(vault).book, self.chain_id)
+            assets = {asset.contract.lower(): asset for asset in listed}
+            self._assets[vault.pk] = assets | {self.blocks[0].rules.coin_contract: assets[COIN]}
+        return self._assets[vault.pk]
 
     def _columns(self, block: BlockContents, address: WatchedAddress, asset: NamedToken) -> dict[str, Any]:
         return {
             "address": address,
-            "chain_id": self._chain_id,
+            "chain_id": self.chain_id,
             "token": asset.contract,
             "asset": asset.symbol,
             "decimals": asset.decimals,

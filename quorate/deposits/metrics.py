@@ -7,7 +7,7 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 
 from foundation.runtime import db_clock
 from quorate.deposits.models import AddressBalance, ChainCursor
-from quorate.deposits.selectors import followed_chains
+from quorate.deposits.selectors import count_held_deposits, count_untraced_blocks, followed_chains
 from quorate.payments import addresses, restore_guard
 from quorate.payments.models import AddressCounter
 
@@ -30,6 +30,17 @@ def collect() -> Iterator[Metric]:
         "quorate_balances_unexplained",
         "Balances of watched addresses that differ from their deposits less their payments and fees.",
         {each.chain_id: counts.get(each.chain_id, 0) for each in cursors},
+    )
+    held, untraced = count_held_deposits(), count_untraced_blocks()
+    yield _by_chain(
+        "quorate_deposits_held",
+        "Deposits in final blocks that cannot be confirmed.",
+        {each.chain_id: held.get(each.chain_id, 0) for each in cursors},
+    )
+    yield _by_chain(
+        "quorate_deposit_scan_untraced_blocks",
+        "Scanned blocks whose traces have failed so far, so that payments from contracts may be missing.",
+        {each.chain_id: untraced.get(each.chain_id, 0) for each in cursors},
     )
     used = AddressCounter.objects.filter(next_index__gt=addresses.FIRST_INDEX)
     yield GaugeMetricFamily(

@@ -1,5 +1,6 @@
 """Models for deposits, the ledger of watched addresses, and the positions of the scans."""
 
+import uuid
 from typing import ClassVar
 
 from django.db import models
@@ -13,7 +14,7 @@ from vaults.models import Organisation, Vault
 
 
 class ChainCursor(Leased):
-    """How far a chain is scanned. Only the holder of its lease writes the chain's deposits and ledger."""
+    """How far a chain is scanned. Every write to the chain's deposits and ledger locks this row."""
 
     chain_id = models.BigIntegerField(primary_key=True)
     look_at = models.DateTimeField()
@@ -27,8 +28,9 @@ class ChainCursor(Leased):
     # These are the provider's newest block, and that block's time in the last pass that had no error.
     head_number = models.BigIntegerField(default=0)
     caught_up_at = models.DateTimeField(null=True, blank=True)
-    # These count the consecutive passes that failed, and those that got no trace of the next final block.
+    # This counts the consecutive passes that failed.
     failures = models.PositiveIntegerField(default=0)
+    # Only workers of 0.4.0 use this column.
     trace_failures = models.PositiveIntegerField(default=0)
     error = models.CharField(max_length=500, blank=True)
 
@@ -75,12 +77,45 @@ class VaultScan(models.Model):
         return f"{self.vault_id} on chain {self.chain_id}"
 
 
+class TraceGap(models.Model):
+    """Consecutive blocks whose traces have failed, in the scan for all vaults or in one vault's rescan."""
+
+    chain_id = models.BigIntegerField()
+    vault = models.ForeignKey(
+        Vault, on_delete=models.PROTECT, related_name="+", null=True, blank=True, db_index=False
+    )
+    first = models.BigIntegerField()
+    last = models.BigIntegerField()
+    attempts = models.PositiveIntegerField(default=0)
+    retry_at = models.DateTimeField()
+
+    class Meta:
+        indexes: ClassVar = [
+            models.Index(fields=["chain_id", "last"], name="trace_gap_by_block"),
+            models.Index(fields=["chain_id", "retry_at"], name="due_trace_gap"),
+        ]
+
+    def __str__(self) -> str:
+        return f"blocks {self.first} to {self.last} of chain {self.chain_id}"
+
+
 class DepositState(models.TextChoices):
-    """The state of a deposit. A reorged deposit may be mined again. A confirmed deposit never changes."""
+    """The state of a deposit. A reorged deposit may be mined again. Confirmed and Voided are final."""
 
     MINED = "Mined"
     CONFIRMED = "Confirmed"
     REORGED = "Reorged"
+    VOIDED = "Voided"
+
+
+class HoldReason(models.TextChoices):
+    """The reason why a deposit in a final block stays `Mined`."""
+
+    BALANCE_TOO_LOW = "balance_too_low", "The address's balance grew by less than its reported deposits."
+    NOT_IN_FINAL_BLOCK = "not_in_final_block", "The RPC provider no longer reports this payment in its block."
+    WRONG_DECIMALS = "wrong_decimals", "The address book has the wrong number of decimals for this asset."
+    UNREADABLE = "unreadable", "The block, the address's balance or the token's decimals cannot be read."
+    ADJUSTED = "adjusted", "An administrator may already have booked this amount as an adjustment."
 
 
 class AssetAtAddress(models.Model):
@@ -120,6 +155,21 @@ class Deposit(AssetAtAddress):
     created_at = models.DateTimeField(default=timezone.now)
     updated_at = models.DateTimeField(default=timezone.now)
 
+    # The block was final when it was last read. Release 0.4.0 does not set this column or those below.
+    is_final = models.BooleanField(default=False, db_default=False)
+    # `sightings` counts the consecutive readings that agree on the deposit. `doubt` is a `HoldReason` that
+    # the last reading gives by itself, and `hold_reason` is the one that was announced.
+    sightings = models.PositiveIntegerField(default=0, db_default=0)
+    doubt = models.CharField(max_length=20, blank=True, default="", db_default="")
+    hold_reason = models.CharField(
+        max_length=20, choices=HoldReason.choices, blank=True, default="", db_default=""
+    )
+    # A final block is read again until none of its deposits is `Mined`.
+    rereads = models.PositiveIntegerField(default=0, db_default=0)
+    reread_at = models.DateTimeField(null=True, blank=True)
+    # This names the administrator who confirmed or voided the deposit while it was held.
+    settled_by = models.TextField(blank=True, default="", db_default="")
+
     class Meta:
         indexes: ClassVar = [
             models.Index(fields=["organisation", "-created_at", "-id"], name="deposit_by_organisation"),
@@ -132,6 +182,10 @@ class Deposit(AssetAtAddress):
             models.Index(
                 fields=["chain_id", "block_number"], condition=Q(state="Mined"), name="open_deposit"
             ),
+            models.Index(fields=["address", "block_number"], name="deposit_by_address_block"),
+            models.Index(
+                fields=["chain_id", "reread_at"], condition=Q(reread_at__isnull=False), name="due_reread"
+            ),
         ]
 
     def __str__(self) -> str:
@@ -142,6 +196,8 @@ class Outflow(AssetAtAddress):
     """All that has left an address in one block, with the fees, whoever sent the transactions."""
 
     amount = Uint256Field()
+    # The address's own transactions account for this part. It is null in the rows of release 0.4.0.
+    signed_amount = Uint256Field(null=True, blank=True)
     block_number = models.BigIntegerField()
     block_hash = models.CharField(max_length=66)
 
@@ -151,13 +207,56 @@ class Outflow(AssetAtAddress):
                 fields=["chain_id", "block_number", "address", "token"], name="one_outflow_per_block"
             )
         ]
+        indexes: ClassVar = [
+            models.Index(fields=["address", "block_number"], name="outflow_by_address_block")
+        ]
 
     def __str__(self) -> str:
         return f"{self.address_id} in block {self.block_number}"
 
 
+class BalanceReading(models.Model):
+    """A balance after one block, as the provider reported it while it still had that state."""
+
+    address = models.ForeignKey(WatchedAddress, on_delete=models.PROTECT, related_name="+", db_index=False)
+    chain_id = models.BigIntegerField()
+    token = models.CharField(max_length=42, blank=True)
+    balance = Uint256Field()
+    block_number = models.BigIntegerField()
+    block_hash = models.CharField(max_length=66)
+    is_final = models.BooleanField(default=False)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(
+                fields=["address", "chain_id", "token", "block_number"], name="one_reading_per_block"
+            )
+        ]
+        indexes: ClassVar = [models.Index(fields=["chain_id", "block_number"], name="reading_by_block")]
+
+    def __str__(self) -> str:
+        return f"{self.address_id} after block {self.block_number}"
+
+
+class Adjustment(AssetAtAddress):
+    """An unexplained difference up to a block, which an administrator has booked. It may be negative."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+")
+    amount = Uint256Field()
+    block_number = models.BigIntegerField()
+    note = models.TextField()
+    created_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        indexes: ClassVar = [models.Index(fields=["address"], name="adjustment_by_address")]
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+
 class AddressBalance(AssetAtAddress):
-    """The deposits less the outflows, plus the difference `unexplained` that was last found on the chain."""
+    """The deposits and adjustments less the outflows, plus the difference `unexplained` from the chain."""
 
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+", db_index=False)
     balance = Uint256Field(default=0)

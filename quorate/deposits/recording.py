@@ -1,23 +1,28 @@
 """The change of deposits, outflows and balances that scanned blocks cause, together with its webhooks.
 
-Recording a block again changes nothing. Only another block at the same height undoes a deposit: a deposit
-that a second reading of the same block lacks stays, because the provider may have pruned its trace.
+Only another block at the same height, or another amount or sender, undoes a deposit. A deposit that the final
+reading of its block lacks is held, because either reading may be the wrong one.
 """
 
 from collections.abc import Sequence
 from uuid import UUID
 
-from django.db.models import Q
-from django.utils import timezone
-
-from foundation.events import outbox
+from quorate.deposits.changes import ROWS_PER_WRITE, DepositChanges
+from quorate.deposits.confirmation import HOLDS_SINCE, judge_deposits
+from quorate.deposits.evidence import map_block_hashes
+from quorate.deposits.holding import Holding
 from quorate.deposits.ledger import Ledger
-from quorate.deposits.matching import QUERY_SIZE
-from quorate.deposits.models import AddressBalance, Deposit, DepositState, Outflow
-from quorate.deposits.representation import serialize_deposit
-from quorate.deposits.responses import Deposit as DepositPayload
-from quorate.payments.provider import Block
-from tss.requests.lifecycle import batched_request_writes
+from quorate.deposits.matching import QUERY_SIZE, Matcher
+from quorate.deposits.models import (
+    AddressBalance,
+    BalanceReading,
+    Deposit,
+    DepositState,
+    HoldReason,
+    Outflow,
+)
+from quorate.payments.queue import COIN
+from vaults import upgrades
 
 # A transaction that is mined again may do something else, and the address book may have been corrected.
 _READ_COLUMNS = (
@@ -30,92 +35,113 @@ _READ_COLUMNS = (
     "block_number",
     "block_hash",
     "mined_at",
+    "doubt",
 )
-_ROWS_PER_WRITE = 500
 
 
 class Recorder:
-    """The recorder of consecutive blocks. Use it in a transaction that has renewed the chain's lease."""
+    """The recorder of a matcher's blocks. Use it in a transaction that has renewed the chain's lease."""
 
-    def __init__(self, chain_id: int, headers: Sequence[Block], vault_id: UUID | None) -> None:
-        self._hashes = {each.number: each.hash for each in headers}
-        self._in_blocks = Q(chain_id=chain_id, block_number__range=(headers[0].number, headers[-1].number))
-        if vault_id is not None:
-            self._in_blocks &= Q(address__vault=vault_id)
-        self._ledger = Ledger(chain_id)
-        self._changed: dict[UUID, Deposit] = {}
-        self._events: list[tuple[UUID, DepositPayload]] = []
+    def __init__(self, matcher: Matcher, *, is_final: bool) -> None:
+        self._matcher, self._is_final = matcher, is_final
+        self._blocks = {each.header.number: each for each in matcher.blocks}
+        self._hashes = map_block_hashes([each.header for each in matcher.blocks])
+        self._in_blocks = matcher.select_rows()
+        self._ledger, self._changes = Ledger(matcher.chain_id), DepositChanges()
 
-    def record(self, deposits: Sequence[Deposit], outflows: Sequence[Outflow], *, is_final: bool) -> None:
-        self._record_deposits(deposits, DepositState.CONFIRMED if is_final else DepositState.MINED)
-        self._record_outflows(outflows)
-        Deposit.objects.bulk_create(
-            self._changed.values(),
-            batch_size=_ROWS_PER_WRITE,
-            update_conflicts=True,
-            unique_fields=["id"],
-            update_fields=[*_READ_COLUMNS, "state", "version", "updated_at"],
-        )
+    def record(self, deposits: Sequence[Deposit], readings: Sequence[BalanceReading]) -> None:
+        mined = self._record_deposits(deposits)
+        spent = self._record_outflows(list(self._matcher.list_outflows()))
+        self._changes.save()
         self._ledger.save()
         compared = AddressBalance.objects.filter(self._in_blocks)
         compared.exclude(block_hash__in=self._hashes.values()).update(is_due=True, block_number=None)
-        self._emit_events()
+        touched = {Holding.of(each) for each in mined} | spent | self._record_readings(readings)
+        if self._is_final and touched:
+            self._confirm(mined, touched)
+        self._changes.emit_events()
 
-    def _record_deposits(self, found: Sequence[Deposit], state: DepositState) -> None:
+    def _confirm(self, mined: Sequence[Deposit], touched: set[Holding]) -> None:
+        if upgrades.is_finished(HOLDS_SINCE):
+            for holding in sorted(touched):
+                judge_deposits(holding, min(self._blocks), max(self._blocks), self._changes)
+        else:
+            for deposit in mined:
+                self._changes.set_state(deposit, DepositState.CONFIRMED)
+        self._changes.save()
+
+    def _record_deposits(self, found: Sequence[Deposit]) -> list[Deposit]:
+        """Bring the blocks' deposits in line with this reading, and return those that are `Mined` now."""
         rows, ids = Deposit.objects.prefetch_related("address"), [each.pk for each in found]
-        mined = list(rows.filter(self._in_blocks, state=DepositState.MINED))
+        unseen = {each.pk: each for each in rows.filter(self._in_blocks, state=DepositState.MINED)}
         stored: dict[UUID, Deposit] = {}
         for start in range(0, len(ids), QUERY_SIZE):
             stored |= rows.in_bulk(ids[start : start + QUERY_SIZE])
-        for deposit in mined:
-            stored[deposit.pk] = deposit
+        stored |= unseen
+        for deposit in unseen.values():
             if deposit.block_hash != self._hashes[deposit.block_number]:
-                self._change(deposit, DepositState.REORGED)
+                self._undo(deposit)
         for new in found:
-            deposit = stored.get(new.pk, new)
-            if deposit.state == DepositState.MINED and _essentials(deposit) != _essentials(new):
-                self._change(deposit, DepositState.REORGED)
-            if deposit.state not in (DepositState.CONFIRMED, state):
-                for name in _READ_COLUMNS:
-                    setattr(deposit, name, getattr(new, name))
-                self._change(deposit, state)
+            unseen.pop(new.pk, None)
+            self._record_found(stored.setdefault(new.pk, new), new)
+        mined = [each for each in stored.values() if each.state == DepositState.MINED]
         for deposit in mined:
-            if deposit.state == DepositState.MINED and state == DepositState.CONFIRMED:
-                self._change(deposit, state)
+            if deposit.pk in unseen and self._is_final:
+                deposit.doubt, deposit.sightings = HoldReason.NOT_IN_FINAL_BLOCK, 0
+            deposit.is_final = self._is_final
+            self._changes.add(deposit)
+        return mined
 
-    def _change(self, deposit: Deposit, state: DepositState) -> None:
-        if state == DepositState.REORGED:
-            self._ledger.add(deposit, -deposit.amount)
-        elif deposit.state != DepositState.MINED:
+    def _record_found(self, deposit: Deposit, new: Deposit) -> None:
+        if deposit.state in (DepositState.CONFIRMED, DepositState.VOIDED):
+            return
+        if deposit.state == DepositState.MINED and _essentials(deposit) != _essentials(new):
+            self._undo(deposit)
+        for name in _READ_COLUMNS:
+            setattr(deposit, name, getattr(new, name))
+        deposit.sightings += 1
+        if deposit.state != DepositState.MINED:
             self._ledger.add(deposit, deposit.amount)
-        deposit.version += bool(deposit.state)
-        deposit.state, deposit.updated_at = state.value, timezone.now()
-        self._changed[deposit.pk] = deposit
-        self._events.append((deposit.organisation_id, serialize_deposit(deposit)))
+            self._changes.set_state(deposit, DepositState.MINED)
 
-    def _record_outflows(self, found: Sequence[Outflow]) -> None:
-        new = {(each.block_hash, each.address_id, each.token): each for each in found}
-        for old in Outflow.objects.filter(self._in_blocks).prefetch_related("address"):
-            key = old.block_hash, old.address_id, old.token
-            is_orphaned = old.block_hash != self._hashes[old.block_number]
-            if is_orphaned or (key in new and new[key].amount > old.amount):
+    def _undo(self, deposit: Deposit) -> None:
+        self._ledger.add(deposit, -deposit.amount)
+        deposit.is_final, deposit.sightings = False, 0
+        self._changes.set_state(deposit, DepositState.REORGED)
+
+    def _record_outflows(self, found: Sequence[Outflow]) -> set[Holding]:
+        """Replace the blocks' outflows with those of this reading, and return where any was added."""
+        new = {(each.block_hash, Holding.of(each)): each for each in found}
+        for old in Outflow.objects.filter(self._in_blocks).prefetch_related("address__vault"):
+            block, key = self._blocks[old.block_number], (old.block_hash, Holding.of(old))
+            # This reading cannot see a token that has left the address book, or calls without their trace.
+            if old.block_hash == block.header.hash and (
+                block.untraced if old.token == COIN else not self._matcher.is_listed(old.address, old.token)
+            ):
+                if key not in new:
+                    continue
+                new[key].amount = max(new[key].amount, old.amount)
+            if key in new and (new[key].amount, new[key].signed_amount) == (old.amount, old.signed_amount):
+                del new[key]
+            else:
                 self._ledger.add(old, old.amount)
                 old.delete()
-            else:
-                new.pop(key, None)
-        for outflow in Outflow.objects.bulk_create(new.values(), batch_size=_ROWS_PER_WRITE):
+        for outflow in Outflow.objects.bulk_create(new.values(), batch_size=ROWS_PER_WRITE):
             self._ledger.add(outflow, -outflow.amount)
+        return {holding for _, holding in new}
 
-    def _emit_events(self) -> None:
-        for start in range(0, len(self._events), _ROWS_PER_WRITE):
-            with batched_request_writes():
-                for organisation_id, payload in self._events[start : start + _ROWS_PER_WRITE]:
-                    outbox.emit(
-                        organisation_id=str(organisation_id),
-                        type=f"quorate.deposit.{payload['state'].lower()}",
-                        data={"data_type": "Deposit", **payload},
-                        resource_version=payload["version"],
-                    )
+    def _record_readings(self, new: Sequence[BalanceReading]) -> set[Holding]:
+        """Store the readings, delete those of replaced blocks, and return where any has become final."""
+        rows = BalanceReading.objects.filter(self._matcher.select_rows(first=min(self._hashes)))
+        for orphan in rows.exclude(block_hash__in=self._hashes.values()):
+            AddressBalance.objects.filter(Holding.of(orphan).select()).update(is_due=True)
+            orphan.delete()
+        BalanceReading.objects.bulk_create(new, batch_size=ROWS_PER_WRITE, ignore_conflicts=True)
+        pending = rows.filter(is_final=False)
+        holdings = {Holding.of(each) for each in pending} if self._is_final else set()
+        if holdings:
+            pending.update(is_final=True)
+        return holdings
 
 
 def _essentials(deposit: Deposit) -> tuple[str, str, int]:

@@ -2,7 +2,7 @@
 
 from typing import Annotated, TypedDict
 
-from quorate.deposits.models import DepositState
+from quorate.deposits.models import DepositState, HoldReason
 from quorate.payments.responses import Amount
 from vaults.responses import Count, Cursors, Timestamp, Uuid, doc, one_of
 
@@ -26,6 +26,12 @@ Deposit = TypedDict(
         "asset": _Symbol,
         "token_contract": str | None,
         "amount": Amount,
+        "amount_base_units": Annotated[str, doc("The amount as the chain counts it, as a decimal integer")],
+        "decimals": Annotated[Count, doc("The decimals with which `amount` was computed")],
+        "hold_reason": Annotated[
+            str | None, doc(f"Why a final deposit stays `Mined`: {', '.join(HoldReason.values)}")
+        ],
+        "settled_by": Annotated[str | None, doc("The administrator who confirmed or voided a held deposit")],
         "internal": Annotated[bool, doc("The sender is a watched address of the same vault")],
         "resembles": Annotated[str | None, doc("The known address that the sender looks like")],
         "transaction_hash": str,
@@ -67,10 +73,14 @@ class ChainTotal(TypedDict):
 
     chain_id: int
     block_number: Annotated[int | None, doc("The newest block that was scanned")]
-    final_block_number: Annotated[int | None, doc("Deposits up to this block are confirmed")]
+    final_block_number: Annotated[int | None, doc("The newest final block that was scanned")]
     checked_timestamp: Annotated[
         Timestamp | None,
         doc("When all addresses were last compared with the chain. While it is null, money may be missing"),
+    ]
+    held_deposits: Count
+    untraced_blocks: Annotated[
+        Count, doc("Blocks whose traces have failed so far. Their payments from contracts may be missing")
     ]
     rescan: Rescan | None
     error: str | None

@@ -1,4 +1,4 @@
-"""The three scans of a chain: of new blocks, of blocks that have become final, and a vault's rescan.
+"""The scans of a chain: of new blocks, of blocks that have become final, a vault's rescan, and retries.
 
 Each step reads a few consecutive blocks, and records them in the transaction that moves its cursor.
 """
@@ -6,16 +6,19 @@ Each step reads a few consecutive blocks, and records them in the transaction th
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
-from itertools import pairwise, takewhile
+from itertools import pairwise
 from uuid import UUID
 
 from foundation.runtime import db_clock
+from quorate.deposits import evidence, retries
+from quorate.deposits.confirmation import hold_unreadable
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.matching import Matcher
-from quorate.deposits.models import VaultScan
+from quorate.deposits.models import TraceGap, VaultScan
 from quorate.deposits.poisoning import mark_lookalikes
 from quorate.deposits.reading.blocks import BlockContents, read_transactions
 from quorate.deposits.reading.logs import LogReader
+from quorate.deposits.reading.networks import get_rules
 from quorate.deposits.reading.traces import add_internal_calls
 from quorate.deposits.recording import Recorder
 from quorate.payments.errors import ProviderUnavailable
@@ -24,8 +27,6 @@ from quorate.payments.provider import Block
 from quorate.payments.tracking.finality import read_finality
 
 STEP_BLOCKS = 32
-# A final block waits for its trace in this many passes. Then the scan goes on without traces until one comes.
-MAX_TRACE_FAILURES = 8
 # The first scan begins this much earlier than it must, because the chain's clock may differ.
 _START_MARGIN = timedelta(minutes=10)
 _MAX_RECENT = 64
@@ -42,14 +43,14 @@ class Scanner:
             chain.update_cursor(final_number=self._last_block_before(self._cursor.starts_at - _START_MARGIN))
 
     def scan_final_blocks(self) -> bool:
-        """Confirm the deposits of the next final blocks. They are read again, for what was missing before."""
+        """Read the next final blocks again, and confirm or hold their deposits."""
         cursor, final = self._cursor, read_finality(self._provider, self._head)
         first, last = (cursor.final_number or 0) + 1, min(final.number, self._head.number)
         if final.time and first <= last:
             last = self._last_block_before(final.time, first - 1, min(last, first + STEP_BLOCKS))
         if first > last:
             return False
-        blocks = self._wait_for_traces(self._read(first, last))
+        blocks = self._read(first, last)
         end = blocks[-1].header
         self._check_canonical(end, final.hash if end.number == final.number else "")
         if cursor.final_hash not in ("", blocks[0].header.parent_hash):
@@ -57,7 +58,10 @@ class Scanner:
                 f"its chain does not continue the final block {first - 1}; if the chain has changed, the"
                 " operator must run move_deposit_cursor"
             )
-        with self._recording(blocks, is_final=True):
+        if any(each.has_trace_error for each in blocks):
+            # The first reading has the traces, unless it was of another fork.
+            self._leave_replaced_blocks()
+        with self._recording(blocks, is_final=True, seen=cursor.tip[0]):
             recent = [each for each in cursor.recent if each[0] > end.number]
             self._chain.update_cursor(final_number=end.number, final_hash=end.hash, recent=recent)
         return end.number < last
@@ -70,8 +74,7 @@ class Scanner:
             raise self._outage(
                 f"it is at block {self._head.number}, behind the scanned block {cursor.tip[0]}"
             )
-        while cursor.recent and not self._is_canonical(*cursor.tip):
-            self._chain.update_cursor(recent=cursor.recent[:-1])
+        self._leave_replaced_blocks()
         number, block_hash = cursor.tip
         if number == self._head.number:
             return False
@@ -112,6 +115,28 @@ class Scanner:
             return False
         return True
 
+    def retry(self) -> None:
+        """Read again some blocks that lack a trace, or whose final deposits are not confirmed."""
+        if not get_rules(self._chain.chain_id).needs_traces:
+            TraceGap.objects.filter(chain_id=self._chain.chain_id).delete()
+        if not self._cursor.final_hash:
+            return
+        final = self._cursor.final_number or 0
+        for first, last, vault_id in retries.take_due_retries(self._cursor, STEP_BLOCKS):
+            is_final = last <= final
+            try:
+                blocks = self._read(first if is_final else max(first, final + 1), last)
+                self._check_canonical(blocks[-1].header)
+                with self._recording(blocks, is_final=is_final, vault_id=vault_id, seen=last):
+                    pass
+            except ProviderUnavailable:
+                with self._chain.writing():
+                    hold_unreadable(self._chain.chain_id, last)
+
+    def _leave_replaced_blocks(self) -> None:
+        while self._cursor.recent and not self._is_canonical(*self._cursor.tip):
+            self._chain.update_cursor(recent=self._cursor.recent[:-1])
+
     def _read(self, first: int, last: int) -> list[BlockContents]:
         """Return at least the first of these blocks, and as many more of one step as the provider gives."""
         blocks: list[BlockContents] = []
@@ -131,37 +156,27 @@ class Scanner:
         add_internal_calls(self._provider, block)
         return block
 
-    def _wait_for_traces(self, blocks: list[BlockContents]) -> list[BlockContents]:
-        """Return the blocks before the first whose trace has failed, unless traces have failed for long."""
-        failures = self._cursor.trace_failures
-        if failures < MAX_TRACE_FAILURES:
-            if blocks[0].trace_error:
-                self._chain.update_cursor(trace_failures=failures + 1)
-                raise self._outage(blocks[0].trace_error)
-            blocks = list(takewhile(lambda each: not each.trace_error, blocks))
-        if (
-            failures
-            and any(each.transactions for each in blocks)
-            and not any(each.trace_error for each in blocks)
-        ):
-            self._chain.update_cursor(trace_failures=0)
-        return blocks
-
     @contextmanager
     def _recording(
-        self, blocks: Sequence[BlockContents], *, is_final: bool, vault_id: UUID | None = None
+        self, blocks: Sequence[BlockContents], *, is_final: bool, vault_id: UUID | None = None, seen: int = -1
     ) -> Iterator[None]:
-        """Record the blocks, and let the caller move its cursor in the same transaction."""
+        """Record the blocks, and let the caller move its cursor in the same transaction.
+
+        The blocks up to `seen` were read before, so their missing traces are known already.
+        """
         matcher = Matcher(self._chain.chain_id, blocks, vault_id)
         if missing := matcher.list_missing_receipts():
             list(
                 self._chain.map(lambda each: LogReader(self._provider, each[0]).add_receipt(each[1]), missing)
             )
-        deposits, outflows = list(matcher.list_deposits()), list(matcher.list_outflows())
+        deposits = list(matcher.list_deposits())
         mark_lookalikes(deposits)
+        readings = evidence.read_balances_around(self._chain, [each.header for each in blocks], deposits)
+        if is_final:
+            evidence.check_decimals(self._chain, deposits)
         with self._chain.writing():
-            recorder = Recorder(self._chain.chain_id, [each.header for each in blocks], vault_id)
-            recorder.record(deposits, outflows, is_final=is_final)
+            Recorder(matcher, is_final=is_final).record(deposits, readings)
+            retries.record_gaps(self._chain.chain_id, blocks, vault_id, seen)
             yield
 
     def _is_canonical(self, number: int, block_hash: str) -> bool:

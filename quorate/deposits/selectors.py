@@ -2,14 +2,17 @@
 
 from collections.abc import Sequence
 
-from django.db.models import Q, QuerySet
+from django.db.models import Count, F, Q, QuerySet, Sum
 
 from foundation.app_settings import app_settings
-from quorate.deposits.models import AddressBalance, Deposit
+from quorate.deposits.models import AddressBalance, Deposit, DepositState, TraceGap
 from quorate.payments.balances import list_balance_assets
 from quorate.payments.provider import configured_chains
 from vaults import policies
 from vaults.models import Organisation, Vault
+
+# The state lets the database use the index of open deposits.
+IS_HELD = Q(state=DepositState.MINED) & ~Q(hold_reason="")
 
 
 def followed_chains() -> list[int]:
@@ -19,6 +22,18 @@ def followed_chains() -> list[int]:
 
 def select_deposits(organisation: Organisation) -> "QuerySet[Deposit]":
     return Deposit.objects.filter(organisation=organisation).select_related("address")
+
+
+def count_held_deposits(vault: Vault | None = None) -> dict[int, int]:
+    """Return the number of held deposits by chain id, of one vault or of all."""
+    rows = Deposit.objects.filter(IS_HELD, Q(vault=vault) if vault else Q())
+    return dict(rows.values_list("chain_id").annotate(Count("pk")))
+
+
+def count_untraced_blocks(vault: Vault | None = None) -> dict[int, int]:
+    """Return the number of blocks whose traces have failed by chain id, for one vault or for any."""
+    rows = TraceGap.objects.filter(Q(vault=vault) | Q(vault=None) if vault else Q())
+    return dict(rows.values_list("chain_id").annotate(blocks=Sum(F("last") - F("first") + 1)))
 
 
 class ListedBalances:

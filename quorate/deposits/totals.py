@@ -7,6 +7,7 @@ from quorate.deposits import responses
 from quorate.deposits.ledger import read_total
 from quorate.deposits.models import ChainCursor, VaultScan
 from quorate.deposits.representation import format_signed, serialize_rescan
+from quorate.deposits.selectors import count_held_deposits, count_untraced_blocks
 from quorate.payments.balances import list_balance_assets
 from tss.representation import milliseconds
 from vaults import policies
@@ -17,17 +18,22 @@ from wire.policy.address_book import NamedToken
 def load_totals(vault: Vault, chain_ids: Sequence[int]) -> list[responses.ChainTotal]:
     book, cursors = policies.current_policy(vault).book, ChainCursor.objects.in_bulk(chain_ids)
     scans = {each.chain_id: each for each in VaultScan.objects.filter(vault=vault, chain_id__in=chain_ids)}
+    held, untraced = (count_held_deposits(vault), count_untraced_blocks(vault)) if scans else ({}, {})
     return [
         _describe(
             cursors.get(chain_id) or ChainCursor(chain_id=chain_id),
             scans.get(chain_id) or VaultScan(),
             list_balance_assets(book, chain_id),
+            held.get(chain_id, 0),
+            untraced.get(chain_id, 0),
         )
         for chain_id in chain_ids
     ]
 
 
-def _describe(cursor: ChainCursor, scan: VaultScan, assets: Sequence[NamedToken]) -> responses.ChainTotal:
+def _describe(
+    cursor: ChainCursor, scan: VaultScan, assets: Sequence[NamedToken], held: int, untraced: int
+) -> responses.ChainTotal:
     checked_at = scan.checked_at
     if checked_at and any(asset.contract not in scan.tokens for asset in assets):
         # The addresses may have held a token before it entered the address book.
@@ -40,6 +46,8 @@ def _describe(cursor: ChainCursor, scan: VaultScan, assets: Sequence[NamedToken]
         "block_number": None if cursor.final_number is None else cursor.tip[0],
         "final_block_number": cursor.final_number if cursor.final_hash else None,
         "checked_timestamp": milliseconds(checked_at) if checked_at else None,
+        "held_deposits": held,
+        "untraced_blocks": untraced,
         "rescan": serialize_rescan(scan) if scan.rescan_at else None,
         "error": " ".join(filter(None, errors)) or None,
         "assets": [_describe_asset(scan, asset) for asset in assets],

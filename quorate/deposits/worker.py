@@ -99,8 +99,11 @@ class _Pass:
             chain.update_cursor(caught_up_at=head.time)
         has_more = scanner.rescan()
         # Providers soon prune the state of older blocks.
-        if chain.cursor.tip[0] == head.number:
-            has_more |= balance_check.check_changed_balances(chain)
+        is_current = chain.cursor.tip[0] == head.number
+        if is_current:
+            has_more |= self._try(lambda: balance_check.check_changed_balances(chain))
+        scanner.retry()
+        if is_current:
             balance_check.check_next_addresses(chain)
         return has_more
 

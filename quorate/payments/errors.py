@@ -13,6 +13,10 @@ class ProviderUnavailable(ServiceError):
         super().__init__(ErrorCode.PROVIDER_UNAVAILABLE, message)
 
 
+class RateLimited(ProviderUnavailable):
+    """A provider refused a request because of its rate limit, so another method would not help."""
+
+
 class NoProvider(ServiceError):
     """The operator has configured no RPC provider for the chain."""
 

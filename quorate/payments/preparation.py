@@ -210,16 +210,21 @@ def describe_payment(call: EvmCall, book: AddressBook, chain_id: int) -> Payment
     )
 
 
+def build_balance_call(address: str, token: str) -> dict[str, str]:
+    """Return the parameter of an eth_call that asks for an account's balance of a token."""
+    data = _BALANCE_OF + bytes.fromhex(address[2:]).rjust(32, b"\0")
+    return {"to": token, "data": f"0x{data.hex()}"}
+
+
 def read_balance(provider: RpcProvider, address: str, token: str, block: int) -> int:
     """Return an account's balance of a token or of `queue.COIN`. Raises ServiceError 2029 for a non-token."""
     if token == queue.COIN:
         return provider.quantity("eth_getBalance", address, hex(block))
-    data = _BALANCE_OF + bytes.fromhex(address[2:]).rjust(32, b"\0")
     try:
         balance = provider.simulate(
             lambda result: None if result == "0x" else parse_quantity(result[:66]),
             "eth_call",
-            {"to": token, "data": f"0x{data.hex()}"},
+            build_balance_call(address, token),
             hex(block),
         )
     except ProviderRefusal as refusal:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from functools import cache
+from functools import cache, partial
 from typing import Any, TypeVar
 
 import httpx2
@@ -20,7 +20,8 @@ from django.db import connection
 
 from foundation.app_settings import app_settings
 from foundation.runtime.thread_pool import release_connection
-from quorate.payments.errors import NoProvider, ProviderRefusal, ProviderUnavailable
+from quorate.payments.errors import NoProvider, ProviderRefusal, ProviderUnavailable, RateLimited
+from quorate.payments.pacing import Pacer
 
 logger = logging.getLogger("quorate.payments")
 
@@ -35,6 +36,8 @@ _MAX_RESPONSE_BYTES = 16 * 1024 * 1024
 _LARGE_SCALE = 16
 _MAX_MESSAGE = 300
 _MIN_TRIES = 2
+# A client with a pacer makes a request this often before it gives way to a rate limit.
+_PACED_TRIES = 4
 # A URL is skipped for a while after this many failures in a row, so that callers do not wait for a dead host.
 _FAILURES_BEFORE_PAUSE, _PAUSE_S = 4, 3.0
 # After a time-out, a URL is not asked for evidence with the same method for this long. Otherwise each
@@ -49,6 +52,10 @@ _MAX_HEAD_AGE = timedelta(minutes=2)
 _OVERLOAD_TEXT = re.compile(
     r"rate.?limit|too many requests|timed? ?out|try again|header not found|unknown block|unavailable"
     r"|quota|credits|capacity|unauthori[sz]ed|api.?key",
+    re.IGNORECASE,
+)
+_RATE_LIMIT_TEXT = re.compile(
+    r"rate.?limit|too many requests|request (rate|limit|count)|per second|quota|credits|capacity",
     re.IGNORECASE,
 )
 # These codes mean an internal error or overload (EIP-1474, HTTP), unless the text is about the transaction:
@@ -95,6 +102,10 @@ class _TimedOut(_BadResponse):
     """One URL did not respond in time."""
 
 
+class _OverLimit(_BadResponse):
+    """One URL refused a request because of its rate limit."""
+
+
 def configured_chains() -> list[int]:
     """Return the ids of the chains that have an RPC provider."""
     return sorted(app_settings.ETHEREUM_NODES)
@@ -118,13 +129,14 @@ class RpcProvider:
     raise `ProviderRefusal`: the error of any other request is the provider's trouble, whatever it says.
     Retries are safe, because every request only reads, or sends the same signed bytes.
     Failures pause a URL only for clients with the same `purpose`, so that heavy reading cannot stop payments.
+    With a `pacer`, the client spaces its requests, and repeats them more slowly after a rate limit.
     """
 
-    def __init__(self, chain_id: int, purpose: str = "transfers") -> None:
+    def __init__(self, chain_id: int, purpose: str = "transfers", pacer: Pacer | None = None) -> None:
         if not has_provider(chain_id):
             raise NoProvider(chain_id)
         urls = app_settings.ETHEREUM_NODES[chain_id]
-        self.chain_id = chain_id
+        self.chain_id, self.pacer = chain_id, pacer
         self._endpoints = [
             _endpoint(chain_id, url, purpose) for url in ([urls] if isinstance(urls, str) else urls)
         ]
@@ -177,7 +189,10 @@ class RpcProvider:
 
         try:
             return self._ask(offering(), method, request, is_optional=True)
-        except ProviderUnavailable:
+        except ProviderUnavailable as error:
+            if isinstance(error, RateLimited) and len(offering()) < len(self._endpoints):
+                # The other URLs may be within their limits, and need the caller's other method.
+                raise ProviderUnavailable(self.chain_id, f"no available URL has {method}") from None
             if offering():
                 raise
         return None
@@ -248,11 +263,32 @@ class RpcProvider:
         if not connection.in_atomic_block:
             # The connection returns to the pool, so that a slow provider cannot exhaust it.
             release_connection()
-        problem = "it failed repeatedly just now"
+        ask = partial(self._ask_in_turn, ranked, method, request, is_conclusive, is_optional=is_optional)
+        if self.pacer is not None:
+            for _ in range(_PACED_TRIES - 1):
+                started = time.monotonic()
+                try:
+                    return ask()
+                except RateLimited:
+                    self.pacer.slow_down(started)
+        return ask()
+
+    def _ask_in_turn(
+        self,
+        ranked: list[_Endpoint],
+        method: str,
+        request: Callable[[str], T],
+        is_conclusive: Callable[[ProviderRefusal], bool],
+        *,
+        is_optional: bool,
+    ) -> T:
+        problem, limited = "it failed repeatedly just now", set[str]()
         refusals: dict[str, ProviderRefusal] = {}
         for endpoint in ranked if is_optional else (ranked * _MIN_TRIES)[: max(_MIN_TRIES, len(ranked))]:
-            if endpoint.paused_until > time.monotonic() or endpoint.url in refusals:
+            if endpoint.paused_until > time.monotonic() or endpoint.url in {*refusals, *limited}:
                 continue
+            if self.pacer is not None:
+                self.pacer.wait()
             try:
                 self._verify_chain_id(endpoint)
                 value = request(endpoint.url)
@@ -262,14 +298,22 @@ class RpcProvider:
                 refusals[endpoint.url] = refusal
             except _BadResponse as error:
                 problem = str(error)
-                if not is_optional:
+                if self.pacer is not None and isinstance(error, _OverLimit):
+                    limited.add(endpoint.url)
+                    endpoint.failures = max(1, endpoint.failures)
+                elif not is_optional:
                     self._record_failure(endpoint, method, problem)
                 elif isinstance(error, _TimedOut):
                     endpoint.method_paused_until[method] = time.monotonic() + _TIMED_OUT_PAUSE_S
             else:
                 endpoint.failures = 0
                 self._used_urls.add(endpoint.url)
+                if self.pacer is not None:
+                    self.pacer.speed_up()
                 return value
+        # Another URL's error is an answer. One exhausted quota must not stop what that URL can serve.
+        if limited and not refusals:
+            raise RateLimited(self.chain_id, "its rate limit is reached")
         raise next(iter(refusals.values()), ProviderUnavailable(self.chain_id, problem))
 
     def _verify_chain_id(self, endpoint: _Endpoint) -> None:
@@ -420,6 +464,8 @@ def _post(url: str, method: str, parameters: Sequence[Any], scale: int = 1) -> A
     status, content = _exchange(
         url, {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}, scale
     )
+    if status == httpx2.codes.TOO_MANY_REQUESTS:
+        raise _OverLimit(f"HTTP status {status}")
     # Some providers send JSON-RPC errors with status 400. Any other status comes from a gateway.
     if status not in (httpx2.codes.OK, httpx2.codes.BAD_REQUEST):
         raise _BadResponse(f"HTTP status {status}")
@@ -430,7 +476,11 @@ def _post(url: str, method: str, parameters: Sequence[Any], scale: int = 1) -> A
     match body:
         case {"error": {"code": int(code), "message": str(text)} as error}:
             message = "".join(each if each.isprintable() else " " for each in text[:_MAX_MESSAGE])
-            raise ProviderRefusal(code, message, error.get("data"))
+            refusal = ProviderRefusal(code, message, error.get("data"))
+            is_limit = _RATE_LIMIT_TEXT.search(message) or (code == 429 and not _VERDICT_TEXT.search(message))
+            if is_limit and not refusal.is_revert and code not in _NO_METHOD_CODES:
+                raise _OverLimit(f"JSON-RPC error {code}")
+            raise refusal
         case {"result": result} if status == httpx2.codes.OK and body.get("error") is None:
             return result
     raise _BadResponse("its response had no result")

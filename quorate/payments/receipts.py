@@ -28,6 +28,7 @@ class Receipt:
     """The receipt of a mined transaction. `fee` is in wei, or None if the provider omits the price.
 
     `events` may be incomplete, because some providers serve a receipt before they have indexed its logs.
+    `data_fee` is the part of `fee` that a rollup charges in addition to the gas.
     """
 
     transaction_hash: str
@@ -36,6 +37,7 @@ class Receipt:
     succeeded: bool
     fee: int | None
     events: tuple[TransferEvent, ...]
+    data_fee: int = 0
 
 
 def read_receipt(provider: RpcProvider, transaction_hash: str) -> Receipt | None:
@@ -65,6 +67,7 @@ def parse_receipt(transaction_hash: str, receipt: Any) -> Receipt | None:
         succeeded=status == 1,
         fee=None if price is None else parse_quantity(receipt["gasUsed"]) * parse_quantity(price) + data_fee,
         events=tuple(filter(None, map(parse_event, receipt.get("logs") or ()))),
+        data_fee=data_fee,
     )
 
 

@@ -1,5 +1,7 @@
 """Settlement by an administrator of a payment for which the chain gives no evidence."""
 
+from uuid import UUID
+
 from quorate.payments import lifecycle, wakeups
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Transfer, TransferState
@@ -11,20 +13,21 @@ from vaults.errors import ErrorCode, ServiceError, wrong_state
 from vaults.models import Role
 
 
+def require_administrator(actor: Actor, organisation_id: UUID, action: str) -> None:
+    """Raise ServiceError 2025 unless the actor is an administrator in person, and not an API key."""
+    member = actor.member
+    if actor.api_key or not member or (member.role, member.organisation_id) != (Role.ADMIN, organisation_id):
+        raise ServiceError(ErrorCode.FORBIDDEN, f"Only an administrator can {action}.")
+
+
 def settle_transfer(*, actor: Actor, transfer: Transfer, paid: bool, note: str) -> None:
     """Make a transfer `Confirmed` or `Reverted`. It keeps its nonce and its external id.
 
     `note` tells the audit log how the administrator knows. Raises ServiceError if the actor is no
     administrator, the block is not final, or a fresh receipt settles the question or cannot be read.
     """
-    member = actor.member
     # A backend that could settle its own transfers would turn "unknown" into "failed", and pay again.
-    if (
-        actor.api_key
-        or not member
-        or (member.role, member.organisation_id) != (Role.ADMIN, transfer.organisation_id)
-    ):
-        raise ServiceError(ErrorCode.FORBIDDEN, "Only an administrator can settle a transfer.")
+    require_administrator(actor, transfer.organisation_id, "settle a transfer")
     if not transfer.needs_settlement:
         raise wrong_state("Only a mined transfer whose outcome is unknown can be settled.")
     state = TransferState.CONFIRMED if paid else TransferState.REVERTED

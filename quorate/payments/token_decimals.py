@@ -48,7 +48,7 @@ def check_proposed_tokens(tokens: Mapping[str, NamedToken], **_: Any) -> list[st
                 )
         elif not has_provider(chain_id):
             warnings.append(_warn_unchecked(token, "The chain has no RPC provider"))
-        elif (actual := _read_decimals(RpcProvider(chain_id), token)) is None:
+        elif (actual := read_decimals(RpcProvider(chain_id), token)) is None:
             warnings.append(_warn_unchecked(token))
         elif actual != token.decimals:
             raise invalid(
@@ -74,7 +74,7 @@ def check_paid_token(provider: RpcProvider, token: NamedToken) -> list[str]:
 
     Raises ServiceError 2029 if it reports other decimals than the address book, and `ProviderUnavailable`.
     """
-    actual = _read_decimals(provider, token)
+    actual = read_decimals(provider, token)
     if actual is None:
         return [_warn_unchecked(token)]
     if actual != token.decimals:
@@ -87,7 +87,7 @@ def check_paid_token(provider: RpcProvider, token: NamedToken) -> list[str]:
     return []
 
 
-def _read_decimals(provider: RpcProvider, token: NamedToken) -> int | None:
+def read_decimals(provider: RpcProvider, token: NamedToken) -> int | None:
     """Return the contract's decimals, or None if it lacks that function. Raises `ProviderUnavailable`."""
     if (decimals := _call_decimals(provider, token, "latest")) is not None:
         return decimals

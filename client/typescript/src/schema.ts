@@ -158,9 +158,12 @@ export type ChainTotal = {
   /** When all addresses were last compared with the chain. While it is null, money may be missing */
   checked_timestamp: number | null;
   error: string | null;
-  /** Deposits up to this block are confirmed */
+  /** The newest final block that was scanned */
   final_block_number: number | null;
+  held_deposits: number;
   rescan: Rescan | null;
+  /** Blocks whose traces have failed so far. Their payments from contracts may be missing */
+  untraced_blocks: number;
 };
 
 export type ConflictingMessages = {
@@ -190,6 +193,8 @@ export type Deposit = {
   address_label: string;
   /** A decimal number in whole units of the asset, such as "12.5" */
   amount: string;
+  /** The amount as the chain counts it, as a decimal integer */
+  amount_base_units: string;
   /** The symbol; null for a coin that the address book does not name */
   asset: string | null;
   block_hash: string;
@@ -197,12 +202,17 @@ export type Deposit = {
   chain_id: number;
   /** Unix milliseconds */
   created_timestamp: number;
+  /** The decimals with which `amount` was computed */
+  decimals: number;
   /** It stays the same through reorgs, rescans and restores */
   deposit_id: string;
   /** Your id of the address; null if it was not allocated */
   external_id: string | null;
   /** Anybody can send, so never use this address as a recipient */
   from: string;
+  /** Why a final deposit stays `Mined`: balance_too_low, not_in_final_block, wrong_decimals, unreadable,
+   * adjusted */
+  hold_reason: string | null;
   /** The sender is a watched address of the same vault */
   internal: boolean;
   /** Unix milliseconds */
@@ -211,8 +221,10 @@ export type Deposit = {
   position: number;
   /** The known address that the sender looks like */
   resembles: string | null;
+  /** The administrator who confirmed or voided a held deposit */
+  settled_by: string | null;
   /** Credit only `Confirmed` */
-  state: "Mined" | "Confirmed" | "Reorged";
+  state: "Mined" | "Confirmed" | "Reorged" | "Voided";
   to: string;
   token_contract: string | null;
   transaction_hash: string;
@@ -696,6 +708,9 @@ export type NewWebhookEndpoint = {
     | "quorate.deposit.mined"
     | "quorate.deposit.confirmed"
     | "quorate.deposit.reorged"
+    | "quorate.deposit.held"
+    | "quorate.deposit.voided"
+    | "quorate.balance.adjusted"
     | "quorate.balance.unexplained"
     | "quorate.payment.sent"
     | "quorate.payment.refused"
@@ -829,7 +844,7 @@ export type ProjectName = {
 export type Queries = {
   "/deposits": {
     vault_id?: string;
-    state?: "Mined" | "Confirmed" | "Reorged";
+    state?: "Mined" | "Confirmed" | "Reorged" | "Voided";
     chain_id?: number;
     from?: string;
     to?: string;
@@ -837,6 +852,7 @@ export type Queries = {
     external_id?: string;
     transaction_hash?: string;
     internal?: "true" | "false";
+    held?: "true" | "false";
     /** Unix milliseconds */
     min_created_timestamp?: number;
     /** Unix milliseconds */
@@ -948,7 +964,7 @@ export type Queries = {
     chain_id?: number;
   };
   "/vaults/{vault_id}/deposits": {
-    state?: "Mined" | "Confirmed" | "Reorged";
+    state?: "Mined" | "Confirmed" | "Reorged" | "Voided";
     chain_id?: number;
     from?: string;
     to?: string;
@@ -956,6 +972,7 @@ export type Queries = {
     external_id?: string;
     transaction_hash?: string;
     internal?: "true" | "false";
+    held?: "true" | "false";
     /** Unix milliseconds */
     min_created_timestamp?: number;
     /** Unix milliseconds */
@@ -1096,6 +1113,9 @@ export type Queries = {
       | "quorate.deposit.mined"
       | "quorate.deposit.confirmed"
       | "quorate.deposit.reorged"
+      | "quorate.deposit.held"
+      | "quorate.deposit.voided"
+      | "quorate.balance.adjusted"
       | "quorate.balance.unexplained"
       | "quorate.payment.sent"
       | "quorate.payment.refused"
@@ -1146,6 +1166,9 @@ export type Queries = {
       | "quorate.deposit.mined"
       | "quorate.deposit.confirmed"
       | "quorate.deposit.reorged"
+      | "quorate.deposit.held"
+      | "quorate.deposit.voided"
+      | "quorate.balance.adjusted"
       | "quorate.balance.unexplained"
       | "quorate.payment.sent"
       | "quorate.payment.refused"
@@ -1602,6 +1625,9 @@ export type WebhookDefinition = {
     | "quorate.deposit.mined"
     | "quorate.deposit.confirmed"
     | "quorate.deposit.reorged"
+    | "quorate.deposit.held"
+    | "quorate.deposit.voided"
+    | "quorate.balance.adjusted"
     | "quorate.balance.unexplained"
     | "quorate.payment.sent"
     | "quorate.payment.refused"
@@ -1659,6 +1685,9 @@ export type WebhookEndpoint = {
     | "quorate.deposit.mined"
     | "quorate.deposit.confirmed"
     | "quorate.deposit.reorged"
+    | "quorate.deposit.held"
+    | "quorate.deposit.voided"
+    | "quorate.balance.adjusted"
     | "quorate.balance.unexplained"
     | "quorate.payment.sent"
     | "quorate.payment.refused"
@@ -1709,6 +1738,9 @@ export type WebhookEndpointChange = {
     | "quorate.deposit.mined"
     | "quorate.deposit.confirmed"
     | "quorate.deposit.reorged"
+    | "quorate.deposit.held"
+    | "quorate.deposit.voided"
+    | "quorate.balance.adjusted"
     | "quorate.balance.unexplained"
     | "quorate.payment.sent"
     | "quorate.payment.refused"
@@ -1770,6 +1802,9 @@ export type WebhookEvent = {
     | "quorate.deposit.mined"
     | "quorate.deposit.confirmed"
     | "quorate.deposit.reorged"
+    | "quorate.deposit.held"
+    | "quorate.deposit.voided"
+    | "quorate.balance.adjusted"
     | "quorate.balance.unexplained"
     | "quorate.payment.sent"
     | "quorate.payment.refused"
@@ -1831,6 +1866,9 @@ export type WebhookPayload = {
     | "quorate.deposit.mined"
     | "quorate.deposit.confirmed"
     | "quorate.deposit.reorged"
+    | "quorate.deposit.held"
+    | "quorate.deposit.voided"
+    | "quorate.balance.adjusted"
     | "quorate.balance.unexplained"
     | "quorate.payment.sent"
     | "quorate.payment.refused"
@@ -1898,6 +1936,9 @@ export type WebhookTest = {
     | "quorate.deposit.mined"
     | "quorate.deposit.confirmed"
     | "quorate.deposit.reorged"
+    | "quorate.deposit.held"
+    | "quorate.deposit.voided"
+    | "quorate.balance.adjusted"
     | "quorate.balance.unexplained"
     | "quorate.payment.sent"
     | "quorate.payment.refused"

@@ -76,6 +76,8 @@ _VAULTS = {
     "vault.first_free_index_stated": "{actor} stated that {index} is the first free address of {subject}",
     "vault.address_watched": "{actor} began to watch the address with the index {index} of {subject}",
     "vault.allocation_stopped": "{actor} stopped the allocation of addresses of {subject}",
+    "vault.deposit_settled": "{actor} settled a held deposit of {amount} {asset} in {subject} as “{state}”",
+    "vault.balance_adjusted": "{actor} booked an adjustment of {amount} {asset} in {subject}",
     "vault.rescan_started": "{actor} started a rescan of {subject} on chain {chain_id} from block {block}",
     "group.created": "{actor} created {subject}",
     "group.deleted": "{actor} deleted {subject}",

@@ -19,6 +19,7 @@ def deposit_page(request: HttpRequest, viewer: Viewer, deposit_id: str) -> Templ
         "title": "Deposit",
         "deposit": deposit,
         "status": row.status,
+        "may_settle": deposit.organisation_id in viewer.administers,
         "payment": row.payments[0],
         "known_sender": book.find_recipient(evm_chain(deposit.chain_id), deposit.sender),
     }

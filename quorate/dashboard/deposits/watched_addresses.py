@@ -15,11 +15,12 @@ from chains.evm_networks import display_name, evm_chain
 from chains.schemes import ECDSA
 from mpc.xpub import HARDENED
 from quorate.dashboard.actions import ActionLink
+from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search.query import parse_identifier
-from quorate.deposits.models import AddressBalance
+from quorate.deposits.models import AddressBalance, Deposit
 from quorate.deposits.representation import format_signed
-from quorate.deposits.selectors import ListedBalances, followed_chains
+from quorate.deposits.selectors import IS_HELD, ListedBalances, followed_chains
 from quorate.deposits.totals import load_totals
 from quorate.payments import accounts, addresses
 from quorate.payments.models import WatchedAddress
@@ -51,17 +52,21 @@ def context(viewer: Viewer, vault: Vault, query: QueryDict) -> dict[str, Any]:
     listed = ListedBalances(vault)
     for row in listed.select().filter(address__in=[each.pk for each in page]).order_by("chain_id", "token"):
         balances[row.address_id].append(_describe_balance(listed.rename(row)))
+    totals = load_totals(vault, followed_chains())
+    held = (
+        Deposit.objects.filter(IS_HELD, vault=vault).select_related("address").order_by("-updated_at", "pk")
+    )
+    has_held = any(each["held_deposits"] for each in totals)
     return {
         "filters": filters,
         "rows": [(address, balances[address.pk]) for address in page],
         "older": urlencode(filters.cleaned_data | {"below": page[-1].index}) if found[PAGE_SIZE:] else "",
+        "held": [describe_deposit(each) for each in held[:PAGE_SIZE]] if has_held else [],
+        "may_adjust": vault.organisation_id in viewer.administers,
         "kind": f"eth/{ECDSA}",
         "problem": state.problem,
         "acts": list(_list_actions(viewer, vault, is_stopped=bool(state.problem))),
-        "chains": [
-            (display_name(evm_chain(each["chain_id"])), each)
-            for each in load_totals(vault, followed_chains())
-        ],
+        "chains": [(display_name(evm_chain(each["chain_id"])), each) for each in totals],
     }
 
 
@@ -87,6 +92,7 @@ def _find(vault: Vault, values: dict[str, Any]) -> list[WatchedAddress]:
 
 def _describe_balance(row: AddressBalance) -> dict[str, str]:
     return {
+        "id": str(row.pk),
         "amount": f"{format_decimal(max(0, row.balance), row.decimals)} {row.asset or 'coins'}",
         "chain": display_name(evm_chain(row.chain_id)),
         "unexplained": format_signed(row.unexplained, row.decimals) if row.unexplained else "",

@@ -33,6 +33,7 @@ from quorate.dashboard.payments.payment_status import (
     DEPOSIT_STATUSES,
     TRANSFER_STATUSES,
     Status,
+    deposit_status,
     prefetch_transfers,
     request_status,
 )
@@ -82,6 +83,7 @@ _STATE_LABELS = {state: status.label for state, status in TRANSFER_STATUSES.item
     TransferState.AWAITING_APPROVAL: "Not signed yet",
     TransferState.CANCELLED: "Cancelled, rejected or expired",
     DepositState.REORGED: DEPOSIT_STATUSES[DepositState.REORGED].label,
+    DepositState.VOIDED: DEPOSIT_STATUSES[DepositState.VOIDED].label,
 }
 
 
@@ -310,7 +312,7 @@ def describe_deposit(deposit: Deposit) -> HistoryRow:
         title, evm_chain(deposit.chain_id), address.checksummed, address.label or address.external_id
     )
     url = reverse("admin:deposit", args=[deposit.pk])
-    return HistoryRow(deposit, url, DEPOSIT_STATUSES[deposit.state], [payment], "")
+    return HistoryRow(deposit, url, deposit_status(deposit), [payment], "")
 
 
 def _describe_transfer(transfer: Transfer, book: AddressBook) -> HistoryRow:

@@ -10,7 +10,7 @@ from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect
 from chains.decoders.registry import parse_transaction
 from quorate.dashboard.display.labels import label_for
-from quorate.deposits.models import DepositState
+from quorate.deposits.models import Deposit, DepositState
 from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
 from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
@@ -59,7 +59,16 @@ DEPOSIT_STATUSES: dict[str, Status] = {
         "cancelled",
         "Not received. A chain reorganisation removed the block. It may be mined again.",
     ),
+    DepositState.VOIDED: Status("Voided", "cancelled", "An administrator decided that it is not credited."),
 }
+
+
+def deposit_status(deposit: Deposit) -> Status:
+    if deposit.hold_reason:
+        return Status("Held", "unsent", f"Do not credit it. {deposit.get_hold_reason_display()}")
+    if deposit.is_final and deposit.state == DepositState.MINED:
+        return Status("Mined", "running", "Awaiting confirmation. The address's balance is being checked.")
+    return DEPOSIT_STATUSES[deposit.state]
 
 
 def prefetch_transfers() -> "Prefetch[str]":

@@ -23,6 +23,7 @@ DEPOSIT_PARAMETERS = (
     QueryParameter("external_id", TEXT, "Filter by your id of the address"),
     QueryParameter("transaction_hash", TEXT, "Filter by transaction"),
     QueryParameter("internal", choice(*FLAGS), "Filter by whether the same vault is the sender"),
+    QueryParameter("held", choice(*FLAGS), "Filter by whether the deposit has a `hold_reason`"),
     QueryParameter("min_created_timestamp", TIME, "Only deposits first recorded at or after this time"),
     QueryParameter("max_created_timestamp", TIME, "Only deposits first recorded at or before this time"),
     QueryParameter("min_updated_timestamp", TIME, "Only deposits that changed at or after this time"),

@@ -119,6 +119,7 @@ def _list_deposits(request: ApiRequest, rows: "QuerySet[Deposit]") -> responses.
     rows = rows.filter(
         _parse_assets(request),
         _parse_flag(request, "internal", Q(internal=True)),
+        _parse_flag(request, "held", selectors.IS_HELD),
         query.parse_times(request, "min_created_timestamp", "max_created_timestamp", "min_updated_timestamp"),
         **{f"{column}__in": values for column, values in wanted.items() if values},
     )

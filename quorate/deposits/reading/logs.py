@@ -6,19 +6,19 @@ or tokens, because only the complete logs can be compared with the block's bloom
 """
 
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any, NoReturn, TypeVar
 
-from foundation.app_settings import app_settings
 from mpc.message_hash import hash_message
 from quorate.deposits.reading.blocks import BlockContents, Movement
-from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.errors import ProviderUnavailable, RateLimited
 from quorate.payments.provider import RpcProvider, parse_hash, parse_quantity
 from quorate.payments.receipts import Receipt, TransferEvent, parse_event, parse_receipt
 
 T = TypeVar("T")
 
+# Some clients of Polygon leave a system transaction out of a block's receipts, but serve its own receipt.
+_MAX_SINGLE_RECEIPTS = 2
 _BLOOM_BITS = 2048
 # Chains that compute no bloom filter set all its bits, or none.
 _FULL_BLOOM = (1 << _BLOOM_BITS) - 1
@@ -29,7 +29,6 @@ class LogReader:
 
     def __init__(self, provider: RpcProvider, block: BlockContents) -> None:
         self._provider, self._block = provider, block
-        self._checks_blooms = provider.chain_id not in app_settings.CHAINS_WITHOUT_BLOOMS
         self._saw_missing_logs = False
 
     def add_events(self) -> None:
@@ -54,8 +53,10 @@ class LogReader:
         if not block.transactions:
             self._require_all(0, block.bloom)
             return
-        if receipts := self._try(self._parse_receipts, "eth_getBlockReceipts", block.header.hash):
-            block.receipts = receipts
+        if listed := self._try(self._parse_receipts, "eth_getBlockReceipts", block.header.hash):
+            block.receipts, bloom = listed
+            missing = [each for each in block.terms if each not in block.receipts]
+            self._require_all(bloom | _union(map(self.add_receipt, missing)), block.bloom)
         elif self._saw_missing_logs:
             # A list of logs shows less of what it lacks than receipts do, so it is no way out.
             raise ValueError
@@ -84,24 +85,31 @@ class LogReader:
         return True
 
     def _try(self, parse: Callable[[Any], T], method: str, parameter: Any) -> T | None:
-        with suppress(ProviderUnavailable):
+        try:
             return self._provider.read_if_offered(parse, method, parameter)
-        return None
+        except RateLimited:
+            raise
+        except ProviderUnavailable:
+            return None
 
-    def _parse_receipts(self, results: Any) -> dict[str, Receipt]:
+    def _parse_receipts(self, results: Any) -> tuple[dict[str, Receipt], int]:
         parsed = [self._parse_receipt(parse_hash(each["transactionHash"]), each) for each in results or ()]
         receipts = {receipt.transaction_hash: receipt for receipt, _ in parsed}
-        if any(each.transaction_hash not in receipts for each in self._block.transactions):
+        missing, bloom = self._block.terms.keys() - receipts.keys(), _union(bloom for _, bloom in parsed)
+        if results is None or len(missing) > _MAX_SINGLE_RECEIPTS:
             self._refuse()
-        self._require_all(_union(bloom for _, bloom in parsed), self._block.bloom)
-        return receipts
+        if not missing:
+            self._require_all(bloom, self._block.bloom)
+        return receipts, bloom
 
     def _parse_receipt(self, transaction_hash: str, result: Any) -> tuple[Receipt, int]:
-        receipt = parse_receipt(transaction_hash, result)
+        logs = _without_repeats(result.get("logs") or ()) if result else []
+        receipt = parse_receipt(transaction_hash, result and result | {"logs": logs})
         if receipt is None or receipt.block_hash != self._block.header.hash:
             self._refuse()
-        bloom = self._compute_bloom(result.get("logs") or ())
-        self._require_all(bloom, result.get("logsBloom"))
+        bloom = self._compute_bloom(logs)
+        if self._block.rules.has_receipt_blooms:
+            self._require_all(bloom, result.get("logsBloom"))
         return receipt, bloom
 
     def _parse_logs(self, logs: Any) -> list[Movement]:
@@ -126,12 +134,21 @@ class LogReader:
 
     def _require_all(self, computed: int, stated: str | None) -> None:
         """Raise ValueError if the stated bloom filter has a bit that none of the logs explains."""
-        if self._checks_blooms and stated and (bits := int(stated, 16)) != _FULL_BLOOM and bits & ~computed:
+        if stated and (bits := int(stated, 16)) != _FULL_BLOOM and bits & ~computed:
             self._refuse()
 
     def _refuse(self) -> NoReturn:
         self._saw_missing_logs = True
         raise ValueError
+
+
+def _without_repeats(logs: Iterable[Any]) -> list[Any]:
+    """Return a receipt's logs, without those that repeat both the index and the content of another."""
+    keyed = {
+        (log.get("logIndex") or position, log["address"], *log["topics"], log.get("data")): log
+        for position, log in enumerate(logs)
+    }
+    return list(keyed.values())
 
 
 def _movement(transaction_hash: str, event: TransferEvent) -> Movement:

@@ -5,9 +5,8 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any
 
-from foundation.app_settings import app_settings
 from quorate.deposits.reading.blocks import BlockContents, Movement, parse_address
-from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.errors import ProviderUnavailable, RateLimited
 from quorate.payments.provider import RpcProvider, parse_hash, parse_quantity
 from quorate.payments.queue import COIN
 
@@ -17,40 +16,56 @@ _PAYING_FRAMES = ("CALL", "CREATE", "CREATE2", "SELFDESTRUCT")
 _SYSTEM_SENDER = f"0x{bytes(20).hex()}"
 # This is the sender, the recipient and the value, as the trace has them.
 _Call = tuple[Any, Any, Any]
+# This has the internal calls of each transaction that has a trace, by its hash.
+_Traces = dict[str, list[Movement]]
 
 
 def add_internal_calls(provider: RpcProvider, block: BlockContents) -> None:
-    """Add the internal calls, or set `trace_error`. A provider that has no traces causes no error."""
-    if not block.transactions or provider.chain_id in app_settings.CHAINS_WITHOUT_TRACES:
+    """Add the internal calls, and note which are unknown. A provider that has no traces causes no error."""
+    if block.rules.logs_every_payment:
         return
+    block.untraced = {each.transaction_hash for each in block.transactions}
     for parse, method, parameters in (
         (_parse_call_trees, "debug_traceBlockByHash", (block.header.hash, {"tracer": "callTracer"})),
         (_parse_flat_traces, "trace_block", (hex(block.header.number),)),
     ):
-        try:
-            movements = provider.read_if_offered(partial(parse, block), method, *parameters)
-        except ProviderUnavailable:
-            block.trace_error = f"it gave no trace of block {block.header.number}"
-            continue
-        if movements is not None:
-            block.inner += movements
-            block.trace_error = ""
+        if not block.untraced or not block.rules.needs_traces:
             return
+        if provider.pacer and provider.pacer.is_postponed(method):
+            block.has_trace_error = True
+            return
+        try:
+            traces = provider.read_if_offered(partial(parse, block), method, *parameters)
+        except ProviderUnavailable as error:
+            block.has_trace_error = True
+            if provider.pacer and isinstance(error, RateLimited):
+                provider.pacer.postpone(method)
+                return
+            continue
+        if traces is not None:
+            block.inner += (each for key, calls in traces.items() if key in block.untraced for each in calls)
+            block.untraced -= traces.keys()
+            block.has_trace_error = bool(block.untraced)
 
 
-def _parse_call_trees(block: BlockContents, results: Any) -> list[Movement]:
-    movements: list[Movement] = []
-    untraced = block.transactions[len(results) :]
-    if any(each.sender != _SYSTEM_SENDER for each in untraced):
+def _parse_call_trees(block: BlockContents, results: Any) -> _Traces:
+    omitted = block.transactions[len(results) :]
+    if any(each.sender != _SYSTEM_SENDER for each in omitted):
         raise ValueError
+    traces: _Traces = {each.transaction_hash: [] for each in omitted}
     for transaction, result in zip(block.transactions[: len(results)], results, strict=True):
         if parse_hash(result.get("txHash") or transaction.transaction_hash) != transaction.transaction_hash:
             raise ValueError
-        top = result["result"]
-        # Some chains wrap a transaction in system calls, whose values are fees and refunds.
-        if not top.get("error") and top["from"].lower() == transaction.sender:
-            movements += _movements(transaction, _walk(top))
-    return movements
+        # An entry has an error instead if the tracer failed for this transaction alone.
+        if top := result.get("result"):
+            # Some chains wrap a transaction in system calls, whose values are fees and refunds.
+            has_paid = not top.get("error") and top["from"].lower() == transaction.sender
+            traces[transaction.transaction_hash] = list(
+                _movements(transaction, _walk(top) if has_paid else ())
+            )
+    if results and len(traces) == len(omitted):
+        raise ValueError
+    return traces
 
 
 def _walk(top: Any) -> Iterator[_Call]:
@@ -64,21 +79,23 @@ def _walk(top: Any) -> Iterator[_Call]:
             stack += reversed(frame.get("calls") or ())
 
 
-def _parse_flat_traces(block: BlockContents, traces: Any) -> list[Movement]:
+def _parse_flat_traces(block: BlockContents, traces: Any) -> _Traces:
     by_transaction = defaultdict(list)
     for trace in traces:
         # This method takes only a block's number, which another fork has too.
         if parse_hash(trace["blockHash"]) != block.header.hash:
             raise ValueError
         by_transaction[(trace.get("transactionHash") or "").lower()].append(trace)
-    movements: list[Movement] = []
+    found: _Traces = {}
     for transaction in block.transactions:
         own = {tuple(each["traceAddress"]): each for each in by_transaction[transaction.transaction_hash]}
-        if not own and transaction.sender == _SYSTEM_SENDER:
-            continue
-        if own[()]["action"]["from"].lower() == transaction.sender:
-            movements += _movements(transaction, _list_flat_calls(own))
-    return movements
+        if own or transaction.sender == _SYSTEM_SENDER:
+            has_paid = own and own[()]["action"]["from"].lower() == transaction.sender
+            calls = _list_flat_calls(own) if has_paid else ()
+            found[transaction.transaction_hash] = list(_movements(transaction, calls))
+    if not found:
+        raise ValueError
+    return found
 
 
 def _list_flat_calls(traces: dict[tuple[int, ...], Any]) -> Iterator[_Call]:

@@ -166,6 +166,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Deposits on a chain are reported late. A vault's Receive tab shows the reason.
+      - alert: QuorateDepositHeld
+        expr: quorate_deposits_held > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A deposit cannot be confirmed. An administrator decides on the vault's Receive tab.
+      - alert: QuorateTracesMissing
+        expr: quorate_deposit_scan_untraced_blocks > min_over_time(quorate_deposit_scan_untraced_blocks[1d])
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The RPC provider gave no traces of some blocks, so payments from contracts may be missing.
       - alert: QuorateAllocationStopped
         expr: quorate_vaults_allocation_stopped > 0
         for: 5m

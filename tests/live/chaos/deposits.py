@@ -182,6 +182,13 @@ class _Campaign:
     def finish(self):
         self._ask("anvil_mine", hex(CONFIRMATIONS))
         self._wait_for_scan("final_block_number", CONFIRMATIONS - 1)
+
+        def mine_until_confirmed():
+            # If a balance could not be read at a deposit's block, a later reading must become final.
+            self._ask("evm_mine")
+            return not self._stack.sql("SELECT 1 FROM deposits_deposit WHERE state = 'Mined'")
+
+        self._stack.wait_for(mine_until_confirmed, "the last confirmations", PATIENCE_S)
         query = "SELECT count(*) FROM webhooks_outboxevent WHERE type = 'quorate.deposit.reorged'"
         ((self._counts["reorged deposits"],),) = self._stack.sql(query)
 

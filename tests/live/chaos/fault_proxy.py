@@ -150,7 +150,7 @@ class FaultProxy:
                 "lagging node"
             ):
                 response["result"] = None
-            case "eth_call" | "eth_getBalance", [_, block] if block.startswith("0x") and self._strikes(
+            case "eth_call" | "eth_getBalance", [_, block] if "0x" in str(block) and self._strikes(
                 "lagging node"
             ):
                 return _error(-32000, self._random.choice(_LAGGING_ERRORS))

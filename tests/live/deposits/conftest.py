@@ -1,11 +1,13 @@
 """Fixtures for this folder: each test has its own anvil, with the contract Payer.sol as its token."""
 
+from datetime import timedelta
 from pathlib import Path
 
 import httpx2
 import pytest
 from django.conf import settings
 
+from quorate.deposits import leased_chain, retries
 from quorate.payments import provider
 from quorate.payments.models import AddressCounter
 from tests.live.deposits.exchange import CONFIRMATIONS, CUSTOMER, UNLISTED_TOKEN, Exchange
@@ -34,6 +36,8 @@ def exchange(pipeline, payer_code, monkeypatch, tmp_path):
         monkeypatch.setattr(provider, "_client", lambda: client)
         monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {1: "https://one.example"})
         monkeypatch.setitem(settings.QUORATE, "ETHEREUM_CONFIRMATIONS", {1: CONFIRMATIONS})
+        monkeypatch.setattr(retries, "_FIRST_DELAY", timedelta(days=1))
+        leased_chain._get_pacer.cache_clear()
         # Reading the balances of all of the first 100 addresses would take most of each test's time.
         AddressCounter.objects.update(unwatched=[[0, 2]])
         made.confirm()

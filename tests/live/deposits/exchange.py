@@ -9,7 +9,7 @@ import urllib3
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
 from quorate.deposits import worker
-from quorate.deposits.models import ChainCursor, VaultScan
+from quorate.deposits.models import ChainCursor, Deposit, TraceGap, VaultScan
 from tests.chains.evm_builders import abi_call
 from tests.quorate.payments.fake_chain import TOKEN, RpcFailure
 
@@ -84,6 +84,24 @@ class Exchange:
         while worker.follow_chain(1):
             pass
         return ChainCursor.objects.get().error
+
+    def retry(self, times=1):
+        """Run the retries now. Otherwise they never run, so that no test depends on how long it takes."""
+        for _ in range(times):
+            Deposit.objects.exclude(reread_at=None).update(reread_at=db_clock.now_for_write())
+            TraceGap.objects.update(retry_at=db_clock.now_for_write())
+            assert self.scan() == ""
+
+    def prune_state(self):
+        """Let the provider refuse balances at any block but the newest."""
+
+        def refuse_old(result, parameters):
+            head = self.chain.ask("eth_getBlockByNumber", "latest", False)
+            if parameters[1] not in ("latest", head["number"], {"blockHash": head["hash"]}):
+                raise RpcFailure("missing trie node", -32000)
+            return result
+
+        self.distortions |= dict.fromkeys(("eth_getBalance", "eth_call"), refuse_old)
 
     def confirm(self):
         assert self.scan(CONFIRMATIONS) == ""

@@ -3,8 +3,7 @@
 import pytest
 from django.conf import settings
 
-from quorate.deposits.scanner import MAX_TRACE_FAILURES
-from quorate.payments import provider
+from quorate.payments import pacing, provider
 from tests.live.deposits.exchange import CONFIRMATIONS, TRACE_METHODS, fail
 from tests.quorate.payments.fake_chain import ETHER
 
@@ -23,7 +22,7 @@ FAULTS = {
     "no block": {BLOCK: lambda block, parameters: None if parameters[1] else block},
     "a block without its transactions": {BLOCK: change_full_blocks(transactions=[])},
     "no receipts": {RECEIPTS: lambda *_: None},
-    "a missing receipt": {RECEIPTS: lambda rows, _: rows[:-1]},
+    "a missing receipt": NO_RECEIPTS | {RECEIPTS: lambda rows, _: rows[:-1]},
     "a receipt without logs": {RECEIPTS: lambda rows, _: [rows[0] | {"logs": []}, *rows[1:]]},
     "receipts without logs and blooms": {
         RECEIPTS: lambda rows, _: [row | {"logs": [], "logsBloom": NO_BLOOM} for row in rows]
@@ -99,12 +98,60 @@ def test_an_orphaned_block_of_a_stale_node_is_not_confirmed(exchange, later_bloc
     assert exchange.events() == []
 
 
-def test_the_scan_waits_at_a_final_block_until_its_failed_trace_succeeds(exchange):
-    exchange.call("forward", value=ETHER)
+@pytest.mark.parametrize(("blocks", "state"), [(1, "Mined"), (CONFIRMATIONS, "Confirmed")])
+def test_a_failed_trace_is_shown_and_tried_again(exchange, blocks, state):
     exchange.distortions = dict.fromkeys(TRACE_METHODS, fail())
-    assert "no trace of block 4" in exchange.scan(CONFIRMATIONS)
+    for count in (1, blocks):
+        exchange.call("forward", value=ETHER)
+        assert exchange.scan(count) == ""
+    exchange.retry()
+    assert exchange.total()["untraced_blocks"] == 2
     exchange.distortions = {}
-    exchange.scan()
+    exchange.retry(2)
+    assert (exchange.deposits("state"), exchange.total()["untraced_blocks"]) == ([(state,)] * 2, 0)
+
+
+def test_a_rescan_tries_its_failed_traces_again(exchange, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setitem(settings.QUORATE, "CHAINS_WITHOUT_TRACES", (1,))
+        exchange.call("forward", value=ETHER)
+        exchange.confirm()
+    exchange.distortions = dict.fromkeys(TRACE_METHODS, fail())
+    exchange.rescan()
+    assert exchange.total()["untraced_blocks"] == 1
+    exchange.distortions = {}
+    exchange.retry()
+    assert (exchange.deposits("state"), exchange.total()["untraced_blocks"]) == ([("Confirmed",)], 0)
+
+
+def test_one_failed_trace_hides_no_other_transaction_of_its_block(exchange):
+    exchange.lack(*TRACE_METHODS)
+    exchange.distortions[TRACE_METHODS[0]] = lambda rows, _: [{"error": "tracer failed"}, *rows[1:]]
+    exchange.send(value=0)
+    exchange.call("forward", value=ETHER)
+    exchange.confirm()
+    assert (exchange.deposits("state"), exchange.total()["untraced_blocks"]) == ([("Confirmed",)], 1)
+
+
+@pytest.mark.parametrize("method", [RECEIPTS, TRACE_METHODS[0]])
+def test_a_rate_limit_never_selects_another_method(exchange, monkeypatch, method):
+    monkeypatch.setattr(pacing, "_MAX_INTERVAL_S", 0.001)
+    exchange.distortions[method] = fail("Your app has exceeded its compute units per second capacity", 429)
+    exchange.call("issue", 10**6)
+    assert ("rate limit" in exchange.scan(1)) == (method == RECEIPTS)
+    assert exchange.calls[method] > 1
+    assert not exchange.calls.keys() & {LOGS, "eth_getTransactionReceipt", TRACE_METHODS[1]}
+
+
+@pytest.mark.parametrize(
+    "distort",
+    [lambda rows, _: rows[:-1], lambda rows, _: [row | {"logs": row["logs"] * 2} for row in rows]],
+    ids=["a receipt is served only singly", "a log is repeated"],
+)
+def test_a_known_flaw_in_a_list_of_receipts_is_corrected(exchange, distort):
+    exchange.distortions[RECEIPTS] = distort
+    exchange.call("issue", 10**6)
+    exchange.confirm()
     assert exchange.events("amount") == [("confirmed", "1")]
 
 
@@ -112,9 +159,8 @@ def test_traces_that_keep_failing_stop_no_deposit_and_undo_none(exchange):
     exchange.call("forward", value=ETHER)
     exchange.scan(1)
     exchange.distortions = dict.fromkeys(TRACE_METHODS, fail("historical state is not available"))
-    exchange.mine(CONFIRMATIONS)
-    for _ in range(MAX_TRACE_FAILURES + 1):
-        exchange.scan()
+    exchange.confirm()
+    assert exchange.total()["untraced_blocks"] == 0
     exchange.send(value=2 * ETHER)
     exchange.confirm()
     assert exchange.deposits("amount", "state") == [("1", "Confirmed"), ("2", "Confirmed")]
@@ -157,6 +203,8 @@ def test_deposits_are_final_by_the_same_rule_as_transfers(exchange, monkeypatch,
 
 def test_balances_that_a_reorg_has_changed_meanwhile_are_not_reported_as_unexplained(exchange):
     def reorganise(balance, parameters):
+        if isinstance(parameters[1], dict):
+            return None  # This provider takes only a block's number.
         exchange.roll_back()
         exchange.mine()
         return "0x0"
@@ -174,6 +222,11 @@ def test_an_unreadable_token_balance_is_reported_and_does_not_stop_the_scan(exch
     exchange.check_all_balances()
     assert exchange.total()["error"] == "Some balances of USDC could not be read."
     assert exchange.totals()["USDC"] == ("1", "0")
+    exchange.retry(3)
+    assert exchange.deposits("state", "hold_reason") == [("Mined", "unreadable")]
+    exchange.distortions = {}
+    exchange.retry()
+    assert exchange.deposits("state", "hold_reason") == [("Confirmed", None)]
 
 
 def test_failures_of_the_scan_do_not_pause_the_provider_for_transfers(exchange, monkeypatch):

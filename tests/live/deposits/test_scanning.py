@@ -229,11 +229,24 @@ def test_a_rescan_that_starts_during_a_pass_waits_until_skipped_addresses_are_wa
     assert exchange.deposits("address_index") == [(102,)]
 
 
-def test_a_deposit_is_confirmed_with_the_corrected_name_and_decimals_of_its_token(exchange):
+def test_a_deposit_is_confirmed_only_with_the_corrected_name_and_decimals_of_its_token(exchange):
+    token = BOOK["tokens"][0] | {"symbol": "OLD", "decimals": 2}
+    overwrite_policy(exchange.pipeline.coordinator, book=BOOK | {"tokens": [token]})
+    exchange.call("issue", 10**6)
+    exchange.confirm()
+    overwrite_policy(exchange.pipeline.coordinator, book=BOOK)
+    exchange.retry()
+    assert exchange.events("asset", "amount", "amount_base_units", "hold_reason") == [
+        ("mined", "OLD", "10000", "1000000", None),
+        ("held", "OLD", "10000", "1000000", "wrong_decimals"),
+        ("confirmed", "USDC", "1", "1000000", None),
+    ]
+
+
+def test_a_mined_deposit_is_confirmed_although_its_token_has_left_the_address_book(exchange):
     exchange.call("issue", 10**6)
     exchange.scan(1)
-    token = BOOK["tokens"][0] | {"symbol": "OLD", "decimals": 8}
-    overwrite_policy(exchange.pipeline.coordinator, book=BOOK | {"tokens": [token]})
+    other = BOOK["tokens"][0] | {"contract": CUSTOMER}
+    overwrite_policy(exchange.pipeline.coordinator, book=BOOK | {"tokens": [other]})
     exchange.confirm()
-    assert exchange.events("asset", "amount") == [("mined", "USDC", "1"), ("confirmed", "OLD", "0.01")]
-    assert exchange.deposits("asset", "amount") == [("OLD", "0.01")]
+    assert exchange.deposits("state") == [("Confirmed",)]

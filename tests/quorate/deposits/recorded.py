@@ -9,8 +9,9 @@ from django.db import transaction
 from django.utils import timezone
 from django.utils.html import strip_tags
 
+from quorate.deposits.holding import Holding
 from quorate.deposits.matching import Matcher
-from quorate.deposits.models import Deposit
+from quorate.deposits.models import BalanceReading, Deposit
 from quorate.deposits.poisoning import mark_lookalikes
 from quorate.deposits.reading.blocks import BlockContents, Movement
 from quorate.deposits.recording import Recorder
@@ -42,18 +43,33 @@ def create_twin(vault):
     return twin
 
 
-def record_block(movements, *, number=None, is_final=True):
+def record_block(movements, *, number=None, is_final=True, arrives=True):
+    """Record a block, whose balance readings bear its deposits out if the money `arrives`."""
     header = Block(number or next(_numbers), f"0x{secrets.token_hex(32)}", timezone.now(), None, None)
     matcher = Matcher(1, [BlockContents(header, None, [], inner=movements)], None)
     deposits = list(matcher.list_deposits())
     mark_lookalikes(deposits)
+    readings = {}
+    for each in deposits:
+        if Holding.of(each) not in readings:
+            earlier = BalanceReading.objects.filter(
+                Holding.of(each).select(), block_number__lt=header.number, is_final=True
+            )
+            balance = earlier.order_by("block_number").values_list("balance", flat=True).last() or 0
+            readings[Holding.of(each)] = BalanceReading(
+                **Holding.of(each)._asdict(),
+                balance=balance,
+                block_number=header.number,
+                block_hash=header.hash,
+            )
+        readings[Holding.of(each)].balance += each.amount * arrives
     with transaction.atomic():
-        Recorder(1, [header], None).record(deposits, list(matcher.list_outflows()), is_final=is_final)
+        Recorder(matcher, is_final=is_final).record(deposits, list(readings.values()))
 
 
-def deposit(to, amount=10**6, *, sender=SENDER, token=TOKEN, is_final=True):
+def deposit(to, amount=10**6, *, sender=SENDER, token=TOKEN, **options):
     movement = Movement(f"0x{secrets.token_hex(32)}", token.lower(), sender.lower(), to.lower(), amount)
-    record_block([movement], is_final=is_final)
+    record_block([movement], **options)
     return Deposit.objects.get(transaction_hash=movement.transaction_hash)
 
 

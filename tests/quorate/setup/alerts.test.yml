@@ -207,3 +207,25 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: No deposit address is allocated since a restore or failover. See `quorate manage address_allocation`.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_deposits_held{instance="stuck"}', values: "1x70"}
+      - {series: 'quorate_deposits_held{instance="healthy"}', values: "0x70"}
+    alert_rule_test:
+      - alertname: QuorateDepositHeld
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: warning}
+            exp_annotations:
+              summary: A deposit cannot be confirmed. An administrator decides on the vault's Receive tab.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_deposit_scan_untraced_blocks{instance="stuck"}', values: "5 6x70"}
+      - {series: 'quorate_deposit_scan_untraced_blocks{instance="healthy"}', values: "5x70"}
+    alert_rule_test:
+      - alertname: QuorateTracesMissing
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: warning}
+            exp_annotations:
+              summary: The RPC provider gave no traces of some blocks, so payments from contracts may be missing.

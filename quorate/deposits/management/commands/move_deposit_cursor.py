@@ -3,10 +3,11 @@
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.db import transaction
 from django.db.models import F
 
 from quorate.deposits import rescans, worker
-from quorate.deposits.models import ChainCursor
+from quorate.deposits.models import BalanceReading, ChainCursor
 from quorate.payments.provider import RpcProvider
 from vaults.management.command_helpers import as_command_errors, int_in_range, print_json
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
@@ -34,6 +35,11 @@ class Command(BaseCommand):
             cursor = cursor.exclude(final_number__lt=block - 1)
         # The new fence ends the pass of a worker that has the lease.
         changes = {"final_number": block - 1, "final_hash": "", "recent": [], "leased_until": None}
-        if not cursor.update(fence=F("fence") + 1, **changes):
-            raise CommandError(f"The scan has not reached block {block}. Add --skip to leave out deposits.")
+        with transaction.atomic():
+            if not cursor.update(fence=F("fence") + 1, **changes):
+                raise CommandError(
+                    f"The scan has not reached block {block}. Add --skip to leave out deposits."
+                )
+            # These blocks may have been replaced, so their readings count only when the scan has passed them.
+            BalanceReading.objects.filter(chain_id=chain_id, block_number__gte=block).update(is_final=False)
         print_json(self.stdout, chain_id=chain_id, next_block=block)

@@ -6,10 +6,14 @@ from django.urls import URLPattern, reverse
 
 from foundation.events.models import WebhookEndpoint
 from quorate.dashboard import form_urls
+from quorate.deposits.holding import Holding
+from quorate.deposits.models import AddressBalance
+from quorate.payments import addresses
 from quorate.payments.accounts import find_sender
 from quorate.payments.preparation import TransferOrder, prepare_transfers
 from quorate.payments.services import create_transfers
 from quorate.rpc.rpc_keys import create_key
+from tests.quorate.deposits.recorded import deposit
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest
 from vaults.models import ApiKey, Member
@@ -28,7 +32,13 @@ def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dic
     order = TransferOrder(EvmCall(b"\1" * 20, 1, b""), nonce=0, fees=FeeChoice(max_fee_per_gas=10**10))
     prepared = prepare_transfers(coordinator.vault, 1, find_sender(coordinator.vault, None), [order])
     (transfer,) = create_transfers(prepared, actor=coordinator.actor)
+    address = addresses.allocate_address(
+        actor=coordinator.actor, vault=coordinator.vault, external_id="payer", label=""
+    )
+    received = deposit(address.checksummed, token="")
     things = {
+        "deposit_id": received.pk,
+        "balance_id": AddressBalance.objects.get(Holding.of(received).select()).pk,
         "transfer_id": transfer.pk,
         "organisation_id": coordinator.organisation.id,
         "vault_id": coordinator.vault.id,
@@ -44,7 +54,7 @@ def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dic
     return {
         str(each.name): reverse(
             f"desk:{each.name}",
-            kwargs={name: things[name] for name in re.findall(r"<id:(\w+)>", str(each.pattern))},
+            kwargs={name: things[name] for name in re.findall(r"<\w+:(\w+)>", str(each.pattern))},
         )
         for each in paths
     }

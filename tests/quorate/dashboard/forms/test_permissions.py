@@ -17,7 +17,15 @@ from tss.services import cancel_request
 from vaults import services as vaults
 
 ADMINISTRATORS = {"people", "invite", "person", "new_node", "owner", "api_keys", "new_key", "revoke_key"}
-ADMINISTRATORS |= {"tools", "new_tool", "revoke_tool", "invitation", "settle_transfer"}
+ADMINISTRATORS |= {
+    "tools",
+    "new_tool",
+    "revoke_tool",
+    "invitation",
+    "settle_transfer",
+    "settle_deposit",
+    "adjust_balance",
+}
 ADMINISTRATORS |= {"set_up_vault", "invited_holders", "cancel_setup", "first_free_index"}
 READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_node", "book", "book_export"}
 READERS |= {"book_descriptor"}

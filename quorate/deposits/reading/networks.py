@@ -1,0 +1,77 @@
+"""How the blocks of each well-known network are read. docs/reference/deposit-networks.md has the sources."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+from foundation.app_settings import app_settings
+
+
+@dataclass(frozen=True)
+class ReadingRules:
+    """A network's rules. The defaults are those of Ethereum, and addresses are in lower case.
+
+    * The Transfer events of `coin_contract` move the coin. If `logs_every_payment`, nothing else does, and
+      the value of a transaction counts only with such an event.
+    * That contract's events from and to `fee_account` are the fee and its refund.
+    * `has_block_bloom` means that a header's bloom filter is that of the receipts of the block's own
+      transactions, and `has_receipt_blooms` that each receipt has the filter of its own logs.
+    * `has_data_fee` means that senders also pay the `l1Fee` of their receipts.
+    """
+
+    coin_contract: str = ""
+    logs_every_payment: bool = False
+    fee_account: str = ""
+    has_block_bloom: bool = True
+    has_receipt_blooms: bool = True
+    needs_traces: bool = True
+    has_data_fee: bool = False
+
+
+_ETHEREUM, _WITH_DATA_FEE = ReadingRules(), ReadingRules(has_data_fee=True)
+# A header has the bloom filter of the earlier blocks that it settles (ACP-194).
+_AVALANCHE = ReadingRules(has_block_bloom=False)
+# The ERC-20 contract of CELO moves the coin through a precompile, so no traced call has a value.
+_CELO = ReadingRules(coin_contract="0x471ece3750da237f93b8e339c536989b8978a438", has_data_fee=True)
+# The sender's account contract decides whether a transaction's value is paid. The last block of a batch has
+# a log but no transaction.
+_ZKSYNC = ReadingRules(
+    coin_contract=f"0x{0x800A:040x}",
+    logs_every_payment=True,
+    fee_account=f"0x{0x8001:040x}",
+    has_block_bloom=False,
+    needs_traces=False,
+)
+RULES: Mapping[int, ReadingRules] = {
+    chain_id: rules
+    for chain_ids, rules in (
+        ((1, 11155111, 17000, 560048, 31337, 1337), _ETHEREUM),  # Ethereum and the local chains
+        ((42161, 421614), _ETHEREUM),  # Arbitrum One
+        ((43114, 43113), _AVALANCHE),
+        ((8453, 84532), _WITH_DATA_FEE),  # Base
+        ((80094, 80069), _ETHEREUM),  # Berachain
+        ((81457, 168587773), _WITH_DATA_FEE),  # Blast
+        ((56, 97), _ETHEREUM),  # BNB Smart Chain
+        ((42220, 11142220), _CELO),
+        ((100, 10200), _ETHEREUM),  # Gnosis
+        ((57073, 763373), _WITH_DATA_FEE),  # Ink
+        ((59144, 59141), _ETHEREUM),  # Linea
+        ((5000, 5003), _WITH_DATA_FEE),  # Mantle
+        ((143, 10143), _ETHEREUM),  # Monad
+        ((10, 11155420), _WITH_DATA_FEE),  # OP Mainnet
+        ((137, 80002), _ETHEREUM),  # Polygon
+        ((534352, 534351), _WITH_DATA_FEE),  # Scroll
+        ((146, 57054), _ETHEREUM),  # Sonic
+        ((130, 1301), _WITH_DATA_FEE),  # Unichain
+        ((480, 4801), _WITH_DATA_FEE),  # World Chain
+        ((324, 300), _ZKSYNC),
+    )
+    for chain_id in chain_ids
+}
+
+
+def get_rules(chain_id: int) -> ReadingRules:
+    """Return a chain's rules, without the checks and the traces that the operator has turned off."""
+    rules = RULES.get(chain_id, _WITH_DATA_FEE)
+    if chain_id in app_settings.CHAINS_WITHOUT_BLOOMS:
+        rules = replace(rules, has_block_bloom=False, has_receipt_blooms=False)
+    return replace(rules, needs_traces=False) if chain_id in app_settings.CHAINS_WITHOUT_TRACES else rules
