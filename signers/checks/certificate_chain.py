@@ -1,6 +1,6 @@
 """Verification of the certificate chain from a request's share sets to the trust anchor (R3, R6, R25)."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
@@ -158,6 +158,7 @@ def check_newest(
     side: str,
     *,
     retired_too: bool = False,
+    hearsay: Collection[bytes] = (),
 ) -> None:
     """Refuse a share set that was replaced or retired, because it may neither deal nor vote.
 
@@ -167,7 +168,12 @@ def check_newest(
     """
     group_id, named = reference.group_id, NewestSet(epoch, reference.certificate_hash)
     newest = anchors.newest(group_id)
-    if newest is not None and newest != named and newest.epoch >= epoch:
+    if (
+        newest is not None
+        and newest != named
+        and newest.epoch >= epoch
+        and newest.certificate_hash not in hearsay
+    ):
         raise RefusalError(
             f"{side}_superseded",
             f"the request uses outdated shares: this node has a certificate for epoch {newest.epoch} of"

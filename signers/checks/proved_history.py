@@ -165,6 +165,21 @@ class ProvedHistory:
         ):
             raise RefusalError(UNKNOWN_HISTORY, "the request denies that the group's shares have an entry")
 
+    def find_hearsay(self, anchor: TrustAnchor) -> set[bytes]:
+        """Return the sets that only a switch names, in groups of which this node has no share.
+
+        Former holders may have invented them, so they must not stop the true holders from dealing.
+        """
+        entries = self._load(anchor).values()
+        named = {
+            each.certificate_hash
+            for root in entries
+            for each in root.link.sets
+            if each.group_id != root.intent.target.group_id
+            and not self._store.shares.final_of_group(each.group_id)
+        }
+        return named - {each.set_hash for each in entries}
+
     def check_unproved_sets(self, anchor: TrustAnchor, intent: Intent, source: Certificate) -> None:
         """Check a request's share sets that have no entry, on a node that holds a share of the source.
 

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from signers.checks import decision_facts
 from signers.checks.checked_request import Verdict
 from signers.checks.double_payments import find_double_payments
+from signers.checks.proved_history import parse_entry
 from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
@@ -137,8 +138,15 @@ def _warn_of_unconfirmed_sets(store: NodeStore, intent: Intent) -> Iterator[str]
                 " from holders of the key. Former holders could have invented it. Ask a holder who took part"
                 " in its creation."
             )
-    if intent.remaining_recovery and store.anchors.is_unfiled(intent.remaining_recovery, intent.vault_id):
+    if intent.remaining_recovery and not _is_confirmed(store, intent, intent.remaining_recovery):
         yield "UNCONFIRMED GROUP: this node cannot confirm that another Recovery group remains."
+
+
+def _is_confirmed(store: NodeStore, intent: Intent, set_hash: bytes) -> bool:
+    """Return whether a set is filed, and in a proved vault also has an entry: a switch can name any set."""
+    entries = store.history.get(list(store.history.entries(intent.vault_id)))
+    is_proved = intent.history is None or any(parse_entry(each).set_hash == set_hash for each in entries)
+    return is_proved and not store.anchors.is_unfiled(set_hash, intent.vault_id)
 
 
 def _warn_of_history(store: NodeStore, intent: Intent) -> Iterator[str]:

@@ -1,5 +1,7 @@
 """Checks of a request's source and target share sets against the trust anchor and this node's store."""
 
+from collections.abc import Collection
+
 from mpc.certificate import Certificate
 from signers.checks import certificate_chain, erase_checks, former_main_group, type_rules
 from signers.checks.certificate_chain import CertificateVerifier
@@ -52,11 +54,13 @@ def verify_share_sets(
     documents: RequestDocuments,
     manifest: Manifest,
     source_manifest: Manifest,
+    hearsay: Collection[bytes] = (),
 ) -> Certificate:
     """Verify the source and target share sets back to the trust anchor, and return the source's certificate.
 
     Both sets must be the newest of their groups, and the request's type must allow this source and this
-    target. Certificates that are verified on the way are stored. Raises RefusalError.
+    target. Certificates that are verified on the way are stored. The sets in `hearsay` supersede none, and
+    may be filed under the wrong group. Raises RefusalError.
     """
     anchors, vault_id, data_key = store.anchors, intent.vault_id, peers.data_key
     anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
@@ -75,13 +79,19 @@ def verify_share_sets(
             raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
     elif intent.history is not None and not is_bound_group_id(vault_id, target.group_id):
         raise RefusalError("target_mismatch", "the id of the new group is not derived from the vault's id")
-    certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source")
+    certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source", hearsay=hearsay)
     if peers.own.node_id in source_manifest.node_ids:
         shown = VaultChanges(store, peers, verifier, documents.decrees)
         former_main_group.check_kept_for_signing(store, anchor, source, shown)
     target_epoch = target_certificate.statement.context.epoch if target_certificate else 0
     certificate_chain.check_newest(
-        anchors, vault_id, target, target_epoch, "target", retired_too=intent.type == ERASE
+        anchors,
+        vault_id,
+        target,
+        target_epoch,
+        "target",
+        retired_too=intent.type == ERASE,
+        hearsay=hearsay if target_epoch else (),
     )
     type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
     if intent.type == ROLE_CHANGE or moves_main(intent, anchor):
@@ -103,7 +113,7 @@ def verify_share_sets(
         erase_checks.check_erases_own_line(store, intent, verifier)
         erase_checks.check_remaining_recovery(store, intent, verifier)
     for retired in intent.retires:
-        _check_retired_is_newest(anchors, retired, verifier)
+        _check_retired_is_newest(anchors, retired, verifier, hearsay)
     return certificate
 
 
@@ -135,17 +145,21 @@ def _check_named_set(
 
 
 def _check_retired_is_newest(
-    anchors: AnchorStore, retired: RetiredSets, verifier: CertificateVerifier
+    anchors: AnchorStore, retired: RetiredSets, verifier: CertificateVerifier, hearsay: Collection[bytes]
 ) -> None:
     """Check that a request retires the newest share set of a group, as far as this node can tell (R26).
 
     A node that knows no share set of the group has nothing to erase, so it accepts any.
     """
     newest = anchors.newest(retired.group_id)
-    if newest is None or newest == NewestSet(retired.epoch, retired.certificate_hash):
+    if (
+        newest is None
+        or newest.certificate_hash in hearsay
+        or newest == NewestSet(retired.epoch, retired.certificate_hash)
+    ):
         return
     context = verifier.verify(retired.certificate_hash, "bad_retires").statement.context
-    known = anchors.group_of(retired.certificate_hash)
+    known = "" if retired.certificate_hash in hearsay else anchors.group_of(retired.certificate_hash)
     if newest.epoch >= retired.epoch or context.epoch != retired.epoch or known not in ("", retired.group_id):
         raise RefusalError(
             "bad_retires",

@@ -297,3 +297,36 @@ def test_r36_a_switch_cannot_file_the_next_main_set_under_another_group(unproved
     world.sync(*"a" * 3)
     announce(world, "a")
     assert code_after_sync(world, change_policy(world), "a") == ""
+    announce(world, "f")
+    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE), "f") == ""
+
+
+def test_r40_an_invented_set_of_a_switch_does_not_keep_new_nodes_from_the_true_group(unproved):
+    world, mailbox = unproved, unproved.mailbox
+    first, world.names = mailbox.groups[SPARE].certificate, list("abstfg")
+    with Withholding(world, "fgst"):
+        world.run(world.ask.reshare("st", group_id=SPARE))
+        true = mailbox.groups[SPARE]
+    for _ in range(3):
+        invent_set(world, invented := world.ask.reshare("fg", group_id=SPARE), first, "fg")
+        mailbox.requests.remove(invented)
+    complete(world, switch(world), "ab")
+    mailbox.groups[SPARE], link = true, HistoryLink(mailbox.tip, starts_line=True)
+    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE), "x") == ""
+    assert code_after_sync(world, world.ask.reshare("sy", group_id=SPARE, history=link), "y") == ""
+
+
+def test_r40_only_an_entry_confirms_that_a_recovery_group_remains_after_an_erase(unproved):
+    def is_unconfirmed():
+        erase = world.ask.erase(SPARE)
+        erase = with_intent(world, erase, remaining_recovery=world.mailbox.groups[OTHER].certificate.hash())
+        announce(world, "a")
+        assert code_after_sync(world, erase, "a") == ""
+        return "UNCONFIRMED GROUP" in description_of(world, "a", erase)
+
+    world = unproved
+    world.run(world.ask.share_to(OTHER, "xy", role="recovery"))
+    complete(world, switch(world, (GROUP, SIGNING, SPARE, OTHER)), "ab")
+    assert is_unconfirmed()
+    world.run(world.ask.refresh(OTHER))
+    assert not is_unconfirmed()
