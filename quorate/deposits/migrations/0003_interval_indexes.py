@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-from foundation.db.concurrent_index import AddIndexConcurrently
+from foundation.runtime.concurrent_index import AddIndexConcurrently
 
 
 class Migration(migrations.Migration):
