@@ -143,10 +143,13 @@ def _warn_of_unconfirmed_sets(store: NodeStore, intent: Intent) -> Iterator[str]
 
 
 def _is_confirmed(store: NodeStore, intent: Intent, set_hash: bytes) -> bool:
-    """Return whether a set is filed, and in a proved vault also has an entry: a switch can name any set."""
+    """Return whether a set is filed and in use. In a proved vault, it also needs an entry."""
     entries = store.history.get(list(store.history.entries(intent.vault_id)))
     is_proved = intent.history is None or any(parse_entry(each).set_hash == set_hash for each in entries)
-    return is_proved and not store.anchors.is_unfiled(set_hash, intent.vault_id)
+    has_ended = (group_id := store.anchors.group_of(set_hash)) and store.anchors.is_out_of_use(
+        intent.vault_id, group_id
+    )
+    return is_proved and not has_ended and not store.anchors.is_unfiled(set_hash, intent.vault_id)
 
 
 def _warn_of_history(store: NodeStore, intent: Intent) -> Iterator[str]:

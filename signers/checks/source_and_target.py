@@ -75,7 +75,10 @@ def verify_share_sets(
     target, target_certificate = intent.target, None
     if target.certificate_hash:
         target_certificate = verifier.verify(target.certificate_hash, "target_not_certified")
-        if anchors.group_of(target.certificate_hash) not in ("", target.group_id):
+        if target.certificate_hash not in hearsay and anchors.group_of(target.certificate_hash) not in (
+            "",
+            target.group_id,
+        ):
             raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
     elif intent.history is not None and not is_bound_group_id(vault_id, target.group_id):
         raise RefusalError("target_mismatch", "the id of the new group is not derived from the vault's id")

@@ -330,3 +330,17 @@ def test_r40_only_an_entry_confirms_that_a_recovery_group_remains_after_an_erase
     assert is_unconfirmed()
     world.run(world.ask.refresh(OTHER))
     assert not is_unconfirmed()
+    world.run(with_intent(world, world.ask.erase(OTHER), eligible=ids(world, "cd")))
+    assert is_unconfirmed()
+
+
+def test_r36_a_set_that_a_switch_names_under_another_group_can_still_be_reshared(unproved):
+    world, mailbox = unproved, unproved.mailbox
+    with Withholding(world, "fg"):
+        world.run(world.ask.refresh(SPARE))
+        true = mailbox.groups[SPARE]
+    switching = switch(world)
+    sets = (*switching.intent.history.sets, NamedSet(OTHER, 2, true.certificate.hash()))
+    complete(world, with_intent(world, switching, history=HistoryLink(sets=sets)), "ab")
+    mailbox.groups[SPARE], link = true, HistoryLink(mailbox.tip, starts_line=True)
+    assert code_after_sync(world, world.ask.reshare("fy", group_id=SPARE, history=link), "y") == ""
