@@ -204,6 +204,9 @@ class Scene:
     def approve(self, request: Request, name: str) -> bool:
         """Let a holder approve on its node, and return whether the node allowed that."""
         self.coordinator.present(name, request)
+        if self.world.store(name).requests.get(request.digest).code == "missing_entries":
+            self.counts["downloads before a node joins"] += 1
+            self.give(name, self.view.requests)
         try:
             self.world.nodes[name].approve(self.world.store(name).requests.get(request.digest))
         except NodeError as error:
