@@ -331,7 +331,8 @@ def test_r40_only_an_entry_confirms_that_a_recovery_group_remains_after_an_erase
     world.run(world.ask.refresh(OTHER))
     assert not is_unconfirmed()
     announce(world, "cd")
-    world.run(with_intent(world, world.ask.erase(OTHER), eligible=ids(world, "cd")))
+    world.names = list("cd")
+    world.run(world.ask.erase(OTHER))
     assert is_unconfirmed()
 
 

@@ -160,7 +160,7 @@ class Scene:
 
     def give(self, name: str, requests: Sequence[Completed], way: str = "both") -> None:
         """Give a node completed requests in this order, as "decrees", as "downloads", or in "both" ways."""
-        if not self.has_held_share(name):
+        if not (self.has_held_share(name) or self.world.nodes[name].policy_sync.waiting):
             return
         for request in requests if way != "decrees" else [each for each in requests if each.governs]:
             self._note(name, request)
