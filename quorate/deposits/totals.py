@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from foundation.runtime import db_clock
 from quorate.deposits import responses
 from quorate.deposits.ledger import read_total
-from quorate.deposits.models import ChainCursor, VaultScan
+from quorate.deposits.models import ChainCursor, TraceGap, VaultScan
 from quorate.deposits.representation import format_signed, serialize_rescan
 from quorate.deposits.selectors import count_held_deposits, count_untraced_blocks
 from quorate.payments.balances import list_balance_assets
@@ -40,7 +40,14 @@ def _describe(
         VaultScan.objects.filter(pk=scan.pk).update(check_at=db_clock.now_for_write(), checked_at=None)
         checked_at = None
     unread = (asset.symbol for asset in assets if asset.contract in scan.unread_tokens)
-    errors = cursor.error, *(f"Some balances of {symbol} could not be read." for symbol in unread)
+    errors = [cursor.error, *(f"Some balances of {symbol} could not be read." for symbol in unread)]
+    if (
+        untraced
+        and TraceGap.objects.filter(
+            chain_id=cursor.chain_id, vault=scan.vault_id, vault__isnull=False
+        ).exists()
+    ):
+        errors.append("A rescan is incomplete, because it got no trace of some blocks. They are tried again.")
     return {
         "chain_id": cursor.chain_id,
         "block_number": None if cursor.final_number is None else cursor.tip[0],

@@ -118,6 +118,7 @@ def test_a_rescan_tries_its_failed_traces_again(exchange, monkeypatch):
         exchange.confirm()
     exchange.distortions = dict.fromkeys(TRACE_METHODS, fail())
     exchange.rescan()
+    assert "rescan is incomplete" in exchange.total()["error"]
     assert exchange.total()["untraced_blocks"] == 1
     exchange.distortions = {}
     exchange.retry()
