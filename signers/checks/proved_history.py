@@ -6,6 +6,7 @@ state into the tables that all other checks read.
 
 from collections.abc import Iterable
 from contextlib import suppress
+from dataclasses import replace
 
 from mpc.certificate import Certificate
 from signers.checks import history_effects
@@ -125,6 +126,11 @@ class ProvedHistory:
             raise RefusalError("bad_decree", "a Recovery group that was to be erased has decided the change")
         if intent.type in GOVERNANCE_TYPES and not is_confirmed:
             exclusions = load_exclusions(store, intent)  # R6, R13
+            if exclusions.revoked & completed.approvers:
+                # A disputed change takes no effect, and every node must show the same conflict.
+                state = compute_state([*self._load(anchor).values(), completed.entry])
+                if state is not None and intent.digest() in state.conflict:
+                    exclusions = replace(exclusions, revoked=frozenset())
             count_votes(intent, completed.manifest, completed.policy, completed.approvers, exclusions)
         # A switch that was withheld must not undo the changes that were made without it in the meantime.
         is_switch = not completed.entry.link.after and store.history.status(anchor.vault_id) is None

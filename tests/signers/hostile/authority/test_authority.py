@@ -90,14 +90,21 @@ def test_r30_a_refresh_ends_a_quarantine_after_the_group_has_changed_its_role(
 
 @pytest.mark.story
 def test_a_vault_continues_after_a_withheld_change_whose_approver_was_revoked(scene: Scene) -> None:
-    """Only the revoked node b stores the change, and the other nodes need it to verify the settlement."""
     steps.change_policy(scene, 0, "now", Conduct(told=""))
     steps.go_back(scene, 1)
     steps.replace_holder(scene, 1, True, "now", Conduct(quorum=1, told=""))
     steps.reveal(scene, "abcdi", False)
     check_replacement(scene)
     assert scene.counts["vaults continued by the real coordinator"] == 1
-    assert scene.counts["changes accepted despite a revoked approval"]
+    assert not scene.counts["changes accepted despite a revoked approval"]
+
+
+def test_r39_a_node_reports_a_rival_change_whose_approver_it_has_revoked(scene: Scene) -> None:
+    steps.change_policy(scene, 0, "now", Conduct(told=""))
+    steps.go_back(scene, 1)
+    steps.recover(scene, True, "now", Conduct(quorum=1, told=""))
+    steps.reveal(scene, "a", False)
+    assert scene.observe("a").conflict
 
 
 @pytest.mark.parametrize("way", ["decrees", "downloads"])
