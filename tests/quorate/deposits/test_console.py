@@ -13,6 +13,7 @@ from playwright.sync_api import expect
 
 from quorate.dashboard.deposits import watched_addresses
 from quorate.dashboard.payments import payment_history, vault_balances
+from quorate.deposits import worker
 from quorate.deposits.ledger import Ledger
 from quorate.deposits.models import Deposit
 from quorate.payments import accounts, balance_cache
@@ -168,6 +169,8 @@ def test_deposits_are_followed_and_swept_in_a_browser(pipeline, vault, ada, monk
     leave_unexplained(coin, ETHER // 4)
     pipeline.create(amount="0.5")
     deposit(pipeline.sender, 100, sender=imitate(RECIPIENT), is_final=False)
+    deposit(allocate(vault, "customer-held"), 5 * ETHER, token="", arrives=False)
+    worker.create_cursors()
     session = ada.cookies[settings.SESSION_COOKIE_NAME]
     # Django mistakes Playwright's event loop in this thread for a coroutine.
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
@@ -193,4 +196,10 @@ def test_deposits_are_followed_and_swept_in_a_browser(pipeline, vault, ada, monk
         follow("button", "Review", "It needs 0.0007 ETH more", "sweep-review")
         at.page.get_by_role("button", name="Submit 1 transfer").click()
         expect(at.page.get_by_role("link", name="Show the transfer")).to_be_visible()
+        at.open(reverse("admin:vault_receive", args=[vault.pk]))
+        follow("link", "+5 ETH", "Do not credit it", "held-deposit")
+        follow("link", "Confirm or void", "How do you know?", "settle-deposit")
+        at.page.get_by_label("Void:").check()
+        at.page.get_by_label("How do you know?").fill("The balance did not change.")
+        follow("button", "Settle the deposit", "Settled by", "voided-deposit")
         at.check()

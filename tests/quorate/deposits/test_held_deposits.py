@@ -48,7 +48,7 @@ def test_every_well_known_network_says_how_it_is_read():
 
 
 def test_a_held_deposit_is_shown_with_its_reason(pipeline, ada, held):
-    deposit(allocate(held.vault, "other"))
+    deposit(allocate(held.vault, "other"), number=7)
     (listed,) = pipeline.api.get("/deposits", "held=true").json["data"]
     assert (listed["state"], listed["hold_reason"]) == ("Mined", "balance_too_low")
     for name, key in (("deposit", held.pk), ("vault_receive", held.vault_id)):
