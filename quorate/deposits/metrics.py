@@ -6,15 +6,15 @@ from django.db.models import Count
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from foundation.runtime import db_clock
-from quorate.deposits.models import AddressBalance, ChainCursor
-from quorate.deposits.selectors import count_held_deposits, count_untraced_blocks, followed_chains
+from quorate.deposits.models import AddressBalance
+from quorate.deposits.selectors import followed_chains, select_cursors
 from quorate.payments import addresses, restore_guard
 from quorate.payments.models import AddressCounter
 
 
 def collect() -> Iterator[Metric]:
     """Yield how far the scan of each chain is behind, and what needs an administrator."""
-    cursors, now = list(ChainCursor.objects.filter(chain_id__in=followed_chains())), db_clock.now()
+    cursors, now = list(select_cursors().filter(chain_id__in=followed_chains())), db_clock.now()
     yield _by_chain(
         "quorate_deposit_scan_delay_seconds",
         "The age of the newest block with which the scan for deposits has caught up without an error.",
@@ -31,16 +31,15 @@ def collect() -> Iterator[Metric]:
         "Balances of watched addresses that differ from their deposits less their payments and fees.",
         {each.chain_id: counts.get(each.chain_id, 0) for each in cursors},
     )
-    held, untraced = count_held_deposits(), count_untraced_blocks()
     yield _by_chain(
         "quorate_deposits_held",
         "Deposits in final blocks that cannot be confirmed.",
-        {each.chain_id: held.get(each.chain_id, 0) for each in cursors},
+        {each.chain_id: each.held for each in cursors},
     )
     yield _by_chain(
         "quorate_deposit_scan_untraced_blocks",
         "Scanned blocks whose traces have failed so far, so that payments from contracts may be missing.",
-        {each.chain_id: untraced.get(each.chain_id, 0) for each in cursors},
+        {each.chain_id: each.untraced for each in cursors},
     )
     used = AddressCounter.objects.filter(next_index__gt=addresses.FIRST_INDEX)
     yield GaugeMetricFamily(

@@ -1,11 +1,13 @@
 """Queries for deposits and recorded balances."""
 
 from collections.abc import Sequence
+from typing import Any
 
-from django.db.models import Count, F, Q, QuerySet, Sum
+from django.db.models import Count, F, OuterRef, Q, QuerySet, Subquery, Sum
+from django.db.models.functions import Coalesce
 
 from foundation.app_settings import app_settings
-from quorate.deposits.models import AddressBalance, Deposit, DepositState, TraceGap
+from quorate.deposits.models import AddressBalance, ChainCursor, Deposit, DepositState, TraceGap
 from quorate.payments.balances import list_balance_assets
 from quorate.payments.provider import configured_chains
 from vaults import policies
@@ -24,16 +26,16 @@ def select_deposits(organisation: Organisation) -> "QuerySet[Deposit]":
     return Deposit.objects.filter(organisation=organisation).select_related("address")
 
 
-def count_held_deposits(vault: Vault | None = None) -> dict[int, int]:
-    """Return the number of held deposits by chain id, of one vault or of all."""
-    rows = Deposit.objects.filter(IS_HELD, Q(vault=vault) if vault else Q())
-    return dict(rows.values_list("chain_id").annotate(Count("pk")))
-
-
-def count_untraced_blocks(vault: Vault | None = None) -> dict[int, int]:
-    """Return the number of blocks whose traces have failed by chain id, for one vault or for any."""
-    rows = TraceGap.objects.filter(Q(vault=vault) | Q(vault=None) if vault else Q())
-    return dict(rows.values_list("chain_id").annotate(blocks=Sum(F("last") - F("first") + 1)))
+def select_cursors(vault: Vault | None = None) -> "QuerySet[Any]":
+    """Select the cursors with their numbers of `held` deposits and `untraced` blocks, of one vault or all."""
+    own = Q(vault=vault) if vault else Q()
+    held = Deposit.objects.filter(IS_HELD, own, chain_id=OuterRef("pk")).values("chain_id")
+    gaps = TraceGap.objects.filter(own | Q(vault=None) if vault else own, chain_id=OuterRef("pk"))
+    blocks = gaps.values("chain_id").annotate(total=Sum(F("last") - F("first") + 1))
+    return ChainCursor.objects.annotate(
+        held=Coalesce(Subquery(held.annotate(total=Count("pk")).values("total")), 0),
+        untraced=Coalesce(Subquery(blocks.values("total")), 0),
+    )
 
 
 class ListedBalances:

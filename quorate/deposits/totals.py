@@ -7,7 +7,7 @@ from quorate.deposits import responses
 from quorate.deposits.ledger import read_total
 from quorate.deposits.models import ChainCursor, TraceGap, VaultScan
 from quorate.deposits.representation import format_signed, serialize_rescan
-from quorate.deposits.selectors import count_held_deposits, count_untraced_blocks
+from quorate.deposits.selectors import select_cursors
 from quorate.payments.balances import list_balance_assets
 from tss.representation import milliseconds
 from vaults import policies
@@ -16,16 +16,15 @@ from wire.policy.address_book import NamedToken
 
 
 def load_totals(vault: Vault, chain_ids: Sequence[int]) -> list[responses.ChainTotal]:
-    book, cursors = policies.current_policy(vault).book, ChainCursor.objects.in_bulk(chain_ids)
+    book, cursors = policies.current_policy(vault).book, select_cursors(vault).in_bulk(chain_ids)
     scans = {each.chain_id: each for each in VaultScan.objects.filter(vault=vault, chain_id__in=chain_ids)}
-    held, untraced = (count_held_deposits(vault), count_untraced_blocks(vault)) if scans else ({}, {})
     return [
         _describe(
             cursors.get(chain_id) or ChainCursor(chain_id=chain_id),
             scans.get(chain_id) or VaultScan(),
             list_balance_assets(book, chain_id),
-            held.get(chain_id, 0),
-            untraced.get(chain_id, 0),
+            cursors[chain_id].held if chain_id in cursors else 0,
+            cursors[chain_id].untraced if chain_id in cursors else 0,
         )
         for chain_id in chain_ids
     ]

@@ -6,9 +6,9 @@ from django.urls import reverse
 from chains.evm_networks import NETWORKS
 from foundation.audit.models import PendingEvent
 from foundation.events.models import OutboxEvent
-from quorate.deposits import worker
+from quorate.deposits import metrics, worker
 from quorate.deposits.ledger import Ledger
-from quorate.deposits.models import AddressBalance, Adjustment, ChainCursor, Deposit
+from quorate.deposits.models import AddressBalance, Adjustment, ChainCursor, Deposit, TraceGap
 from quorate.deposits.reading.networks import RULES
 from quorate.deposits.settlement import settle_deposit
 from tests.quorate.deposits.recorded import allocate, deposit, visible_text
@@ -63,6 +63,13 @@ def test_an_administrator_settles_a_held_deposit_once(ada, held, outcome, unexpl
     assert events() == [("mined", False), ("held", False), (f"{outcome}ed", True)]
     assert AddressBalance.objects.values_list("balance", "unexplained").get() == (0, unexplained)
     assert PendingEvent.objects.filter(act="vault.deposit_settled").count() == 1
+
+
+def test_the_metrics_count_held_deposits_and_untraced_blocks(held):
+    for vault in (None, held.vault):
+        TraceGap.objects.create(chain_id=1, vault=vault, first=3, last=5, retry_at=held.created_at)
+    values = {each.name: sum(sample.value for sample in each.samples) for each in metrics.collect()}
+    assert (values["quorate_deposits_held"], values["quorate_deposit_scan_untraced_blocks"]) == (1, 6)
 
 
 def test_an_api_key_cannot_settle_a_deposit(held):
