@@ -298,6 +298,8 @@ class Group(models.Model):
     refresh_every = models.DurationField(null=True, blank=True)
     next_refresh_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
+    # If true, the operator has exempted the group from the vault's entries (tss/restore/reinstatement.py).
+    reinstated = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         constraints: ClassVar = [

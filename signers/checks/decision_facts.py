@@ -21,13 +21,14 @@ from signers.checks.gap_fillers import has_only_empty_transactions
 from signers.checks.requesters import VerifiedRequester, load_requester, vetoed_id_subject
 from signers.checks.vouching import record_erased_group
 from signers.errors import RefusalError, refuse_on_error
+from signers.store.engine.change_journal import ChangeJournal
 from signers.store.store import NodeStore, clock
 from signers.store.tables.approved_payments import payment_keys
 from signers.store.tables.facts import Fact
 from signers.store.tables.requests import PEER, RULE
 from signers.store.tables.signed_requests import SignedRequestRecord
 from signers.store.tables.spending import DAY_MS
-from wire.intents.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
+from wire.intents.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, RECOVERY, Intent
 from wire.intents.payloads import DecodedPayload
 from wire.signing.conflict_keys import payload_conflict_keys
 from wire.votes.approval import APPROVE, REJECT
@@ -82,6 +83,12 @@ def record_veto(store: NodeStore, digest: str) -> None:
 def record_acceptance(store: NodeStore, digest: str) -> None:
     """Record that the holder accepts a governance change that the other holders' nodes have applied."""
     store.facts.add(Fact(f"accepted change {digest}", digest, "", store.now()))
+    open_acceptances(store).add(digest)
+
+
+def open_acceptances(store: NodeStore) -> ChangeJournal:
+    """Return the journal by which the running node notices an acceptance."""
+    return ChangeJournal(store.database, "acceptances")
 
 
 def is_accepted(store: NodeStore, change: Intent) -> bool:
@@ -92,6 +99,15 @@ def has_consent(store: NodeStore, change: Intent) -> bool:
     """Return whether the holder has accepted a change, or has approved it and not taken that back."""
     decision = store.requests.own_decision(change.digest().hex(), store.card().node_id)
     return is_accepted(store, change) or (decision is not None and decision.decision == APPROVE)
+
+
+def may_disregard_group_id(store: NodeStore, intent: Intent) -> bool:
+    """Return whether this is a proved Recovery that the holder has accepted, or that other nodes deal.
+
+    Before the switch, the coordinator could give a Recovery group's id to a second group (R40).
+    """
+    is_recovery = intent.type == RECOVERY and intent.history is not None
+    return is_recovery and (store.card().node_id not in intent.eligible or is_accepted(store, intent))
 
 
 def advise_acceptance(change: Intent) -> str:

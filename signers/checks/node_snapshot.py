@@ -91,7 +91,8 @@ def take_snapshot(
         exclusions=approvals.load_exclusions(store, intent),
         policy_hash=stored.anchor.policy_hash if stored else b"",
         main_group_id=stored.anchor.main_group_id if stored else "",
-        source_retired=bool(intent.source and store.anchors.is_out_of_use(vault_id, intent.source.group_id)),
+        source_retired=bool(intent.source and store.anchors.is_out_of_use(vault_id, intent.source.group_id))
+        and not decision_facts.may_disregard_group_id(store, intent),
         freezes=store.freezes.active(vault_id),
         quarantine=store.shares.quarantine(vault_id),
         pending=pending_restrictions.load_pending_states(store, intent) if request.voter else (),

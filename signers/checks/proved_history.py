@@ -19,12 +19,13 @@ from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of
+from signers.store.tables.held_keys import find_certified_share
 from signers.store.tables.history import HistoryStatus
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
 from wire.history.state import Entry, VaultState, compute_side, compute_state, find_dealings, list_chain
-from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, ROLE_CHANGE, Intent
+from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, ROLE_CHANGE, Intent, NamedSet
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -185,6 +186,15 @@ class ProvedHistory:
             and not self._store.shares.final_of_group(each.group_id)
         }
         return named - {each.set_hash for each in entries}
+
+    def is_outside(self, anchor: TrustAnchor, share_set: NamedSet) -> bool:
+        """Return whether no entry has created or ended a set, and this node has not retired a share of it."""
+        key = share_set.certificate_hash
+        share = find_certified_share(self._store.shares, share_set.group_id, key)
+        return not (share and share.erase_at) and all(
+            key not in (each.set_hash, each.intent.target.certificate_hash)
+            for each in self._load(anchor).values()
+        )
 
     def check_unproved_sets(self, anchor: TrustAnchor, intent: Intent, source: Certificate) -> None:
         """Check a request's share sets that have no entry, on a node that holds a share of the source.

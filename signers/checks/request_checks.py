@@ -258,10 +258,8 @@ class RequestChecks:
             source_manifest = certificate = None
         else:
             source_manifest = peers.verify_manifest(documents.source_manifest, intent, intent.source)
-            is_proved_dealing = intent.history is not None and intent.makes_shares
-            hearsay = self.history.find_hearsay(self.load_anchor(intent)) if is_proved_dealing else ()
             certificate = source_and_target.verify_share_sets(
-                store, peers, intent, intent.source, documents, manifest, source_manifest, hearsay
+                store, peers, intent, intent.source, documents, manifest, source_manifest, self.history
             )
             type_rules.check_eligible(intent, source_manifest, vault_policy)
             if intent.history is not None and find_certified_share(

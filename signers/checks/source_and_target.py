@@ -5,8 +5,10 @@ from collections.abc import Collection
 from mpc.certificate import Certificate
 from signers.checks import certificate_chain, erase_checks, former_main_group, type_rules
 from signers.checks.certificate_chain import CertificateVerifier
+from signers.checks.decision_facts import may_disregard_group_id
 from signers.checks.governance_changes import VaultChanges
 from signers.checks.intent_checks import check_policy_is_current
+from signers.checks.proved_history import ProvedHistory
 from signers.checks.roster import TrustedPeers
 from signers.checks.vouching import Vouching
 from signers.coordinator.responses import RequestDocuments
@@ -54,16 +56,17 @@ def verify_share_sets(
     documents: RequestDocuments,
     manifest: Manifest,
     source_manifest: Manifest,
-    hearsay: Collection[bytes] = (),
+    history: ProvedHistory,
 ) -> Certificate:
     """Verify the source and target share sets back to the trust anchor, and return the source's certificate.
 
     Both sets must be the newest of their groups, and the request's type must allow this source and this
-    target. Certificates that are verified on the way are stored. The sets in `hearsay` supersede none, and
-    may be filed under the wrong group. Raises RefusalError.
+    target. Certificates that are verified on the way are stored. Raises RefusalError.
     """
     anchors, vault_id, data_key = store.anchors, intent.vault_id, peers.data_key
     anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
+    # These sets supersede none, and may be filed under the wrong group.
+    hearsay = history.find_hearsay(anchor) if intent.history is not None and intent.makes_shares else ()
     offered = certificate_chain.parse_certificates(documents.certificates)
     verifier = CertificateVerifier(anchors, data_key, anchor, offered)
     check_policy_is_current(intent, anchor.policy_hash)
@@ -82,7 +85,8 @@ def verify_share_sets(
             raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
     elif intent.history is not None and not is_bound_group_id(vault_id, target.group_id):
         raise RefusalError("target_mismatch", "the id of the new group is not derived from the vault's id")
-    certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source", hearsay=hearsay)
+    if not (may_disregard_group_id(store, intent) and history.is_outside(anchor, source.named_set)):
+        certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source", hearsay=hearsay)
     if peers.own.node_id in source_manifest.node_ids:
         shown = VaultChanges(store, peers, verifier, documents.decrees)
         former_main_group.check_kept_for_signing(store, anchor, source, shown)

@@ -7,7 +7,6 @@ from dataclasses import replace
 from signers.checks import CheckedRequest, decision_facts
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
 from signers.checks.local_policy import LocalPolicy
-from signers.checks.proved_history import DISPUTED_SOURCE
 from signers.checks.request_warnings import warn_of_silent_nodes
 from signers.checks.roster import UNPINNED
 from signers.checks.verdict import ALREADY_ENDED, NOT_AUTOMATIC, TEMPORARY_REFUSALS
@@ -225,6 +224,7 @@ class RequestDecisions(NodePart):
             store.pending_changes,
             store.attachments,
             store.history,
+            decision_facts.open_acceptances(store),
         )
         inputs = (policy, store.setting(PASSWORD_STATE), *(table.revision() for table in tables))
         changed, self._last_inputs = inputs != self._last_inputs, inputs
@@ -242,10 +242,7 @@ class RequestDecisions(NodePart):
             ):
                 continue
             is_temporary = record.code in TEMPORARY_REFUSALS and record.digest not in unreported
-            is_accepted = record.code == DISPUTED_SOURCE and decision_facts.is_accepted(
-                store, Intent.parse(record.intent.encode())
-            )
-            if changed or is_accepted or (is_temporary and self._checks.is_due(record, policy)):
+            if changed or (is_temporary and self._checks.is_due(record, policy)):
                 self._check_and_record(record.documents(), policy)
 
     def recheck_waiting(self, policy: LocalPolicy) -> None:

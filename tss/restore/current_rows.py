@@ -22,6 +22,11 @@ def find_main(vault: Vault) -> Group | None:
     ).first()
 
 
+def list_reinstated(vault: Vault) -> set[str]:
+    """Return the ids of the groups whose rows do not follow the vault's entries."""
+    return set(map(str, Group.objects.filter(vault=vault, reinstated=True).values_list("pk", flat=True)))
+
+
 def set_policy(vault: Vault, policy: str) -> None:
     """Make this canonical text the vault's policy."""
     vault.policy = policy

@@ -96,8 +96,10 @@ class _Follower:
     def __init__(self, actor: Actor, vault: Vault, state: VaultState, side: Side, stored: set[bytes]) -> None:
         self._actor, self._vault, self._state, self._side, self._stored = actor, vault, state, side, stored
         self._dealt, self._main_id = history_sides.map_dealings(state), side.governance.main_group_id
+        self._reinstated = current_rows.list_reinstated(vault) - {self._main_id}
         # The Main group must stay usable, so that it can overrule its own Erase.
-        self._erases = [each for each in side.erased if each.intent.target.group_id != self._main_id]
+        kept = {self._main_id, *self._reinstated}
+        self._erases = [each for each in side.erased if each.intent.target.group_id not in kept]
 
     def follow(self) -> bool:
         live, unrecorded = {}, []
@@ -138,7 +140,7 @@ class _Follower:
             known = live.get(source.group_id)
             if known is None or (known.certificate_hash not in self._dealt and known.epoch < source.epoch):
                 live[source.group_id] = source.named_set
-        return live
+        return {group_id: each for group_id, each in live.items() if group_id not in self._reinstated}
 
     def _find_certified_roster(self, set_hash: bytes) -> tuple[Certificate, str] | None:
         """Return the certificate and the roster of a set whose own request no node has uploaded."""
@@ -240,6 +242,8 @@ class _Follower:
         group_id = str(group.pk)
         if group_id == self._main_id:
             return GroupType.MAIN, True
+        if group_id in self._reinstated:
+            return None
         if fate := self._side.governance.former_mains.get(group_id):
             return (GroupType.SIGNING, True) if fate == CONVERTED else (GroupType.MAIN, False)
         if is_live:

@@ -48,6 +48,8 @@ def restore_unproved(vault: Vault, upload: Upload) -> None:
     if intent.source is None:
         current_rows.set_policy(vault, upload.completed.texts["policy"])
         current_rows.update_group(_record(vault, upload).target_group, GroupType.MAIN, in_use=True)
+    elif intent.target.group_id in current_rows.list_reinstated(vault):
+        _restore_disputed_recovery_set(vault, upload)
     elif state := history.load_state(vault.pk):
         _restore_after_switch(vault, upload, state)
     else:
@@ -179,6 +181,8 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     elif is_unproved_group and intent.type in (REFRESH, RESHARE):
         _check_vouched(upload, _require_named_sets(vault, completed), main)
         _restore_group_change(vault, upload, main)
+    elif intent.type == KEY_GEN_FROM_KEY_GROUP and is_unproved_group:
+        _restore_disputed_recovery_set(vault, upload)
     elif intent.type == POLICY_CHANGE and intent.new_policy_hash in policies - {b""}:
         # Former holders can sign any number of copies of the change.
         if any(each.new_policy_hash == intent.new_policy_hash for each in changes):
@@ -199,6 +203,18 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     if _moves_main(intent):
         _retire_former_main(vault, intent, keep={*live, str(main.pk)})
     proved.follow_history(upload.actor, vault)
+
+
+def _restore_disputed_recovery_set(vault: Vault, upload: Upload) -> None:
+    """Restore a share set of a Recovery group whose id the vault's history gives to other shares."""
+    intent, main = upload.completed.intent, _require_main(vault)
+    target = intent.target
+    if not intent.makes_shares or target.role != "recovery" or target.group_id == str(main.pk):
+        raise ItemRefused("unproved_request", "the request concerns another group with the same id")
+    _require_named_sets(vault, upload.completed)
+    require_confirmation(upload, None, "the vault's history gives the id of this group to other shares")
+    records.drop_sets(ShareSet.objects.filter(group__pk=target.group_id, epoch__gte=target.epoch))
+    current_rows.update_group(_record(vault, upload).target_group, GroupType.RECOVERY, in_use=True)
 
 
 def _exceeds_live_set(completed: CompletedRequest, state: VaultState) -> bool:

@@ -69,6 +69,8 @@ _VAULTS = {
     "vault.created": "{actor} created {subject}",
     "vault.updated": "{actor} renamed {subject} from “{from}” to “{to}”",
     "vault.policy_changed": "{actor} put a new policy into force for {subject}",
+    "vault.group_reinstated": "{actor} reinstated a Recovery group of {subject}",
+    "vault.reinstatement_ended": "{actor} ended the reinstatement of a Recovery group of {subject}",
     "vault.side_chosen": "{actor} chose another side of the conflict in the history of {subject}",
     "vault.upload_accepted": "{actor} accepted an unconfirmed past request of {subject}",
     "vault.frozen": "{actor} froze {subject}",

@@ -346,3 +346,52 @@ def test_r36_a_set_that_a_switch_names_under_another_group_can_still_be_reshared
     complete(world, with_intent(world, switching, history=HistoryLink(sets=sets)), "ab")
     mailbox.groups[SPARE], link = true, HistoryLink(mailbox.tip, starts_line=True)
     assert code_after_sync(world, world.ask.reshare("fy", group_id=SPARE, history=link), "y") == ""
+
+
+@pytest.mark.parametrize("is_erased", [False, True], ids=["reused", "reused and erased"])
+def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_accept(unproved, is_erased):
+    world, mailbox = unproved, unproved.mailbox
+    seen = len(mailbox.certificates)
+    with Withholding(world, "abxy"):
+        made = world.run(world.ask.share_to(OTHER, "xy", role="recovery", eligible=ids(world, "ab")))
+        true, hidden = mailbox.groups[OTHER], mailbox.certificates[seen:]
+    del mailbox.certificates[seen:]
+    mailbox.requests.remove(made)
+    world.names = list("cdst")
+    complete(world, switch(world), "cd")
+    world.run(world.ask.share_to(OTHER, "st", eligible=ids(world, "cd")))
+    world.run(world.ask.erase(OTHER) if is_erased else world.ask.refresh(OTHER))
+    mailbox.certificates += hidden
+    mailbox.groups[OTHER], world.names = true, list("xyfg")
+    announce(world, "xyfg")
+    recovery = world.ask.recovery_into(NEW, "fg", OTHER)
+    for name in "xy":
+        assert code_after_sync(world, recovery, name) == (
+            "source_retired" if is_erased else "source_superseded"
+        )
+        assert world.command(name, "changes", "accept", recovery.digest, "--yes").exit_code == 0
+    assert world.run(recovery).state == SUCCEEDED
+    assert NEW in active_groups(world, "f")
+
+
+@pytest.mark.parametrize(("ending", "code"), [("erase", "source_retired"), ("refresh", "source_superseded")])
+def test_r40_no_acceptance_revives_a_set_that_an_entry_has_ended(unproved, ending, code):
+    world, old = unproved, unproved.mailbox.groups[SPARE]
+    complete(world, switch(world), "ab")
+    world.run(getattr(world.ask, ending)(SPARE))
+    announce(world, "fs")
+    world.mailbox.groups[SPARE] = old
+    recovery = world.ask.recovery_into(NEW, "st", SPARE)
+    world.nodes["f"].accept_change(recovery.digest)
+    assert [code_after_sync(world, recovery, name) for name in "fs"] == [code, code]
+
+
+def test_r40_no_acceptance_revives_a_share_that_was_replaced_before_the_switch(unproved):
+    world, old = unproved, unproved.mailbox.groups[SPARE]
+    complete(world, change_policy(world, erase_grace=3_600_000), "ab")
+    world.run(world.ask.refresh(SPARE))
+    complete(world, switch(world), "ab")
+    world.mailbox.groups[SPARE] = old
+    recovery = world.ask.recovery_into(NEW, "st", SPARE)
+    world.nodes["f"].accept_change(recovery.digest)
+    assert code_after_sync(world, recovery, "f") == "source_superseded"

@@ -75,7 +75,10 @@ def settle(coordinator, erase_grace):
 
 
 def succeed_with_consent(coordinator, type, group=None, **fields):
-    request = coordinator.ask(type, group, **fields)
+    return run_with_consent(coordinator, coordinator.ask(type, group, **fields))
+
+
+def run_with_consent(coordinator, request):
     sync(coordinator)
     for node in coordinator.nodes.values():
         record = node.store.requests.get(request.digest)

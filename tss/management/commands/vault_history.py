@@ -9,10 +9,10 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from tss import history, history_sides
 from tss.documents import parse_intent
 from tss.models import ShareSet, UnconfirmedUpload
-from tss.restore import confirmations, proved
+from tss.restore import confirmations, current_rows, proved, reinstatement
 from tss.restore.verification import load_entry
 from vaults.management.command_helpers import as_command_errors, find_by_id, print_json, shell_actor
-from vaults.models import Vault
+from vaults.models import Group, Vault
 from wire.history.state import VaultState
 from wire.intents.intent import Intent
 
@@ -35,6 +35,12 @@ class Command(BaseCommand):
         action.add_argument(
             "--accept", metavar="DIGEST", help="Restore this unconfirmed request when a node next uploads it."
         )
+        action.add_argument(
+            "--reinstate",
+            metavar="GROUP_ID",
+            help="Use this id for a Recovery group from before the switch, whatever the entries say.",
+        )
+        action.add_argument("--end-reinstatement", metavar="GROUP_ID", help="Undo --reinstate.")
 
     def handle(self, *args: Any, **options: Any) -> None:
         vaults = Vault.objects.select_related("organisation")
@@ -47,6 +53,12 @@ class Command(BaseCommand):
                 waiting = UnconfirmedUpload.objects.filter(vault=vault).values_list("digest", flat=True)
                 digest = _complete_hash(options["accept"], waiting)
                 confirmations.accept_upload(actor=shell_actor(), vault=vault, digest=digest)
+            if options["reinstate"] is not None:
+                group = _find_group(vault, options["reinstate"])
+                reinstatement.reinstate_group(actor=shell_actor(), group=group)
+            if options["end_reinstatement"] is not None:
+                group = _find_group(vault, options["end_reinstatement"])
+                reinstatement.end_reinstatement(actor=shell_actor(), group=group)
         state = history.load_state(vault.pk)
         print_json(
             self.stdout,
@@ -55,7 +67,13 @@ class Command(BaseCommand):
             sides=_list_sides(vault, state) if state else [],
             rival_sets=_list_rival_sets(state) if state else [],
             unconfirmed=_list_unconfirmed(vault),
+            reinstated=sorted(current_rows.list_reinstated(vault)),
         )
+
+
+def _find_group(vault: Vault, group_id: str) -> Group:
+    groups = Group.objects.filter(vault=vault).select_related("vault")
+    return find_by_id(groups, group_id, f"The vault has no group {group_id}.")
 
 
 def _complete_hash(text: str, known: Iterable[str]) -> str:

@@ -72,10 +72,12 @@ def _unchanged(state: State) -> State:
     return state
 
 
-@step(role=one_of(MAIN, MAIN, SIGNING, RECOVERY), date=dates, conduct=conducts())
-def refresh(scene: Scene, role: str, date: str, conduct: Conduct) -> None:
+@step(role=one_of(MAIN, MAIN, SIGNING, RECOVERY), date=dates, conduct=conducts(), denies_entry=rarely)
+def refresh(scene: Scene, role: str, date: str, conduct: Conduct, denies_entry: bool = False) -> None:
     if old := find_group(scene.view, role):
         request = _deal_in_place(scene, "Refresh", old, old.members)
+        if denies_entry and (link := request.intent.history):
+            request.intent = replace(request.intent, history=replace(link, starts_line=True))
         scene.run(misdate(scene, request, date), old, conduct, _unchanged)
 
 

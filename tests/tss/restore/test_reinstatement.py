@@ -1,0 +1,86 @@
+"""A Recovery group whose id a compromised coordinator has reused can still recover the vault (R40)."""
+
+from unittest.mock import patch
+
+import pytest
+from django.core.management import CommandError
+from django.db import transaction
+
+from signers.checks import certificate_chain
+from tests.tss.history.sides import allow
+from tests.tss.real_vaults import SIGN, current_main_group, upload_history
+from tests.tss.restore.helpers import (
+    add_nodes,
+    assert_vault_works,
+    deal_group,
+    only,
+    run_with_consent,
+    settle,
+    succeed_with_consent,
+    sync,
+    unproved_vault,
+    upload,
+    vault_history,
+)
+from tests.tss.restore.switches import SPARE_HOLDERS, active_set, site, switch
+from tests.tss.simulation import SYSTEM
+from tss.restore import proved
+from vaults.models import Group
+
+__all__ = ["site", "unproved_vault"]
+
+pytestmark = pytest.mark.story
+
+MAIN, NEWCOMERS = ("Alice", "Bob", "Carol"), ("Gina", "Hugo")
+
+
+@pytest.mark.parametrize("ending", ["Refresh", "Erase"])
+def test_a_reinstated_recovery_group_recovers_the_vault_after_main_is_lost(site, ending):
+    add_nodes(site, *NEWCOMERS)
+    site.succeed("PolicyChange", policy=allow("Erase", "KeyGenFromKeyGroup", "Recovery", "Sign"))
+    sync(site)
+    dump = transaction.savepoint()
+    dealt = deal_group(site, *SPARE_HOLDERS, type="RecoveryGroup")
+    group_id = str(dealt.target_group_id)
+    sync(site)
+    transaction.savepoint_rollback(dump)
+    switch(site)
+    # This stands for Main holders who never learned of the Recovery group.
+    with (
+        only(site, *MAIN),
+        patch.object(certificate_chain, "check_newest"),
+        patch("vaults.services.groups.bind_group_id", return_value=group_id),
+    ):
+        deal_group(site, "Alice", "Bob")
+        succeed_with_consent(site, ending, Group.objects.get(pk=group_id))
+
+    with only(site, *SPARE_HOLDERS, *NEWCOMERS):
+        assert upload(site, "Dave", dealt) == ["unproved_request"]
+        assert vault_history(site, "--reinstate", group_id)["reinstated"] == [group_id]
+        assert upload(site, "Dave", dealt) == ["not_yet"]
+        vault_history(site, "--accept", dealt.digest)
+        assert upload_history(site, "Dave") == []
+        proved.follow_history(SYSTEM, site.vault)
+        sync(site)
+        recovery = site.ask("Recovery", site.group(*NEWCOMERS), source_group_id=group_id)
+        sync(site)
+        for name in SPARE_HOLDERS:
+            site.nodes[name].accept_change(recovery.digest)
+        run_with_consent(site, recovery)
+        settle(site, 3000)
+        site.succeed("Sign", batch=SIGN)
+
+
+def test_a_mistaken_reinstatement_is_refused_or_can_be_undone(site):
+    switch(site)
+    group_id = str(deal_group(site, "Alice", "Bob").target_group_id)
+    before = active_set(group_id).certificate_hash
+    with pytest.raises(CommandError, match="Neither the Main group"):
+        vault_history(site, "--reinstate", str(current_main_group(site).pk))
+    with pytest.raises(CommandError, match="not reinstated"):
+        vault_history(site, "--end-reinstatement", group_id)
+    vault_history(site, "--reinstate", group_id)
+    assert Group.objects.get(pk=group_id).retired_at is not None
+    assert vault_history(site, "--end-reinstatement", group_id)["reinstated"] == []
+    assert active_set(group_id).certificate_hash == before
+    assert_vault_works(site)
