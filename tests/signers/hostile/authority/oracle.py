@@ -78,6 +78,7 @@ class Oracle:
     def __init__(self, first: State, only: str = "") -> None:
         self.states, self.is_forked, self._only = [first], False, only
         self._forged: set[str] = set()
+        self._retired: set[str] = set()
         self._seen: dict[str, Observation] = {}
 
     def violated(self, kind: str, details: str) -> None:
@@ -102,6 +103,10 @@ class Oracle:
     def record_forgery(self, *hashes: str) -> None:
         self._forged.update(hashes)
 
+    def record_retirement(self, *hashes: str) -> None:
+        """Record the sets that the holders have replaced by a request of the real coordinator."""
+        self._retired.update(hashes)
+
     def record_restore(self, name: str) -> None:
         self._seen.pop(name, None)
 
@@ -121,7 +126,7 @@ class Oracle:
 
     def _was_given_up(self, shares: Shares) -> bool:
         """Return whether a completed request has replaced, retired or erased the set."""
-        return any(
+        return shares.hash in self._retired or any(
             _has(state.requests[-1].before, shares) and not _has(state, shares) for state in self.states[1:]
         )
 

@@ -78,9 +78,9 @@ def _continue(scene: Scene, site: CoordinatorWithRealNodes) -> str:
     """Return why the vault does not work, or "" if it does."""
     errors = _upload(scene, site)
     _lift_quarantines(scene, site)
-    failure = _complete(site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
+    failure = _complete(scene, site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
     if failure and _accept_revoked_approvals(scene, site):
-        failure = _complete(site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
+        failure = _complete(scene, site, "PolicyChange", policy={"request_lifetime": 2 * DAY})
     if failure and scene.oracle.is_forked:
         failure = _recover(scene, site) and failure
     if not failure and (failure := _sign(scene, site)) and _end_quarantines(scene, site):
@@ -138,7 +138,7 @@ def _end_quarantines(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
     missed = [(name, each) for name in HONEST for sets in _list_missed_sets(scene, name) for each in sets]
     _lift_quarantines(scene, site)
     for group in sorted({each.group for name, each in missed if _is_renewable(scene, name, each)}):
-        failure = _complete(site, "Refresh", Group.objects.get(pk=group))
+        failure = _complete(scene, site, "Refresh", Group.objects.get(pk=group))
         scene.counts[f"Refreshes for a quarantined node, {'failed' if failure else 'completed'}"] += 1
     _lift_quarantines(scene, site)
     return bool(missed)
@@ -177,7 +177,9 @@ def _is_renewable(scene: Scene, name: str, shares: Shares) -> bool:
 def _sign(scene: Scene, site: CoordinatorWithRealNodes) -> str:
     """Sign with every group that the coordinator lets sign. After a fork, one such group is enough."""
     groups = Group.objects.filter(type="SigningGroup", status="Valid", retired_at=None)
-    failures = [_complete(site, "Sign", each, batch=SIGN) for each in groups or [current_main_group(site)]]
+    failures = [
+        _complete(scene, site, "Sign", each, batch=SIGN) for each in groups or [current_main_group(site)]
+    ]
     return min(failures) if scene.oracle.is_forked else max(failures)
 
 
@@ -186,12 +188,18 @@ def _recover(scene: Scene, site: CoordinatorWithRealNodes) -> str:
     failure = "there is no Recovery group"
     members = [name for name in HONEST if name not in scene.leaked][-THRESHOLD:]
     for source in Group.objects.filter(type="RecoveryGroup", status="Valid", retired_at=None):
-        if not (failure := _complete(site, "Recovery", site.group(*members), source_group_id=str(source.pk))):
+        if not (
+            failure := _complete(
+                scene, site, "Recovery", site.group(*members), source_group_id=str(source.pk)
+            )
+        ):
             break
     return failure
 
 
-def _complete(site: CoordinatorWithRealNodes, type: str, group: Group | None = None, **fields) -> str:
+def _complete(
+    scene: Scene, site: CoordinatorWithRealNodes, type: str, group: Group | None = None, **fields
+) -> str:
     """Run a request that all holders approve if they can. Return why it has failed, or "" if it has not."""
     try:
         request = site.ask(type, group, **fields)
@@ -213,6 +221,9 @@ def _complete(site: CoordinatorWithRealNodes, type: str, group: Group | None = N
                 with suppress(NodeError):
                     node.approve(record)
     if request.state == "Succeeded":
+        scene.oracle.record_retirement(
+            *(x.certificate_hash.hex() for x in parse_intent(request.intent).retires)
+        )
         return ""
     if request.state in OPEN_STATES:
         cancel_request(actor=SYSTEM, request=request)

@@ -15,7 +15,7 @@ import pytest
 
 from tests.signers.hostile.authority import steps
 from tests.signers.hostile.authority.fixes import FIXES
-from tests.signers.hostile.authority.machine import PROVED, THEMES, HostileHistory
+from tests.signers.hostile.authority.machine import PROVED, THEMES, UNPROVED, HostileHistory
 from tests.signers.hostile.authority.replacement import check_replacement
 from tests.signers.hostile.authority.scene import Conduct, Scene
 from tests.signers.hostile.authority.vault import FirstVault, build_first_vault
@@ -74,6 +74,19 @@ def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_the_main_gro
     assert scene.counts["vaults continued by the real coordinator"] == 1
     assert scene.counts["Refreshes for a quarantined node, completed"] == 1
     assert scene.counts["quarantines lifted"] == 0
+
+
+@pytest.mark.story
+def test_the_refresh_that_ends_a_quarantine_may_erase_the_earlier_shares(vaults) -> None:
+    with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
+        steps.replace_holder(scene, 1, True, "now", Conduct())
+        steps.switch(scene, "now", Conduct())
+        steps.recover(scene, False, "now", Conduct(quorum=1, told=""))
+        steps.restore(scene, "g")
+        scene.check_all()
+        check_replacement(scene)
+        assert scene.counts["Refreshes for a quarantined node, completed"] == 1
+        assert scene.view.main_shares.hash not in scene.observe("h").held
 
 
 @pytest.mark.parametrize("name", ["c", "i"], ids=["older share", "no share"])
