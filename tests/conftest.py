@@ -26,8 +26,10 @@ from foundation.runtime import rate_limiter
 from mpc.session import PairSetup, pair_setup_for
 from product import VERSION
 from signers.backups import file_format
+from signers.checks import source_and_target
 from signers.store.engine import encryption
 from tests import fixture_cache
+from tests.group_ids import has_derived_or_numbered_id
 from tests.scheduling import Scheduling, sort_key
 from tests.services import migrated_database
 from tests.services.databases import temporary_database
@@ -61,6 +63,7 @@ def pytest_configure() -> None:
     AsyncStaticFilesMiddleware.add_files_from_finders = _add_cached_static_files
 
     ceremony_context.pair_setup_for = _pair_setup
+    source_and_target.has_derived_id = has_derived_or_numbered_id
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -24,7 +24,15 @@ from signers.store.tables.history import HistoryStatus
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
-from wire.history.state import Entry, VaultState, compute_side, compute_state, find_dealings, list_chain
+from wire.history.state import (
+    Entry,
+    VaultState,
+    compute_side,
+    compute_state,
+    find_dealings,
+    is_outside,
+    list_chain,
+)
 from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, ROLE_CHANGE, Intent, NamedSet
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
@@ -191,10 +199,7 @@ class ProvedHistory:
         """Return whether no entry has created or ended a set, and this node has not retired a share of it."""
         key = share_set.certificate_hash
         share = find_certified_share(self._store.shares, share_set.group_id, key)
-        return not (share and share.erase_at) and all(
-            key not in (each.set_hash, each.intent.target.certificate_hash)
-            for each in self._load(anchor).values()
-        )
+        return not (share and share.erase_at) and is_outside(self._load(anchor).values(), key)
 
     def check_unproved_sets(self, anchor: TrustAnchor, intent: Intent, source: Certificate) -> None:
         """Check a request's share sets that have no entry, on a node that holds a share of the source.

@@ -381,7 +381,7 @@ class RequestChecks:
         policy = intents.check_vault_policy(documents.policy, intent)
         self.update_history(self.load_anchor(intent), documents.certificates, documents.decrees)
         certificate = source_and_target.verify_share_sets(
-            store, peers, intent, intent.source, documents, manifest, main
+            store, peers, intent, intent.source, documents, manifest, main, self.history
         )
         type_rules.check_eligible(intent, main, policy)
         check_not_frozen(intent, store.freezes.active(intent.vault_id))

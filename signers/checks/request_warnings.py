@@ -14,6 +14,7 @@ from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.pending_changes import change_outcome
+from wire.holders.manifest import UUID_PATTERN
 from wire.intents.intent import GOVERNANCE_TYPES, Intent
 from wire.policy.address_book import AddressBook
 from wire.policy.attachments import MissingAttachmentError
@@ -173,6 +174,8 @@ def _warn_of_history(store: NodeStore, intent: Intent) -> Iterator[str]:
                 else ""
             )
         )
+        if odd := ", ".join(each for each in named if not UUID_PATTERN.fullmatch(each)):
+            yield f"INVALID GROUP ID: no other coordinator can restore {odd}. Replace that group."
     if link is not None and link.settles:
         overruled = ", ".join(each.hex()[:16] for each in link.settles[:8] if each != link.after)
         kept = "".join(

@@ -10,15 +10,15 @@ from signers.checks.governance_changes import VaultChanges
 from signers.checks.intent_checks import check_policy_is_current
 from signers.checks.proved_history import ProvedHistory
 from signers.checks.roster import TrustedPeers
-from signers.checks.vouching import Vouching
+from signers.checks.vouching import Vouching, descends
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import AnchorStore, NewestSet, is_later, moves_main
+from signers.store.tables.anchors import AnchorStore, NewestSet, is_later, moves_main, parse_certificate
 from signers.store.tables.shares import ACTIVATED, FINAL
 from signers.store.tables.waiting_keys import import_name
-from wire.holders.manifest import Manifest, is_bound_group_id
+from wire.holders.manifest import Manifest, has_derived_id, is_bound_group_id
 from wire.intents.intent import ERASE, ROLE_CHANGE, GroupReference, Intent, NamedSet, RetiredSets
 from wire.trust_anchor import TrustAnchor
 
@@ -83,8 +83,9 @@ def verify_share_sets(
             target.group_id,
         ):
             raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
-    elif intent.history is not None and not is_bound_group_id(vault_id, target.group_id):
-        raise RefusalError("target_mismatch", "the id of the new group is not derived from the vault's id")
+        _check_keeps_recovery_share(store, peers, intent, manifest, target_certificate)
+    else:
+        _check_new_group_id(intent, manifest)
     if not (may_disregard_group_id(store, intent) and history.is_outside(anchor, source.named_set)):
         certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source", hearsay=hearsay)
     if peers.own.node_id in source_manifest.node_ids:
@@ -122,6 +123,30 @@ def verify_share_sets(
     for retired in intent.retires:
         _check_retired_is_newest(anchors, retired, verifier, hearsay)
     return certificate
+
+
+def _check_new_group_id(intent: Intent, manifest: Manifest) -> None:
+    """Refuse an id that another group may have. An older release's ids need an unproved request (R36)."""
+    is_bound = is_bound_group_id(intent.vault_id, manifest.group_id)
+    if not (has_derived_id(manifest) if is_bound else intent.history is None):
+        raise RefusalError(
+            "target_mismatch", "the id of the new group is not derived from its vault, role and holders"
+        )
+
+
+def _check_keeps_recovery_share(
+    store: NodeStore, peers: TrustedPeers, intent: Intent, manifest: Manifest, replaced: Certificate
+) -> None:
+    """Refuse a new share that would replace this node's share of another Recovery group with the same id."""
+    is_receiver = intent.makes_shares and peers.own.node_id in manifest.node_ids
+    for share in store.shares.final_of_group(manifest.group_id) if is_receiver else ():
+        is_at_risk = share.role == "recovery" and not share.erase_at and share.epoch < manifest.epoch
+        own = parse_certificate(share.certificate).hash()
+        if is_at_risk and not descends(store, peers.data_key, replaced, own):
+            raise RefusalError(
+                "target_mismatch",
+                "this node has a share of another Recovery group with this id: use a new node",
+            )
 
 
 def _check_can_become_main(intent: Intent, anchor: TrustAnchor) -> None:

@@ -87,7 +87,8 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
     also ignores a RoleChange or a Recovery if you approved an Erase of the new Main group. It then refuses
     later requests. Ask the other holders first, and compare the digest with them.
 
-    This also lets your node take part in a request that it has refused with `disputed_source`.
+    This also lets your node take part in a request that it has refused with `disputed_source`, or in the
+    Recovery by a group that the operator has reinstated.
     """
     text = "".join(request.split()).lower()
     with context.unlock_node() as node:
@@ -111,8 +112,6 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
                 "This node has not stored a request with this digest, and cannot show what it changes."
             )
         if not yes:
-            click.confirm(
-                "Have the other holders confirmed that their nodes applied this change?", abort=True
-            )
+            click.confirm("Have the other holders confirmed that they agree with this change?", abort=True)
         node.accept_change(digest)
     click.echo("Accepted. The node applies the change when the coordinator next shows it.")

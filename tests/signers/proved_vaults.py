@@ -1,20 +1,17 @@
 """A proved and an unproved vault on real nodes, and helpers that change it, or withhold its entries."""
 
 from dataclasses import replace
-from uuid import UUID
 
 import pytest
 
 from signers.checks.proved_history import parse_entry
+from tests.group_ids import numbered_group_id
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
 from tests.signers.world import GROUP, VAULT, World
-from wire.holders.manifest import bind_group_id
 from wire.intents.intent import HistoryLink, NamedSet
 
-SIGNING, SPARE, NEW, FRESH, OTHER, INVENTED, TWIN = (
-    bind_group_id(VAULT, str(UUID(int=number << 96, version=4))) for number in range(7)
-)
+SIGNING, SPARE, NEW, FRESH, OTHER, INVENTED, TWIN = (numbered_group_id(number) for number in range(7))
 
 
 @pytest.fixture(scope="module")

@@ -38,7 +38,7 @@ from vaults.actors import Actor
 from vaults.models import Group, GroupType, Holder, Member, Node, Vault
 from vaults.selectors import parse_id
 from wire.history.entry import CompletedRequest
-from wire.holders.manifest import Manifest
+from wire.holders.manifest import Manifest, is_bound_group_id
 from wire.intents.intent import GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
 from wire.policy.required_approvals import SOURCE, TARGET, all_voters, required_votes
 from wire.votes.approval import APPROVE
@@ -56,7 +56,11 @@ def can_store_group(vault: Vault, group_id: str) -> bool:
     key = parse_id(group_id)
     if key is None or str(key) != group_id:
         return False
-    return not Group.objects.filter(pk=key).exclude(vault=vault).exists()
+    if owner := Group.objects.filter(pk=key).values_list("vault", flat=True).first():
+        return owner == vault.pk
+    # An id ends with the start of its vault's id, and that vault's nodes may not have uploaded it yet (R36).
+    named = Vault.objects.filter(pk__range=[uuid.UUID(key.hex[20:] + digit * 20) for digit in "0f"])
+    return is_bound_group_id(str(vault.pk), group_id) or not named.exists()
 
 
 def is_about_to_publish(completed: CompletedRequest) -> bool:

@@ -6,6 +6,7 @@ group's holders still have to accept its Recovery on their nodes, and to prove t
 
 from django.db import transaction
 
+from tss import history
 from tss.documents import parse_manifest
 from tss.models import Erasure, HistoryEntry
 from tss.requests import expiry
@@ -27,7 +28,8 @@ def reinstate_group(*, actor: Actor, group: Group) -> None:
         if group == current_rows.find_main(vault) or group.status == GroupStatus.NEW:
             raise wrong_state("Neither the Main group nor a group without shares can be reinstated.")
         Group.objects.filter(pk=group.pk).update(reinstated=True)
-        Erasure.objects.filter(group=group).delete()
+        # An entry can bring its Erase back, but nothing would bring back an unproved one.
+        Erasure.objects.filter(group=group).exclude(history.select_unproved("request__digest")).delete()
         dealt = set(HistoryEntry.objects.filter(vault=vault).values_list("set_hash", flat=True))
         kept = [
             each.pk
@@ -48,6 +50,8 @@ def end_reinstatement(*, actor: Actor, group: Group) -> None:
         vaults.lock_vault(group.vault)
         if not Group.objects.filter(pk=group.pk, reinstated=True).update(reinstated=False):
             raise wrong_state("The group is not reinstated.")
+        if Erasure.objects.filter(group=group).exists() and group.share_sets.exists():
+            current_rows.update_group(group, group.type, in_use=False)
         proved.follow_history(actor, group.vault)
         _announce(actor, group, "vault.reinstatement_ended")
 

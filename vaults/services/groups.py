@@ -1,5 +1,6 @@
 """Services that create key share holder groups and their manifests."""
 
+import secrets
 import uuid
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,7 +17,7 @@ from vaults.services.holder_names import unique_holder_names
 from vaults.services.vaults import check_threshold, lock_vault
 from wire.codec.canonical_json import Json
 from wire.holders.holder_card import HolderCard
-from wire.holders.manifest import Manifest, bind_group_id
+from wire.holders.manifest import Manifest, derive_group_id
 from wire.policy.policy_statement import MAX_GROUPS
 
 _ROLE = {GroupType.MAIN: "main", GroupType.SIGNING: "signing", GroupType.RECOVERY: "recovery"}
@@ -69,7 +70,7 @@ def create_group(
             raise invalid(
                 "participants", f"is {participants}, but {len(members)} key_share_holders are listed"
             )
-        group_id = bind_group_id(str(vault.id), str(uuid.uuid4()))
+        group_id = _choose_group_id(vault, _ROLE[GroupType(type)], [node.pk for node, _ in members])
         # R1 (the limit on service signers) is not checked here. The nodes enforce it, because it protects
         # them against the coordinator.
         manifest = Manifest(
@@ -84,6 +85,15 @@ def create_group(
         group = _create_rows(vault, type, manifest, members)
         record_group_change(actor=actor, group=group, action="created", detail=_event_detail(group))
     return group
+
+
+def _choose_group_id(vault: Vault, role: str, node_ids: list[str]) -> str:
+    """Return an unused id. Its salt is random, because a restored database may lack some groups."""
+    # There are as many salts as a vault can have groups, so one is always free.
+    while True:
+        group_id = derive_group_id(str(vault.id), role, node_ids, secrets.token_hex(2)[:3])
+        if not Group.objects.filter(pk=group_id).exists():
+            return group_id
 
 
 def restore_group(*, vault: Vault, type: str, manifest: Manifest) -> Group:

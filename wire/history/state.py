@@ -298,6 +298,11 @@ def find_dealings(entries: Mapping[bytes, Entry]) -> dict[bytes, Entry]:
     return dealings
 
 
+def is_outside(entries: Iterable[Entry], set_hash: bytes) -> bool:
+    """Return whether no entry has created or ended a set. Its group's id may then be another group's too."""
+    return all(set_hash not in (each.set_hash, each.intent.target.certificate_hash) for each in entries)
+
+
 def _list_decided_sets(chain: Iterable[Entry]) -> Iterator[NamedSet]:
     """Yield the sets that governance entries keep or create. They replace older ones even without a line."""
     for entry in chain:
@@ -390,5 +395,7 @@ def _find_overtaken(
             if source is None or entry.digest in settled:
                 continue
             lost_deciders = source.group_id == target.group_id and (is_erase or target.epoch > source.epoch)
+            if lost_deciders and entry.link.settles and entry.intent.type == RECOVERY:
+                lost_deciders = not is_outside(entries.values(), source.certificate_hash)
             if lost_deciders or (is_erase and entry.intent.target.group_id == target.group_id):
                 yield entry, other

@@ -1,6 +1,7 @@
 """The manifest: the signed roster of one key share holder group (R7)."""
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Annotated
@@ -14,17 +15,31 @@ from wire.holders.holder_card import HolderCard
 ROLES = ("main", "signing", "recovery")
 MAX_PARTICIPANTS = 100
 _TAG = "quorate/manifest/v1"
-_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+UUID_PATTERN = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
-def bind_group_id(vault_id: str, uuid: str) -> str:
-    """Return the UUID with its last 12 digits derived from its other digits and the vault's id (R36)."""
-    return uuid[:24] + tagged_hash("quorate/group-id/v1", vault_id.encode(), uuid[:24].encode()).hex()[:12]
+def derive_group_id(vault_id: str, role: str, node_ids: Iterable[str], salt: str) -> str:
+    """Return the UUID of a new group. `salt` is its first three hex digits (R36).
+
+    The id shows the vault and the role, and commits to the first holders, so no other group can have it.
+    """
+    digits = salt + tagged_hash("quorate/group-id/v1", *map(str.encode, (vault_id, salt, *node_ids))).hex()
+    variant = f"{8 + ROLES.index(role):x}"
+    return f"{digits[:8]}-{digits[8:12]}-4{digits[12:15]}-{variant}{digits[15:18]}-{_vault_digits(vault_id)}"
 
 
 def is_bound_group_id(vault_id: str, group_id: str) -> bool:
-    """Return whether every coordinator can store this id, because it is a UUID that no other vault uses."""
-    return bool(_UUID.fullmatch(group_id)) and group_id == bind_group_id(vault_id, group_id)
+    """Return whether every coordinator can store this id, because it is a UUID that names the vault."""
+    return bool(UUID_PATTERN.fullmatch(group_id)) and group_id[24:] == _vault_digits(vault_id)
+
+
+def has_derived_id(first: "Manifest") -> bool:
+    """Return whether a group's id is derived from this roster, which must be its first."""
+    return first.group_id == derive_group_id(first.vault_id, first.role, first.node_ids, first.group_id[:3])
+
+
+def _vault_digits(vault_id: str) -> str:
+    return vault_id.replace("-", "")[:12]
 
 
 def _parse_holders(fields: FieldReader, name: str) -> tuple[HolderCard, ...]:

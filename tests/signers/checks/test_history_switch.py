@@ -30,6 +30,7 @@ from tests.signers.proved_vaults import (
 )
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import GROUP, VAULT
+from wire.holders.manifest import derive_group_id
 from wire.intents.intent import HistoryLink, NamedSet, RetiredSets
 
 __all__ = ["templates", "unproved"]
@@ -45,6 +46,7 @@ def test_r39_the_switch_is_final_and_an_offline_recovery_group_still_recovers(un
     shown = description_of(world, "a", switching)
     assert ("SWITCHES TO A PROVED HISTORY" in shown, "Switch to a proved history in" in shown) == (True, True)
     assert "Vault freeze" not in shown
+    assert f"no other coordinator can restore {GROUP}." in " ".join(shown.split())
     complete(world, switching, "ab")
     announce(world, "abcdst")
     assert "history: proved" in world.command("a", "changes", "list").output
@@ -348,10 +350,9 @@ def test_r36_a_set_that_a_switch_names_under_another_group_can_still_be_reshared
     assert code_after_sync(world, world.ask.reshare("fy", group_id=SPARE, history=link), "y") == ""
 
 
-@pytest.mark.parametrize("is_erased", [False, True], ids=["reused", "reused and erased"])
-def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_accept(unproved, is_erased):
-    world, mailbox = unproved, unproved.mailbox
-    seen = len(mailbox.certificates)
+def reuse_id_of_recovery_group(world):
+    """Give a Signing group of s and t the id of a Recovery group of x and y, and return the latter."""
+    mailbox, seen = world.mailbox, len(world.mailbox.certificates)
     with Withholding(world, "abxy"):
         made = world.run(world.ask.share_to(OTHER, "xy", role="recovery", eligible=ids(world, "ab")))
         true, hidden = mailbox.groups[OTHER], mailbox.certificates[seen:]
@@ -360,9 +361,44 @@ def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_acce
     world.names = list("cdst")
     complete(world, switch(world), "cd")
     world.run(world.ask.share_to(OTHER, "st", eligible=ids(world, "cd")))
-    world.run(world.ask.erase(OTHER) if is_erased else world.ask.refresh(OTHER))
     mailbox.certificates += hidden
-    mailbox.groups[OTHER], world.names = true, list("xyfg")
+    return true
+
+
+def test_r36_an_unproved_request_cannot_reuse_a_derived_id(unproved):
+    taken = derive_group_id(VAULT, "recovery", map(unproved.node_id, "xy"), "abc")
+    assert code_after_sync(unproved, unproved.ask.share_to(taken, "st")) == "target_mismatch"
+    assert code_after_sync(unproved, unproved.ask.share_to("group-9", "st")) == ""
+
+
+def test_r36_a_recovery_holder_does_not_join_another_group_with_the_same_id(unproved):
+    world = unproved
+    reuse_id_of_recovery_group(world)
+    world.run(world.ask.refresh(OTHER))
+    announce(world, "xf")
+    joining = world.ask.reshare("stxf", group_id=OTHER)
+    assert [code_after_sync(world, joining, name) for name in "xf"] == ["target_mismatch", ""]
+
+
+def test_r40_a_recovery_group_whose_id_was_reused_can_settle_a_conflict(unproved):
+    world, true = unproved, reuse_id_of_recovery_group(unproved)
+    world.run(world.ask.reshare("sc", group_id=OTHER))
+    with Withholding(world, "ab") as withheld:
+        losing = complete(world, change_policy(world, erase_grace=1), "ab")
+    complete(world, change_policy(world, erase_grace=2), "cd")
+    world.mailbox.groups[OTHER] = true
+    withheld.release("x")
+    link = HistoryLink(world.mailbox.tip, settles=(losing.intent.digest(),), approvals=2)
+    recovery = with_intent(world, world.ask.recovery_into(NEW, "fg", OTHER), history=link)
+    world.nodes["x"].accept_change(recovery.digest)
+    assert code_after_sync(world, recovery, "x") == ""
+
+
+@pytest.mark.parametrize("is_erased", [False, True], ids=["reused", "reused and erased"])
+def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_accept(unproved, is_erased):
+    world, true = unproved, reuse_id_of_recovery_group(unproved)
+    world.run(world.ask.erase(OTHER) if is_erased else world.ask.refresh(OTHER))
+    world.mailbox.groups[OTHER], world.names = true, list("xyfg")
     announce(world, "xyfg")
     recovery = world.ask.recovery_into(NEW, "fg", OTHER)
     for name in "xy":

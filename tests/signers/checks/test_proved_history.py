@@ -30,7 +30,7 @@ from tests.signers.proved_vaults import (
 )
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import DAY, GROUP, VAULT
-from wire.holders.manifest import bind_group_id
+from wire.holders.manifest import derive_group_id
 from wire.intents.intent import HistoryLink, LiftedFreeze, RetiredSets
 
 __all__ = ["templates", "world"]
@@ -127,9 +127,13 @@ def test_r38_a_holder_without_its_share_cannot_vote_on_a_change(world):
     assert code_after_sync(world, change_policy(world, erase_grace=1)) == "no_share"
 
 
-@pytest.mark.parametrize("group_id", [bind_group_id(VAULT, "x" * 36), bind_group_id("another vault", NEW)])
-def test_r36_a_new_group_needs_an_id_that_the_next_coordinator_can_store(world, group_id):
-    assert code_after_sync(world, world.ask.share_to(group_id, "xy")) == "target_mismatch"
+def test_r36_a_new_group_needs_an_id_that_no_other_group_can_have(world):
+    def check(vault_id=VAULT, role="signing", holders="xy", salt="abc"):
+        group_id = derive_group_id(vault_id, role, map(world.node_id, holders), salt)
+        return code_after_sync(world, world.ask.share_to(group_id, "xy"))
+
+    wrong = [check(vault_id=NEW), check(role="recovery"), check(holders="xs"), check(salt="xyz")]
+    assert (check(), set(wrong)) == ("", {"target_mismatch"})
 
 
 def test_r38_a_request_must_follow_the_latest_change(world):

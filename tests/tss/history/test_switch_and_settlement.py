@@ -1,6 +1,7 @@
 """The switch of an older vault to a proved history, and the settlement of a conflict."""
 
 from unittest.mock import patch
+from uuid import uuid4
 
 import pytest
 from django.db import connection
@@ -83,7 +84,7 @@ def test_the_switch_names_the_nodes_to_upgrade(keyed, signing_group, unproved, n
 
 
 def group_of_older_release(coordinator):
-    with patch("vaults.services.groups.bind_group_id", lambda vault_id, uuid: uuid):
+    with patch("vaults.services.groups.derive_group_id", return_value=str(uuid4())):
         return coordinator.new_group(signers=coordinator.join("Gina", "Hugo"), type="SigningGroup")
 
 

@@ -6,8 +6,9 @@ import pytest
 from django.core.management import CommandError
 from django.db import transaction
 
-from signers.checks import certificate_chain
+from signers.checks import certificate_chain, source_and_target
 from tests.tss.history.sides import allow
+from tests.tss.real_nodes import unproved_first_keys
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history
 from tests.tss.restore.helpers import (
     add_nodes,
@@ -25,6 +26,7 @@ from tests.tss.restore.helpers import (
 from tests.tss.restore.switches import SPARE_HOLDERS, active_set, site, switch
 from tests.tss.simulation import SYSTEM
 from tss.restore import proved
+from vaults import services
 from vaults.models import Group
 
 __all__ = ["site", "unproved_vault"]
@@ -45,11 +47,12 @@ def test_a_reinstated_recovery_group_recovers_the_vault_after_main_is_lost(site,
     sync(site)
     transaction.savepoint_rollback(dump)
     switch(site)
-    # This stands for Main holders who never learned of the Recovery group.
+    # This stands for Main holders who never learned of the Recovery group, and for an older release's id.
     with (
         only(site, *MAIN),
         patch.object(certificate_chain, "check_newest"),
-        patch("vaults.services.groups.bind_group_id", return_value=group_id),
+        patch.object(source_and_target, "has_derived_id"),
+        patch("vaults.services.groups.derive_group_id", return_value=group_id),
     ):
         deal_group(site, "Alice", "Bob")
         succeed_with_consent(site, ending, Group.objects.get(pk=group_id))
@@ -84,3 +87,33 @@ def test_a_mistaken_reinstatement_is_refused_or_can_be_undone(site):
     assert vault_history(site, "--end-reinstatement", group_id)["reinstated"] == []
     assert active_set(group_id).certificate_hash == before
     assert_vault_works(site)
+
+
+def test_a_group_that_was_erased_before_the_switch_is_erased_again_after_its_reinstatement(site):
+    site.succeed("PolicyChange", policy=allow("Erase", "KeyGenFromKeyGroup"))
+    group_id, _ = (deal_group(site, *SPARE_HOLDERS, type="RecoveryGroup").target_group_id for _ in range(2))
+    succeed_with_consent(site, "Erase", Group.objects.get(pk=group_id))
+    for option, is_in_use in (("--reinstate", True), ("--end-reinstatement", False)):
+        vault_history(site, option, str(group_id))
+        assert (Group.objects.get(pk=group_id).retired_at is None) == is_in_use
+
+
+def test_r36_another_vault_cannot_take_a_group_id_by_uploading_first(site):
+    first, holders = site.vault, SPARE_HOLDERS
+    second = services.create_vault(
+        actor=SYSTEM, organisation=site.organisation, name="B", type="Org-Controlled"
+    )
+    site.vault = second
+    with unproved_first_keys():
+        site.succeed("KeyGen", main := site.group(*holders))
+    dump, site.vault = transaction.savepoint(), first
+    with only(site, *MAIN):
+        dealt = deal_group(site, "Alice", "Bob")
+    transaction.savepoint_rollback(dump)
+    site.vault = second
+    with patch("vaults.services.groups.derive_group_id", return_value=str(dealt.target_group_id)):
+        group = site.group(*holders, type="SigningGroup")
+    with only(site, *holders):
+        copy = site.succeed("KeyGenFromKeyGroup", group, source_group_id=str(main.pk))
+    transaction.savepoint_rollback(dump)
+    assert (upload(site, "Dave", copy), upload(site, "Alice", dealt)) == (["unknown_group"], [])

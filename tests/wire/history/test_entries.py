@@ -10,21 +10,21 @@ from mpc import share_proof
 from mpc.certificate import Certificate, activated_message, prepared_message
 from mpc.curves import curve_named
 from mpc.keyshare import KeyShare
+from tests.group_ids import numbered_group_id
 from tests.signers.forgeries import sign_approvals
 from tests.signers.holder_actions import change_policy
-from tests.signers.world import GROUP, VAULT, World
+from tests.signers.world import GROUP, World
 from tests.wire.builders import intent as sample_intent
 from wire.codec.canonical_json import canonical_bytes
 from wire.codec.fields import FieldReader, WireError
 from wire.history import proofs
 from wire.history.entry import EntryError, verify_completed
-from wire.holders.manifest import bind_group_id
 from wire.intents.intent import HistoryLink, Intent, NamedSet
 from wire.votes.approval import REJECT
 
 pytestmark = pytest.mark.slow
 
-SIGNING = bind_group_id(VAULT, "00000000-0000-4000-8000-000000000000")
+SIGNING = numbered_group_id(0)
 
 
 @pytest.fixture(scope="module")

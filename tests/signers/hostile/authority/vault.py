@@ -6,13 +6,12 @@ g and h. Each needs two signers. The nodes i and j have no share yet, and x and 
 
 from dataclasses import dataclass
 from pathlib import Path
-from uuid import UUID
 
+from tests.group_ids import numbered_group_id
 from tests.signers.fake_coordinator import Request
 from tests.signers.hostile.facts import RECOVERY, SIGNING
 from tests.signers.hostile.steps.holders import write_backup
-from tests.signers.world import VAULT, World
-from wire.holders.manifest import bind_group_id
+from tests.signers.world import World
 from wire.intents.intent import HistoryLink
 
 HONEST, STRANGERS = "abcdefghij", "xy"
@@ -22,7 +21,7 @@ INSIDER = "d"
 
 def group_id(number: int) -> str:
     """Return a group id that the real coordinator can store."""
-    return bind_group_id(VAULT, str(UUID(int=(number + 1) << 96, version=4)))
+    return numbered_group_id(number + 1)
 
 
 FIRST_GROUPS = {group_id(0): "abcd", group_id(1): "ef", group_id(2): "gh"}
