@@ -1509,8 +1509,18 @@ def allows_nodes_before(intent: Mapping[str, Any], version: list[int]) -> bool:
     return all(part.isascii() and part.isdigit() for part in parts) and [*map(int, parts)] < version
 
 
+def is_mere_settlement(intent: Mapping[str, Any], policy_text: str) -> bool:
+    """Return whether a PolicyChange settles a conflict, and neither changes a rule nor lifts a freeze."""
+    unchanged = canonical(parse_canonical(policy_text, "policy") | {"predecessor": intent["policy_hash"]})
+    return (
+        bool(intent.get("history", {}).get("settles"))
+        and not (intent.get("lifts") or allows_nodes_before(intent, [0, 4, 0]))
+        and intent["new_policy_hash"] == tagged_hash("quorate/policy/v1", unchanged.encode()).hex()
+    )
+
+
 def required_votes(
-    intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[str, Any]
+    intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[str, Any], only_settles: bool = False
 ) -> list[RequiredVote]:
     """Return all votes that the request must win. `holders` are the node ids of the target group."""
     everyone = RequiredVote("target", holders, len(holders))
@@ -1520,9 +1530,8 @@ def required_votes(
     if intent["type"] == "Export":
         needed = max(needed, policy["export_approvals"])
     if intent["type"] == "PolicyChange":
-        most = max(
-            [policy.get("export_approvals", 0), *(each["approvals"] for each in policy.get("spending", []))]
-        )
+        tiers = (each["approvals"] for each in policy.get("spending", []))
+        most = 0 if only_settles else max([policy.get("export_approvals", 0), *tiers])
         # A policy change never needs more approvals than the group has holders.
         needed = min(max(needed, most), max(intent["source"]["participants"], 2))
     if intent["type"] == "Sign" and "spending" in policy:
@@ -1764,7 +1773,8 @@ def check_request(
         by_kind[isinstance(approval, dict) and "credential_id" in approval].append(approval)
     by_passkey = check_passkeys(by_kind[1], intent, digest, cards)
     decisions = merge_decisions(check_approvals(by_kind[0], intent, digest, keys), by_passkey, cards)
-    votes = required_votes(intent, [member.node_id for member in roster(target)], policy)
+    only_settles = is_mere_settlement(intent, document["policy"])
+    votes = required_votes(intent, [member.node_id for member in roster(target)], policy, only_settles)
     check_votes(votes, decisions, is_open, report)
 
     if anchor is None:

@@ -107,6 +107,11 @@ class VaultChanges:
             return
         if not (accepted := is_accepted(self._store, intent)) and self._is_overtaken_by_erase(intent):
             return
+        # A second invented Recovery could then retire that id, and so erase the share.
+        held = self._store.shares.final_of_group(intent.target.group_id)
+        takes_id = intent.type != POLICY_CHANGE and any(each.role == "recovery" for each in held)
+        if takes_id and not has_consent(self._store, intent):
+            raise RefusalError("wrong_role", "the new Main group has the id of this node's Recovery group")
         certificate = None
         if moves_main(intent, anchor):
             certificate = self._verify_recovery(anchor, intent, documents)

@@ -22,6 +22,11 @@ from wire.intents.intent import (
     RetiredSets,
 )
 
+_DROPPED = (
+    "the settlement of a conflict has put your key share out of use, and new backups leave it out. Keep this"
+    " node and its backups until the Main holders confirm that the group has completed a Refresh."
+)
+
 
 def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) -> None:
     """Write one side of the state into the tables, in the caller's transaction.
@@ -34,11 +39,16 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
         # Until now, this node knew no holders, so former holders could have shown it any group (R40).
         shown = (each for each, group_id in anchors.certified_sets(vault_id) if group_id not in side.sets)
         anchors.unfile(shown, vault_id, data_key)
+        for node_id in anchors.revoked(vault_id):
+            anchors.unrevoke(vault_id, node_id)
     # A dropped set may have a higher epoch than the live one, and must not pass for the group's newest.
     for share in (each for each in store.shares.of_vault(vault_id) if each.certificate and each.sealed):
         is_dropped = parse_certificate(share.certificate).hash() in side.dropped
         if is_dropped != (share.state == ABANDONED) and not (is_dropped and state.conflict):
             store.shares.set_dropped(share.session_id, is_dropped)
+            if is_dropped:
+                text = f"Vault {store.vault_names.label(vault_id)}: {_DROPPED}"
+                store.notices.add(HolderNotice(f"{EVENT} dropped {share.session_id}", text, store.now()))
     for live in side.sets.values():
         # R36: the node does not use a group whose id it knows from another vault.
         with suppress(RefusalError):

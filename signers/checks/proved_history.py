@@ -18,8 +18,7 @@ from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import holders_of
-from signers.store.tables.held_keys import find_certified_share
+from signers.store.tables.anchors import holders_of, parse_certificate
 from signers.store.tables.history import HistoryStatus
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
@@ -34,6 +33,7 @@ from wire.history.state import (
     list_chain,
 )
 from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, ROLE_CHANGE, Intent, NamedSet
+from wire.policy.required_approvals import find_counted_type
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -195,11 +195,22 @@ class ProvedHistory:
         }
         return named - {each.set_hash for each in entries}
 
-    def is_outside(self, anchor: TrustAnchor, share_set: NamedSet) -> bool:
-        """Return whether no entry has created or ended a set, and this node has not retired a share of it."""
-        key = share_set.certificate_hash
-        share = find_certified_share(self._store.shares, share_set.group_id, key)
-        return not (share and share.erase_at) and is_outside(self._load(anchor).values(), key)
+    def reinstate(self, anchor: TrustAnchor, intent: Intent, share_set: NamedSet) -> bool:
+        """Return whether a Recovery's source can deal whatever else is known under its group's id.
+
+        That holds for a set without an entry, and for a dropped set, because the voters on a settlement
+        cannot see whether anybody has the set that they keep. An acceptance makes its share usable again.
+        """
+        key, state = share_set.certificate_hash, self.compute(anchor)
+        is_dropped = state is not None and any(key in side.dropped for side in state.sides)
+        entries = (each for each in self._load(anchor).values() if not (is_dropped and each.set_hash == key))
+        certified = (each for each in self._store.shares.of_group(share_set.group_id) if each.certificate)
+        own = [each for each in certified if parse_certificate(each.certificate).hash() == key]
+        if any(each.erase_at for each in own) or not is_outside(entries, key):
+            return False
+        for share in own if is_dropped and is_accepted(self._store, intent) else ():
+            self._store.shares.set_dropped(share.session_id, False)
+        return True
 
     def check_unproved_sets(self, anchor: TrustAnchor, intent: Intent, source: Certificate) -> None:
         """Check a request's share sets that have no entry, on a node that holds a share of the source.
@@ -252,7 +263,9 @@ class ProvedHistory:
         after = compute_state([*state.entries.values(), settlement])
         if after is None or after.conflict:
             raise RefusalError(CONFLICT, "the request would not settle all of the vault's conflict")
-        if link.approvals < (needed := state.approvals_to_settle(intent.type, intent.source.participants)):
+        policy = state.entries[link.after].policy
+        type = find_counted_type(intent, policy) if policy else intent.type
+        if link.approvals < (needed := state.approvals_to_settle(type, intent.source.participants)):
             raise RefusalError(
                 CONFLICT, f"a side of the conflict demands {needed} approvals for this request"
             )

@@ -254,6 +254,7 @@ class RequestChecks:
                 )
             source_and_target.check_no_key_yet(store, self._data_key, intent)
             type_rules.check_first_share_set(intent, manifest)
+            source_and_target.check_new_group_id(store, intent, manifest)
             source_and_target.check_importer_has_keys(store, self._own_id, intent)
             source_manifest = certificate = None
         else:

@@ -85,8 +85,8 @@ def verify_share_sets(
             raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
         _check_keeps_recovery_share(store, peers, intent, manifest, target_certificate)
     else:
-        _check_new_group_id(intent, manifest)
-    if not (may_disregard_group_id(store, intent) and history.is_outside(anchor, source.named_set)):
+        check_new_group_id(store, intent, manifest)
+    if not (may_disregard_group_id(store, intent) and history.reinstate(anchor, intent, source.named_set)):
         certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source", hearsay=hearsay)
     if peers.own.node_id in source_manifest.node_ids:
         shown = VaultChanges(store, peers, verifier, documents.decrees)
@@ -121,14 +121,18 @@ def verify_share_sets(
         erase_checks.check_erases_own_line(store, intent, verifier)
         erase_checks.check_remaining_recovery(store, intent, verifier)
     for retired in intent.retires:
-        _check_retired_is_newest(anchors, retired, verifier, hearsay)
+        _check_retired_is_newest(anchors, vault_id, retired, verifier, hearsay)
     return certificate
 
 
-def _check_new_group_id(intent: Intent, manifest: Manifest) -> None:
-    """Refuse an id that another group may have. An older release's ids need an unproved request (R36)."""
-    is_bound = is_bound_group_id(intent.vault_id, manifest.group_id)
-    if not (has_derived_id(manifest) if is_bound else intent.history is None):
+def check_new_group_id(store: NodeStore, intent: Intent, manifest: Manifest) -> None:
+    """Refuse an id that another group may have (R36).
+
+    A first key and an unproved request can also use an id that an older release has chosen.
+    """
+    group_id = manifest.group_id
+    is_derived = is_bound_group_id(intent.vault_id, group_id) and has_derived_id(manifest)
+    if not is_derived and ((intent.source and intent.history) or store.anchors.is_reserved(group_id)):
         raise RefusalError(
             "target_mismatch", "the id of the new group is not derived from its vault, role and holders"
         )
@@ -177,15 +181,20 @@ def _check_named_set(
 
 
 def _check_retired_is_newest(
-    anchors: AnchorStore, retired: RetiredSets, verifier: CertificateVerifier, hearsay: Collection[bytes]
+    anchors: AnchorStore,
+    vault_id: str,
+    retired: RetiredSets,
+    verifier: CertificateVerifier,
+    hearsay: Collection[bytes],
 ) -> None:
     """Check that a request retires the newest share set of a group, as far as this node can tell (R26).
 
-    A node that knows no share set of the group has nothing to erase, so it accepts any.
+    A node that knows no share set of the group in this vault has nothing to erase, so it accepts any.
     """
     newest = anchors.newest(retired.group_id)
     if (
         newest is None
+        or anchors.is_unfiled(newest.certificate_hash, vault_id)
         or newest.certificate_hash in hearsay
         or newest == NewestSet(retired.epoch, retired.certificate_hash)
     ):

@@ -63,7 +63,7 @@ from verifier.quorate_verify import (
 )
 from wire.codec.canonical_json import canonical_bytes
 from wire.holders.passkey_credential import EDDSA
-from wire.intents.intent import REQUEST_TYPES, intent_digest
+from wire.intents.intent import REQUEST_TYPES, HistoryLink, LiftedFreeze, intent_digest
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.required_approvals import required_votes as votes
 from wire.policy.vault_policy import SpendingTier
@@ -318,6 +318,30 @@ def test_r16_a_promotion_needs_a_threshold_of_approvals_from_the_promoted_group(
     asked = intent("RoleChange", target=reference(target))
     _, found = required_votes(asked.to_json(), target.node_ids, policy().to_json())
     assert (found.side, found.needed) == ("target", votes(asked, target, policy())[1].needed) == ("target", 2)
+
+
+@pytest.mark.parametrize(
+    ("changes", "needed"),
+    [
+        ({}, 2),
+        ({"history": HistoryLink(bytes(32))}, 3),
+        ({"new_policy_hash": bytes(32)}, 3),
+        ({"min_software": "0.3.0"}, 3),
+        ({"lifts": (LiftedFreeze("node", 1),)}, 3),
+    ],
+)
+def test_r39_only_a_mere_settlement_is_exempt_from_the_spending_tiers(changes, needed):
+    rules = policy(book=BOOK, spending=(SpendingTier({"ETH": 10**36}, 3),))
+    settlement = {
+        "policy_hash": rules.hash(),
+        "new_policy_hash": replace(rules, predecessor=rules.hash()).hash(),
+        "history": HistoryLink(bytes(32), settles=(bytes(32),)),
+        "min_software": "0.5.0",
+    }
+    asked, (target, _) = replace(intent("PolicyChange"), **settlement | changes), rosters("Sign")
+    only_settles = quorate_verify.is_mere_settlement(asked.to_json(), rules.encode().decode())
+    (found,) = required_votes(asked.to_json(), target.node_ids, rules.to_json(), only_settles)
+    assert found.needed == votes(asked, target, rules)[0].needed == needed
 
 
 def test_r35_a_payment_above_a_spending_tier_requires_more_approvals(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -52,7 +52,7 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
         return HistoryLink(
             after=tip, starts_line=_starts_line(params, draft.source.active_set.reference().named_set)
         )
-    approvals = state.approvals_to_settle(params.type, draft.source.active_set.manifest.participants)
+    approvals = state.approvals_to_settle(params.counted_type, draft.source.active_set.manifest.participants)
     lapsed = state.lapsed_erases(draft.source.active_set.manifest.group_id, to_milliseconds(timezone.now()))
     # If only the tip or share sets are in dispute, the settlement confirms the tip.
     settles = sorted({*_list_overruled(params, state), *lapsed}) or [tip]
@@ -64,7 +64,7 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
 def count_approvals_to_settle(params: RequestParams, holders: int) -> int:
     """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
     state = _load_conflict(params)
-    return state.approvals_to_settle(params.type, holders) if state else 0
+    return state.approvals_to_settle(params.counted_type, holders) if state else 0
 
 
 def _check_has_proved_shares(params: RequestParams, group: Group) -> None:

@@ -6,13 +6,14 @@ from typing import NamedTuple
 
 from tss.documents import parse_policy
 from tss.models import TssRequest
+from vaults import policies
 from vaults.actors import Actor
 from vaults.errors import invalid, missing, not_found
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from vaults.selectors import parse_id
 from vaults.services import HolderChoice
 from wire.codec.canonical_json import Json
-from wire.intents.intent import ExpectedKey
+from wire.intents.intent import POLICY_CHANGE, RESHARE, ExpectedKey
 from wire.intents.key_import_export import ExportRecipient, Importer
 from wire.intents.sign_batch import SignBatch
 from wire.policy.vault_policy import VaultPolicy
@@ -93,6 +94,15 @@ class RequestParams:
     def vault_policy(self) -> VaultPolicy:
         """Return the vault's current policy, which governs the request."""
         return parse_policy(self.vault.policy)
+
+    @property
+    def counted_type(self) -> str:
+        """Return what `wire.policy.required_approvals.find_counted_type` will return for the request."""
+        if self.type != POLICY_CHANGE or not self.vault.history_conflict:
+            return self.type
+        current = self.vault_policy
+        changed = policies.apply_changes(current, self.policy or {}, predecessor=current.predecessor)
+        return RESHARE if changed.hash() == current.hash() else self.type
 
     def target(self, *, retired_too: bool = False) -> Group:
         """Load the target group. Raises ServiceError 2003, 2006 or 2028."""

@@ -12,7 +12,7 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupStatus, Holder, HolderStatus, Node, NodeKind
 from vaults.representation import is_online
-from wire.intents.intent import ExpectedKey
+from wire.intents.intent import POLICY_CHANGE, ExpectedKey
 from wire.intents.payloads import DecodedPayload
 from wire.policy.required_approvals import source_approvals_needed
 
@@ -137,8 +137,10 @@ def _count_required_approvals(
     roster = active_set.manifest
     software = FEATURE_VERSIONS[find_required_decoding(active_set, params, payloads)]
     needed = source_approvals_needed(
-        params.type, roster.threshold, roster.participants, params.vault_policy, payloads, software
+        params.counted_type, roster.threshold, roster.participants, params.vault_policy, payloads, software
     )
+    if params.type == POLICY_CHANGE:
+        needed = min(needed, roster.participants)
     return max(needed, count_approvals_to_settle(params, roster.participants))
 
 

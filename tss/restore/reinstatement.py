@@ -6,12 +6,13 @@ group's holders still have to accept its Recovery on their nodes, and to prove t
 
 from django.db import transaction
 
-from tss import history
+from tss import history, history_sides
 from tss.documents import parse_manifest
 from tss.models import Erasure, HistoryEntry
 from tss.requests import expiry
 from tss.requests.lifecycle import batched_request_writes
 from tss.restore import current_rows, proved, records
+from tss.restore.verification import load_entry
 from tss.sync import policy_updates
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -20,7 +21,10 @@ from vaults.models import Group, GroupStatus, GroupType
 
 
 def reinstate_group(*, actor: Actor, group: Group) -> None:
-    """Reserve a group's row for Recovery shares that have no entry. Raises ServiceError 2029."""
+    """Reserve a group's row for Recovery shares that have no entry or were dropped.
+
+    Raises ServiceError 2029.
+    """
     vault = group.vault
     with transaction.atomic(), batched_request_writes():
         vaults.lock_vault(vault)
@@ -39,9 +43,27 @@ def reinstate_group(*, actor: Actor, group: Group) -> None:
         if group.share_sets.exists():
             current_rows.update_group(group, group.type, in_use=False)
         records.drop_sets(group.share_sets.exclude(pk__in=kept))
-        if kept:
+        if _record_dropped_set(actor, group) or kept:
             current_rows.update_group(group, GroupType.RECOVERY, in_use=True)
         _announce(actor, group, "vault.group_reinstated")
+
+
+def _record_dropped_set(actor: Actor, group: Group) -> bool:
+    """Record the group's latest Recovery set that a settlement has dropped. Return whether there is one."""
+    if (state := history.load_state(group.vault_id)) is None:
+        return False
+    dealt = history_sides.map_dealings(state)
+    dropped = (dealt[key].intent for side in state.sides for key in sorted(side.dropped))
+    own = [
+        each for each in dropped if (each.target.group_id, each.target.role) == (str(group.pk), "recovery")
+    ]
+    if not own:
+        return False
+    completed = load_entry(max(own, key=lambda each: each.target.epoch).digest())
+    assert completed.certificate is not None  # noqa: S101 - the entry has created a set
+    request = records.record_request(actor, group.vault, completed)
+    records.record_set(request, completed.certificate, completed.texts["manifest"])
+    return True
 
 
 def end_reinstatement(*, actor: Actor, group: Group) -> None:

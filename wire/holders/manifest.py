@@ -21,7 +21,7 @@ UUID_PATTERN = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 def derive_group_id(vault_id: str, role: str, node_ids: Iterable[str], salt: str) -> str:
     """Return the UUID of a new group. `salt` is its first three hex digits (R36).
 
-    The id shows the vault and the role, and commits to the first holders, so no other group can have it.
+    The id shows the vault and the role, and commits to the first holders, so other holders cannot get it.
     """
     digits = salt + tagged_hash("quorate/group-id/v1", *map(str.encode, (vault_id, salt, *node_ids))).hex()
     variant = f"{8 + ROLES.index(role):x}"

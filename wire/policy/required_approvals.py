@@ -14,12 +14,12 @@ could lower those numbers.
 """
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from chains.decoders.effects import VERSION_OF_0_3
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
-from wire.intents.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, ROLE_CHANGE, SIGN, Intent
+from wire.intents.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, RESHARE, ROLE_CHANGE, SIGN, Intent
 from wire.intents.payloads import DecodedPayload
 from wire.policy.vault_policy import VaultPolicy
 from wire.software_version import parse_version
@@ -58,13 +58,15 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
     if intent.source is None or intent.type == REFRESH:
         return (everyone,)
     needed = source_approvals_needed(
-        intent.type,
+        find_counted_type(intent, policy),
         intent.source.threshold,
         intent.source.participants,
         policy,
         intent.decoded_payloads,
         intent.min_software,
     )
+    if intent.type == POLICY_CHANGE:
+        needed = min(needed, intent.source.participants)
     needed = max(needed, intent.history.approvals) if intent.history else needed
     source = RequiredVote(SOURCE, intent.eligible, needed)
     if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
@@ -72,6 +74,22 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
     if intent.type == ROLE_CHANGE:
         return (source, RequiredVote(TARGET, manifest.node_ids, manifest.threshold))  # R16
     return (source, everyone)
+
+
+def keeps_policy(intent: Intent, policy: VaultPolicy) -> bool:
+    """Return whether a PolicyChange changes no rule, as when it only lifts a freeze."""
+    successor = replace(policy, predecessor=policy.hash())
+    return (intent.policy_hash, intent.new_policy_hash) == (policy.hash(), successor.hash())
+
+
+def find_counted_type(intent: Intent, policy: VaultPolicy) -> str:
+    """Return the request type whose number of approvals applies.
+
+    A conflict forbids the Reshare that would replace a missing voter. So a settlement that changes no rule
+    and lifts no freeze needs only the approvals of a Reshare.
+    """
+    is_settlement = intent.history and intent.history.settles and intent.names_freezes
+    return RESHARE if is_settlement and not intent.lifts and keeps_policy(intent, policy) else intent.type
 
 
 def source_approvals_needed(

@@ -145,12 +145,6 @@ def verified_book(intent: Intent, policy: VaultPolicy) -> AddressBook:
     return policy.book if policy.hash() == intent.policy_hash else EMPTY_ADDRESS_BOOK
 
 
-def keeps_policy(intent: Intent, policy: VaultPolicy) -> bool:
-    """Return whether a PolicyChange changes no rule, as when it only lifts a freeze."""
-    successor = replace(policy, predecessor=policy.hash())
-    return (intent.policy_hash, intent.new_policy_hash) == (policy.hash(), successor.hash())
-
-
 def describe_history_change(intent: Intent) -> str:
     """Return what a request does to the vault's history, apart from adding to it, or "" if nothing."""
     if intent.history is not None and intent.history.sets:

@@ -16,8 +16,9 @@ from wire.intents.intent import (
     ROLE_CHANGE,
     SIGN,
 )
+from wire.policy.required_approvals import keeps_policy
 from wire.summaries.changes import JOINS, LEAVES, member_changes
-from wire.summaries.documents import ParsedDocuments, describe_history_change, keeps_policy
+from wire.summaries.documents import ParsedDocuments, describe_history_change
 from wire.summaries.effects import summarize_effects
 
 

@@ -23,10 +23,11 @@ from chains.decoders.effects import (
 from wire.intents import intent as intents
 from wire.intents.intent import Intent
 from wire.policy.address_book import AddressBook
+from wire.policy.required_approvals import keeps_policy
 from wire.policy.spending import total_spent
 from wire.policy.vault_policy import VaultPolicy
 from wire.signing.conflict_keys import evm_payments
-from wire.summaries.documents import ROLE_NAMES, describe_history_change, keeps_policy, verified_book
+from wire.summaries.documents import ROLE_NAMES, describe_history_change, verified_book
 from wire.summaries.effects import format_amount, format_operation, is_fee
 
 TYPE_TITLES: Mapping[str, str] = {

@@ -103,6 +103,11 @@ class AnchorStore(Table):
         sql = "SELECT vault_id FROM anchors WHERE anchor LIKE ? ORDER BY vault_id"
         return self._column(sql, f"%{root_key.hex()}%")
 
+    def is_reserved(self, group_id: str) -> bool:
+        """Return whether a group id ends with the first digits of a known vault's id (R36)."""
+        sql = "SELECT 1 FROM anchors WHERE SUBSTR(vault_id, 1, 13) = ?"
+        return bool(self._rows(sql, f"{group_id[24:32]}-{group_id[32:]}"))
+
     def unauthenticated(self, vault_id: str) -> TrustAnchor | None:
         """Return the anchor of a vault without verifying its MAC. Use it for display only."""
         rows = self._rows("SELECT anchor FROM anchors WHERE vault_id = ?", vault_id)

@@ -173,6 +173,13 @@ def test_a_settlement_overrules_the_other_tip_and_satisfies_its_policy(keyed):
     assert digests_in(keyed.request(type="Refresh")) == [root, kept.digest, request.digest]
 
 
+@pytest.mark.parametrize(("rules", "needed"), [({}, 2), ({"erase_grace": 77}, 3)])
+def test_only_a_settlement_that_changes_a_rule_needs_the_highest_number_of_a_policy(keyed, rules, needed):
+    fork_policy(keyed, **allow("Export", export_approvals=3))
+    request = keyed.request(type="PolicyChange", policy=rules)
+    assert (intent(request).history.approvals, request.approvals_needed) == (needed, needed)
+
+
 def test_a_recovery_that_settles_asks_enough_holders_even_if_they_are_offline(keyed, recovery_group):
     fork_policy(keyed, required_approvals=3)
     params = recover_into_new_group(keyed, recovery_group)

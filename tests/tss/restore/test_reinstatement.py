@@ -74,6 +74,35 @@ def test_a_reinstated_recovery_group_recovers_the_vault_after_main_is_lost(site,
         site.succeed("Sign", batch=SIGN)
 
 
+def test_a_recovery_set_that_a_settlement_has_dropped_can_be_reinstated(site):
+    def keep_only(*names):
+        node_ids = [site.nodes[name].identity.node_id for name in names]
+        fields = {"holders": list(map(services.HolderChoice, node_ids)), "source_node_ids": node_ids}
+        with only(site, *names):
+            site.succeed("Reshare", Group.objects.get(pk=group_id), threshold=2, **fields)
+
+    add_nodes(site, *NEWCOMERS)
+    switch(site)
+    group_id = str(deal_group(site, *SPARE_HOLDERS, *NEWCOMERS, type="RecoveryGroup").target_group_id)
+    sync(site)
+    dump = transaction.savepoint()
+    keep_only(*SPARE_HOLDERS)
+    transaction.savepoint_rollback(dump)
+    keep_only(*NEWCOMERS)
+    with only(site, *MAIN, *SPARE_HOLDERS):
+        assert upload_history(site, "Dave") == []
+        sync(site)
+        settle(site, 3000)
+    with only(site, *SPARE_HOLDERS):
+        vault_history(site, "--reinstate", group_id)
+        recovery = site.ask("Recovery", site.group(*SPARE_HOLDERS), source_group_id=group_id)
+        sync(site)
+        for node in site.nodes.values():
+            node.accept_change(recovery.digest)
+        run_with_consent(site, recovery)
+        site.succeed("Sign", batch=SIGN)
+
+
 def test_a_mistaken_reinstatement_is_refused_or_can_be_undone(site):
     switch(site)
     group_id = str(deal_group(site, "Alice", "Bob").target_group_id)

@@ -38,7 +38,7 @@ class Command(BaseCommand):
         action.add_argument(
             "--reinstate",
             metavar="GROUP_ID",
-            help="Use this id for a Recovery group from before the switch, whatever the entries say.",
+            help="Use this id for Recovery shares that a settlement has dropped, or that have no entry.",
         )
         action.add_argument("--end-reinstatement", metavar="GROUP_ID", help="Undo --reinstate.")
 

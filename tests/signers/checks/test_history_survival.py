@@ -1,0 +1,116 @@
+"""What a compromised coordinator leaves behind must not keep honest holders from using their vault (R39)."""
+
+import pytest
+
+from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.forgeries import as_completed, invent_set
+from tests.signers.holder_actions import change_policy
+from tests.signers.node_records import code_after_sync
+from tests.signers.proved_vaults import (
+    FRESH,
+    INVENTED,
+    NEW,
+    SIGNING,
+    SPARE,
+    Withholding,
+    active_groups,
+    announce,
+    complete,
+    created_set,
+    ids,
+    main_group,
+    settlement,
+    status,
+    templates,
+    unproved,
+    with_intent,
+    world,
+)
+from tests.signers.world import GROUP, VAULT
+from wire.holders.manifest import derive_group_id
+from wire.intents.intent import HistoryLink, RetiredSets
+
+__all__ = ["templates", "unproved", "world"]
+
+pytestmark = pytest.mark.slow
+
+OTHER_VAULT = "11111111-9f43-4c5b-8a6f-6a1f64a6a002"
+
+
+def test_a_mere_settlement_needs_no_more_holders_than_a_reshare(world):
+    def settle(**rules):
+        request = settlement(world, world.mailbox.tip, losing.intent.digest(), **rules)
+        return with_intent(world, request, min_software="0.5.0")
+
+    with Withholding(world, "cd") as withheld:
+        losing = complete(world, change_policy(world, erase_grace=2), "cd")
+    complete(world, change_policy(world, export_approvals=4), "ab")
+    withheld.release("ab")
+    assert code_after_sync(world, settle(export_approvals=2)) == "history_conflict"
+    complete(world, settle(), "ab")
+    announce(world, "a")
+    assert status(world).conflict == ""
+
+
+def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):
+    world.run(world.ask.reshare("fgxy", group_id=SPARE))
+    with Withholding(world, "xy") as withheld:
+        world.run(world.ask.reshare("xy", group_id=SPARE, eligible=ids(world, "xy")))
+        dropped = world.mailbox.groups[SPARE]
+    world.names = list("abfg")
+    kept = world.run(world.ask.reshare("fg", group_id=SPARE, eligible=ids(world, "fg")))
+    withheld.release("ab")
+    complete(world, settlement(world, world.mailbox.tip, keeps=(created_set(world, "a", kept),)), "ab")
+    world.mailbox.groups[SPARE], world.names = dropped, list("stxy")
+    announce(world, "stxy")
+    recovery = world.ask.recovery_into(NEW, "st", SPARE)
+    for name in "xy":
+        assert (code_after_sync(world, recovery, name), active_groups(world, name)) == (
+            "source_superseded",
+            [],
+        )
+        world.nodes[name].accept_change(recovery.digest)
+    assert world.run(recovery).state == SUCCEEDED
+    assert (main_group(world, "s"), status(world, "s").conflict) == (NEW, "")
+
+
+def test_r40_former_main_holders_cannot_retire_a_sleeping_recovery_group_as_a_main_group(unproved):
+    def invent(request):
+        return as_completed(world, request, invent_set(world, request, first, "cd"))
+
+    world, mailbox = unproved, unproved.mailbox
+    world.run(world.ask.refresh(SPARE))
+    first, dealing = mailbox.groups[GROUP].certificate, world.ask.share_to(INVENTED, "cd", role="recovery")
+    mailbox.entries[dealing.digest] = invent(dealing)
+    announce(world, "f")
+    del mailbox.groups[SPARE]
+    mailbox.decrees.append(invent(world.ask.recovery_into(SPARE, "cd", INVENTED)))
+    second = world.ask.recovery_into(NEW, "cd", INVENTED, old_main=SPARE)
+    mailbox.decrees.append(invent(with_intent(world, second, retires=(RetiredSets(SPARE, 9, bytes(32)),))))
+    mailbox.requests.clear()
+    announce(world, "f")
+    assert (main_group(world, "f"), active_groups(world, "f")) == (GROUP, [SPARE])
+
+
+def test_r36_the_first_key_of_another_vault_cannot_take_a_derived_id(world):
+    def check(group_id):
+        roster = world.manifest("fg", vault_id=OTHER_VAULT, group_id=group_id)
+        return code_after_sync(world, world.open_request(manifest=roster, history=HistoryLink()), "f")
+
+    taken, own = (derive_group_id(each, "main", ids(world, "fg"), "abc") for each in (VAULT, OTHER_VAULT))
+    assert [check(each) for each in (taken, own, "group-9")] == ["target_mismatch", "", ""]
+
+
+def test_r36_a_recovery_retires_a_main_group_whose_id_the_node_knows_from_another_vault(world):
+    world.run(world.ask.refresh(SIGNING))
+    foreign, node = world.mailbox.groups[SIGNING].certificate, world.nodes["f"]
+    announce(world, "f")
+    node.store.anchors.store_certificate(foreign, OTHER_VAULT, GROUP, node.checks._data_key)
+    assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE), "f") == ""
+
+
+def test_r40_a_joining_node_forgets_the_revocations_that_it_was_shown_without_proofs(world):
+    assert status(world, "x") is None
+    world.store("x").anchors.revoke(VAULT, world.node_id("a"))
+    world.run(world.ask.share_to(FRESH, "xy"))
+    assert world.store("x").anchors.revoked(VAULT) == frozenset()
