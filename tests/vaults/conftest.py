@@ -103,13 +103,13 @@ def documented_parameters(monkeypatch: pytest.MonkeyPatch) -> None:
     """Fail the test if a view reads a query parameter that the OpenAPI document does not list."""
     read = ApiRequest.query_values
 
-    def queries(call: ApiRequest, name: str) -> list[str]:
+    def queries(call: ApiRequest, name: str, **options: bool) -> list[str]:
         view = call._request._request.resolver_match.func.view_class  # type: ignore[union-attr]
         method = "GET" if call._request.method == "HEAD" else call._request.method
         # A view without any description fails only in test_openapi.py.
         if operation := view.operations.get(method):
             assert name in [each.name for each in operation.query], f"{view.__name__} reads {name}"
-        return read(call, name)
+        return read(call, name, **options)
 
     monkeypatch.setattr(ApiRequest, "query_values", queries)
 

@@ -1,7 +1,7 @@
 """The handling of query parameters that an endpoint does not have (docs/reference/rest-api.md).
 
 An endpoint under /v2 refuses them, unless it was released without that check. Every API endpoint that accepts
-them names them in a response header.
+them names them in a response header. Some empty filters are treated in the same way.
 """
 
 import re
@@ -68,11 +68,21 @@ _TOLERANT_ROUTES = {
     "/v2/webhooks/events/definitions": "GET",
     "/v2/webhooks/events/trigger": "POST",
 }
+# Programs send these parameters of the tolerant routes empty to mean "any". None of them names a customer.
+_TOLERATED_IF_EMPTY = {
+    *("state", "status", "type", "types", "event_type", "vault_type", "sort_by", "direction"),
+    *("key_share_holder_group_type", "key_share_holder_group_ids"),
+}
+
+
+def ignores_empty_value(request: HttpRequest, name: str) -> bool:
+    """Return whether the endpoint treats this parameter as absent if it is empty."""
+    return name in _TOLERATED_IF_EMPTY and _is_tolerant(request)
 
 
 def refuse_unknown_parameters(request: HttpRequest) -> None:
     """Raise ServiceError 2006 for an unknown query parameter, unless the endpoint tolerates those."""
-    if (unknown := _unknown_names(request)) and not _is_tolerant(request):
+    if (unknown := _unused_names(request)) and not _is_tolerant(request):
         known = _known_names(request)
         advice = f"use one of {', '.join(known)}" if known else "remove it, because the endpoint has none"
         raise invalid(unknown[0], f"is not a parameter of this endpoint; {advice}")
@@ -80,16 +90,21 @@ def refuse_unknown_parameters(request: HttpRequest) -> None:
 
 def describe_ignored_parameters(request: HttpRequest) -> str:
     """Return the value of `IGNORED_HEADER`, or "" if the request's endpoint ignores no parameter."""
-    if not (unknown := _unknown_names(request)) or not _is_tolerant(request):
+    if not (unknown := _unused_names(request)) or not _is_tolerant(request):
         return ""
     return ", ".join(quote(name.encode()[:_MAX_NAME_BYTES], safe="") for name in unknown[:_MAX_NAMES])
 
 
-def _unknown_names(request: HttpRequest) -> list[str]:
+def _unused_names(request: HttpRequest) -> list[str]:
     # `request.GET` raises an exception for more than 1000 parameters, which a tolerant endpoint accepts.
     pairs = parse_qsl(request.META.get("QUERY_STRING", ""), keep_blank_values=True)
     known = _known_names(request) if pairs else []
-    return list(dict.fromkeys(name for name, _ in pairs if name not in known))
+    unused = (
+        name
+        for name, value in pairs
+        if name not in known or (not value and ignores_empty_value(request, name))
+    )
+    return list(dict.fromkeys(unused))
 
 
 def _known_names(request: HttpRequest) -> list[str]:

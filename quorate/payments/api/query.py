@@ -15,7 +15,7 @@ from wire.signing.transfer_request import parse_address
 
 def parse_chain_id(request: ApiRequest) -> int:
     """Return the chain id, or 0 if there is none."""
-    return request.query_int("chain_id", low=1, high=MAX_SAFE_INTEGER, default=0)
+    return request.query_int("chain_id", low=1, high=MAX_SAFE_INTEGER, default=0, may_be_empty=False)
 
 
 def parse_addresses(request: ApiRequest, name: str) -> list[str]:

@@ -216,7 +216,10 @@ class BalancesView(ApiView):
         ),
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Balances:
-        vault, text = require_vault(request, ids["vault_id"]), request.query_value("address")
+        vault, text = (
+            require_vault(request, ids["vault_id"]),
+            request.query_value("address", may_be_empty=False),
+        )
         chain_id = query.parse_chain_id(request)
         with as_api_errors():
             address = parse_address(text, "address") if text else None

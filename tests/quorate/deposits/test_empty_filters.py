@@ -1,0 +1,39 @@
+"""An empty filter never lists the rows of other customers, and empty options keep their defaults."""
+
+import pytest
+
+from tests.quorate.deposits.recorded import allocate, deposit
+
+pytestmark = pytest.mark.paired
+
+
+def test_an_empty_filter_is_refused(pipeline, vault):
+    common = "external_id to from state asset chain_id"
+    for path, names in {
+        "/deposits": f"{common} vault_id transaction_hash internal held",
+        "/transfers": f"{common} vault_id tss_request_id",
+        "/requests": "group vault_id",
+        f"{pipeline.path}/deposits": common,
+        f"{pipeline.path}/transfers": common,
+        f"{pipeline.path}/addresses/allocated": "external_id address",
+        f"{pipeline.path}/balances": "address index chain_id",
+        f"{pipeline.path}/balances/addresses": "asset chain_id unexplained",
+    }.items():
+        for name in names.split():
+            reply = pipeline.api.get(path, f"{name}=")
+            assert (reply.error, b"must not be empty" in reply.body) == ((400, 2006, name), True), path
+    for query in ("external_id", "external_id=a&external_id="):
+        assert pipeline.api.get("/deposits", query).error == (400, 2006, "external_id")
+    reply = pipeline.api.get("/wallets/mpc/vaults", "vault_type=User-Controlled&project_id=")
+    assert reply.error == (400, 2006, "project_id")
+
+
+def test_empty_options_and_the_empty_choices_of_older_programs_are_accepted(pipeline, vault):
+    deposit(allocate(vault, "customer-1"))
+    for path, query, ignored in (
+        ("/deposits", "limit=&before=&after=&min_updated_timestamp=", None),
+        ("/wallets/mpc/vaults", "vault_type=Org-Controlled&project_id=&before=&after=", None),
+        ("/requests", "state=&type=&text=", "state, type"),
+    ):
+        reply = pipeline.api.get(path, query)
+        assert (len(reply.json["data"]), reply.headers.get("x-ignored-parameters")) == (1, ignored)
