@@ -1,38 +1,16 @@
 """The base class for read-only Django admin tables. Only services change rows; the admin never does."""
 
-import unicodedata
 from typing import TYPE_CHECKING, Any
 
 from django.contrib import admin
 from django.db.models import CharField, Model, QuerySet
 from django.http import HttpRequest
-from django.http.response import HttpResponseBase
-from django.template.response import SimpleTemplateResponse
 
 if TYPE_CHECKING:
     # ModelAdmin is generic only in the type stubs.
     _ModelAdmin = admin.ModelAdmin[Any]
 else:
     _ModelAdmin = admin.ModelAdmin
-
-
-def _reveal_invisible_characters(response: HttpResponseBase) -> HttpResponseBase:
-    """Make invisible Unicode characters in an admin page visible once the page is rendered.
-
-    The tables show users' text as it is stored, and an invisible character could reverse the rest of a line.
-    """
-    if isinstance(response, SimpleTemplateResponse):
-        response.add_post_render_callback(_replace_format_characters)
-    return response
-
-
-def _replace_format_characters(response: SimpleTemplateResponse) -> None:
-    """Replace each Unicode format character in the response with its code point, such as [U+202E]."""
-    text = response.content.decode()
-    hidden = {character for character in set(text) if unicodedata.category(character) == "Cf"}
-    if hidden:
-        names = {ord(character): f"[U+{ord(character):04X}]" for character in hidden}
-        response.content = text.translate(names).encode()
 
 
 _RECENT_ROWS = 5000
@@ -103,20 +81,6 @@ class ReadOnlyAdmin(_ModelAdmin):
         """
         names = (str(entry[0] if isinstance(entry, tuple) else entry) for entry in self.list_filter)
         return any(lookup in (name, f"{name}__exact", f"{name}__isnull") for name in names)
-
-    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        return _reveal_invisible_characters(super().changelist_view(request, extra_context))
-
-    def changeform_view(
-        self,
-        request: HttpRequest,
-        object_id: str | None = None,
-        form_url: str = "",
-        extra_context: dict[str, Any] | None = None,
-    ) -> Any:
-        return _reveal_invisible_characters(
-            super().changeform_view(request, object_id, form_url, extra_context)
-        )
 
     def get_list_select_related(self, request: HttpRequest) -> list[str]:
         """Return the foreign keys that the table displays, so that they are loaded in the same query."""

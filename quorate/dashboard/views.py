@@ -15,6 +15,7 @@ from django.views.decorators.http import require_safe
 
 from quorate.dashboard import actions, selectors
 from quorate.dashboard.display import diagrams, labels
+from quorate.dashboard.display.untrusted_text import reveal
 from quorate.dashboard.forms.base import get_or_404
 from quorate.dashboard.onboarding.user_checklist import checklist_context
 from quorate.dashboard.payments.payment_history import describe_deposit
@@ -159,7 +160,7 @@ def live_update_response(
         name: render_to_string(f"dashboard/parts/{name}.html", dict(context), request) for name in parts
     }
     return JsonResponse(
-        {"state": state, "open": context["is_live"], "say": announcement, "parts": html_parts}
+        {"state": state, "open": context["is_live"], "say": reveal(announcement), "parts": html_parts}
     )
 
 

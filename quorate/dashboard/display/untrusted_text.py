@@ -4,6 +4,7 @@ Templates do the HTML escaping. This module reveals characters that imitate othe
 or hide the text around them.
 """
 
+import re
 import unicodedata
 from dataclasses import dataclass
 from itertools import groupby
@@ -14,6 +15,9 @@ from wire.user_input import normalize
 MAX_SHOWN = 600
 # More combining marks than this on one character can cover the neighbouring text.
 _MAX_MARKS = 2
+# Django's own filters, such as `timesince`, put no-break spaces between words. Quotation marks separate a
+# Cyrillic name from the Latin letters of JSON or of a possessive.
+_WORD = re.compile(r"""[^ \t\r\n\xa0"']+""")
 
 
 @dataclass(frozen=True)
@@ -43,6 +47,17 @@ def sanitize_text(text: str, limit: int = MAX_SHOWN) -> SanitizedText:
     if len(text) > limit:
         warnings.append(f"Only the first {limit} of {len(text)} characters are shown.")
     return SanitizedText(_merge_runs(pieces), tuple(warnings))
+
+
+def reveal(text: str) -> str:
+    """Replace each deceptive character with its code point, in a finished text that can have no markup."""
+    return _WORD.sub(lambda word: _reveal_word(word[0]), text)
+
+
+def _reveal_word(word: str) -> str:
+    if word.isascii() and word.isprintable():
+        return word
+    return "".join(piece.text for piece in sanitize_text(word, len(word)).pieces)
 
 
 _WARNINGS = {

@@ -18,6 +18,7 @@ from django.utils import timezone
 from foundation.app_settings import app_settings
 from foundation.runtime.leases import Lease, unleased
 from quorate.dashboard.display.labels import request_title
+from quorate.dashboard.display.untrusted_text import reveal
 from quorate.dashboard.emails import offline_emails
 from quorate.dashboard.models import Letter, LetterKind
 from quorate.dashboard.requests.summaries import summary_sentence
@@ -141,8 +142,11 @@ def _build_message(email: Letter) -> EmailMessage | None:
         text = offline_emails.compose(email.request, email.member)
     else:
         text = _compose_call_to_vote(email) if _vote_is_open(email) else None
+    if not text:
+        return None
     headers = {"Message-ID": f"<{email.message_id}>", "Auto-Submitted": "auto-generated"}
-    return EmailMessage(*text, to=[email.member.user.email], headers=headers) if text else None
+    subject, body = map(reveal, text)
+    return EmailMessage(subject, body, to=[email.member.user.email], headers=headers)
 
 
 def _compose_call_to_vote(email: Letter) -> tuple[str, str]:

@@ -20,6 +20,7 @@ from foundation.app_settings import app_settings
 from foundation.runtime.leases import Lease, unleased
 from quorate.accounts.models import Delivery, Invitation
 from quorate.accounts.services import invitations, recovery
+from quorate.dashboard.display.untrusted_text import reveal
 from quorate.webhooks import smtp_errors
 
 logger = logging.getLogger(__name__)
@@ -115,8 +116,8 @@ def _is_permanent(error: OSError) -> bool:
 def _build_message(invitation: Invitation, code: str) -> EmailMessage:
     member = invitation.member
     body = (
-        f"Hello {member.name},\n\n"
-        f"You are invited to join {member.organisation.name} on Quorate as an "
+        f"Hello {reveal(member.name)},\n\n"
+        f"You are invited to join {reveal(member.organisation.name)} on Quorate as an "
         f"{member.get_role_display().lower()}.\n"
         f"{_HOLDER_STEPS if invitations.enrolment_code_in(code) else _MEMBER_STEPS}\n\n"
         f"{recovery.recovery_link(app_settings.SITE_URL, code)}\n\n"

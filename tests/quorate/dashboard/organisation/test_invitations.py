@@ -80,6 +80,12 @@ def test_a_worker_emails_a_link_that_works_once_and_is_never_stored_in_the_clear
     assert "Invitation sent" not in members_page(ada, coordinator)
 
 
+def test_an_invitation_reveals_a_lookalike_letter(coordinator, ada, smtp, sweep):
+    invite(ada, coordinator, name="B\u0435n")
+    sweep()
+    assert "Hello B[U+0435]n" in smtp.messages[0].get_content()
+
+
 def test_without_smtp_the_link_is_shown_and_lasts_a_week(coordinator, ada):
     code = shown_code(invite(ada, coordinator))
     row = RecoveryCode.objects.get()
