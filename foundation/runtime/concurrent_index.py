@@ -27,5 +27,7 @@ class AddIndexConcurrently(migrations.AddIndex):
             # An interrupted build leaves an invalid index behind.
             schema_editor.execute(f"DROP INDEX CONCURRENTLY IF EXISTS {name}")
             schema_editor.add_index(model, self.index, concurrently=True)
+            # The planner has no statistics of an indexed expression until the table is analysed.
+            schema_editor.execute(f"ANALYZE {schema_editor.quote_name(model._meta.db_table)}")
         finally:
             schema_editor.execute("SET statement_timeout = %s; SET lock_timeout = %s", timeouts)

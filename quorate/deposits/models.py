@@ -5,6 +5,7 @@ from typing import ClassVar
 
 from django.db import models
 from django.db.models import Q
+from django.db.models.functions import Length, Upper
 from django.utils import timezone
 
 from chains.evm_networks import evm_chain
@@ -180,6 +181,18 @@ class Deposit(AssetAtAddress):
             models.Index(fields=["sender"], name="deposit_by_sender"),
             models.Index(fields=["transaction_hash"], name="deposit_by_hash"),
             models.Index(
+                fields=["decimals", "amount", "asset", "-mined_at", "-id"], name="deposit_by_amount"
+            ),
+            models.Index(fields=["organisation", "-mined_at", "-id"], name="deposit_by_organisation_block"),
+            models.Index(fields=["chain_id"], name="deposit_by_chain"),
+            models.Index(Upper("asset"), name="deposit_by_asset"),
+            models.Index(
+                fields=["state", "-created_at", "-id"],
+                condition=~Q(state="Confirmed"),
+                name="deposit_by_state",
+            ),
+            models.Index(fields=["-created_at", "-id"], condition=Q(internal=True), name="internal_deposit"),
+            models.Index(
                 fields=["chain_id", "block_number"], condition=Q(state="Mined"), name="open_deposit"
             ),
             models.Index(fields=["address", "block_number"], name="deposit_by_address_block"),
@@ -273,6 +286,13 @@ class AddressBalance(AssetAtAddress):
         ]
         indexes: ClassVar = [
             models.Index(fields=["vault", "id"], name="balance_by_vault"),
+            models.Index(
+                fields=["vault", "id"], condition=~Q(balance=0, unexplained=0), name="listed_balance"
+            ),
+            # The amounts are text, so a longer one is higher.
+            models.Index(
+                "vault", "chain_id", "token", Length("balance"), "balance", name="balance_by_amount"
+            ),
             models.Index(fields=["chain_id", "block_number"], name="balance_by_block"),
             models.Index(fields=["chain_id", "id"], condition=Q(is_due=True), name="due_balance"),
             models.Index(fields=["vault", "id"], condition=~Q(unexplained=0), name="unexplained_balance"),

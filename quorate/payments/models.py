@@ -5,13 +5,15 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from django.db import models
-from django.db.models import Q
+from django.db.models import F, Q
+from django.db.models.functions import Upper
 from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
 from chains.decoders.ethereum import EvmTransaction
 from chains.evm_networks import evm_chain
 from foundation.runtime.models import Leased
+from foundation.runtime.trigram_index import TrigramIndex
 from tss.models import TssRequest
 from vaults.models import Organisation, Vault
 from wire.signing.transfer_request import EvmCall
@@ -79,6 +81,8 @@ class WatchedAddress(models.Model):
             models.Index(fields=["address"], name="watched_by_address"),
             models.Index(fields=["ends"], name="watched_by_ends"),
             models.Index(fields=["vault", "-created_at", "-id"], name="watched_by_vault"),
+            models.Index(fields=["external_id"], name="watched_by_external_id"),
+            TrigramIndex(fields=["label"], name="watched_by_label"),
         ]
 
     def __str__(self) -> str:
@@ -110,7 +114,10 @@ class Account(Leased):
             models.UniqueConstraint(fields=["vault", "chain_id", "address"], name="one_row_per_evm_account")
         ]
         indexes: ClassVar = [
-            models.Index(fields=["look_at"], condition=Q(look_at__isnull=False), name="due_evm_account")
+            models.Index(fields=["look_at"], condition=Q(look_at__isnull=False), name="due_evm_account"),
+            models.Index(fields=["address"], name="account_by_address"),
+            models.Index(fields=["chain_id"], name="account_by_chain"),
+            models.Index(F("vault"), F("path__4"), name="account_by_index"),
         ]
 
     def __str__(self) -> str:
@@ -239,6 +246,10 @@ class Transfer(models.Model):
             models.Index(fields=["organisation", "-created_at", "-id"], name="transfer_by_organisation"),
             models.Index(fields=["organisation", "state", "-created_at", "-id"], name="transfer_by_state"),
             models.Index(fields=["vault", "-created_at", "-id"], name="transfer_by_vault"),
+            models.Index(fields=["recipient", "-created_at", "-id"], name="transfer_by_recipient"),
+            models.Index(fields=["external_id"], name="transfer_by_external_id"),
+            models.Index(Upper("asset"), name="transfer_by_asset"),
+            TrigramIndex(fields=["description"], name="transfer_by_description"),
             models.Index(fields=["account", "nonce"], name="transfer_by_nonce"),
             models.Index(
                 fields=["account", "nonce"], condition=Q(state__in=OPEN_STATES), name="open_transfer"

@@ -2,6 +2,8 @@
 
 from django.db import migrations
 
+from foundation.runtime.concurrent_index import AddIndexConcurrently
+
 # The previous release deletes no row of these tables. Django cascades in Python, so a foreign key that the
 # release does not know would make its DELETE fail.
 _NEVER_DELETED = {
@@ -30,7 +32,7 @@ def _only_adds(app, operation, new_tables):
     if not {each.remote_field.model.lower() for each in relations} <= _NEVER_DELETED | new_tables:
         return False
     table = getattr(operation, "model_name", getattr(operation, "name", ""))
-    if f"{app}.{table.lower()}" in new_tables:
+    if f"{app}.{table.lower()}" in new_tables or isinstance(operation, AddIndexConcurrently):
         return True
     # The release leaves a new column out when it inserts a row, and building an index would block its writes.
     return (
