@@ -5,7 +5,7 @@ from django.urls import path
 from quorate.dashboard.address_book import contract_form, draft_page, entry_forms, table_pages
 from quorate.dashboard.audit import audit_log
 from quorate.dashboard.deposits import address_forms, settlement_forms, sweep_form
-from quorate.dashboard.exports import payments_csv
+from quorate.dashboard.exports import export_form, payments_csv
 from quorate.dashboard.onboarding import vault_setup_form
 from quorate.dashboard.organisation import api_keys, invitations, members, nodes, organisation_page, webhooks
 from quorate.dashboard.payments import (
@@ -56,6 +56,7 @@ urlpatterns = [
     path(f"{_ORGANISATION}log/", audit_log.log, name="log"),
     path(f"{_ORGANISATION}log/export/", audit_log.export, name="log_export"),
     path(f"{_ORGANISATION}payments/", payments_csv.export_payments, name="payments"),
+    path(f"{_ORGANISATION}payments/export/", export_form.choose_export, name="payments_form"),
     path(f"{_VAULT}pay/", pay_form.pay, name="pay"),
     path(f"{_VAULT}payout/", payout_form.pay_batch, name="payout"),
     path(f"{_VAULT}sweep/", sweep_form.sweep, name="sweep"),

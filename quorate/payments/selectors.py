@@ -2,12 +2,13 @@
 
 from datetime import timedelta
 
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet, Subquery, Value
+from django.db.models.functions import Coalesce
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
 from quorate.payments import queue
-from quorate.payments.models import OPEN_STATES, AttemptState, Transfer, TransferState
+from quorate.payments.models import OPEN_STATES, Attempt, AttemptState, Transfer, TransferState
 from vaults.errors import not_found
 from vaults.models import Organisation
 from vaults.selectors import parse_id
@@ -25,6 +26,15 @@ def get_transfer(*, organisation: Organisation, transfer_id: str) -> Transfer:
     if transfer is None:
         raise not_found("transfer")
     return transfer
+
+
+def has_attempt(**lookups: object) -> Q:
+    """Return the condition that such an attempt exists, which takes one index lookup for each outer row.
+
+    The planner turns EXISTS into a join, for which it may read the attempts of all finished transfers.
+    """
+    attempts = Attempt.objects.filter(**lookups).order_by().values(found=Value(True))
+    return Q(Coalesce(Subquery(attempts[:1]), False))
 
 
 def stuck_transfers() -> "QuerySet[Transfer]":

@@ -55,6 +55,14 @@ def read_newest_first(rows: "QuerySet[Any]") -> Iterator[Any]:
         )
 
 
+def read_by_id(rows: "QuerySet[Any]") -> Iterator[Any]:
+    """Yield the rows by their ids. Each chunk is a short query of its own."""
+    rest = rows = rows.order_by("pk")
+    while page := list(rest[:_ROWS_PER_CHUNK]):
+        yield from page
+        rest = rows.filter(pk__gt=page[-1].pk)
+
+
 def csv_response(name: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> HttpResponse:
     """Stream the rows as the download `name`.csv, in UTF-8 with the byte order mark that Excel needs."""
 

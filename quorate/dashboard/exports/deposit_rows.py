@@ -3,15 +3,17 @@
 They have columns and statuses of their own, so that a spreadsheet that sums payments gets the same sums.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from decimal import Decimal
 from typing import Any
 
+from django.db.models import Count, Max, Min, Q, QuerySet
 from django.utils import timezone
 
 from chains.evm_networks import display_name, evm_chain
 from mpc.xpub import path_text
-from quorate.dashboard.exports.csv_writer import format_id, read_newest_first
+from quorate.dashboard.exports.csv_writer import format_id, read_by_id, read_newest_first
+from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.payments.payment_status import deposit_status
 from quorate.deposits.models import AddressBalance, Adjustment, Deposit, DepositState
 from quorate.deposits.representation import format_signed
@@ -30,12 +32,22 @@ COLUMNS = (
 )
 
 
-def list_rows(organisation: Organisation) -> Iterator[dict[str, Any]]:
-    """Yield the differences as they are now, and then the adjustments and the deposits, newest first."""
-    now, balances = timezone.now(), AddressBalance.objects.filter(vault__organisation=organisation)
-    for row in (
-        balances.exclude(unexplained=0).select_related("address").prefetch_related("vault").order_by("pk")
-    ):
+def list_streams(
+    organisation: Organisation, filters: Mapping[str, Any]
+) -> Iterator[Iterator[dict[str, Any]]]:
+    """Yield the rows of each kind that match an `ExportForm`. Each kind is sorted with the newest first."""
+    in_vault = Q(vault=filters["vault"]) if filters["vault"] else Q()
+    owner, today = in_vault or Q(vault__organisation=organisation), timezone.now().date()
+    # A difference is known only as it is now.
+    if (filters["since"] or today) <= today <= (filters["until"] or today):
+        yield _difference_rows(AddressBalance.objects.filter(owner).exclude(unexplained=0))
+    yield _adjustment_rows(Adjustment.objects.filter(owner, in_period("created_at", filters)))
+    yield _deposit_rows(select_deposits(organisation).filter(in_vault), in_period("mined_at", filters))
+
+
+def _difference_rows(balances: "QuerySet[AddressBalance]") -> Iterator[dict[str, Any]]:
+    now = timezone.now()
+    for row in read_by_id(balances.prefetch_related("address", "vault")):
         yield _address_cells(row) | {
             "time (UTC)": now,
             "status": "Unexplained difference",
@@ -43,8 +55,10 @@ def list_rows(organisation: Organisation) -> Iterator[dict[str, Any]]:
             # Text with a minus sign would be escaped as a formula.
             "amount deposited": Decimal(format_signed(row.unexplained, row.decimals)),
         }
-    adjustments = Adjustment.objects.filter(vault__organisation=organisation).select_related("address")
-    for adjustment in read_newest_first(adjustments.prefetch_related("vault")):
+
+
+def _adjustment_rows(adjustments: "QuerySet[Adjustment]") -> Iterator[dict[str, Any]]:
+    for adjustment in read_newest_first(adjustments.prefetch_related("address", "vault")):
         yield _address_cells(adjustment) | {
             "time (UTC)": adjustment.created_at,
             "status": "Adjustment",
@@ -52,7 +66,19 @@ def list_rows(organisation: Organisation) -> Iterator[dict[str, Any]]:
             "note": adjustment.note,
             "amount deposited": Decimal(format_signed(adjustment.amount, adjustment.decimals)),
         }
-    for deposit in read_newest_first(select_deposits(organisation).prefetch_related("vault")):
+
+
+def _deposit_rows(deposits: "QuerySet[Deposit]", period: Q) -> Iterator[dict[str, Any]]:
+    if period:
+        # The chunks follow the index of `created_at`, so they need bounds in that column too. The count keeps
+        # Postgres from searching that whole index for the minimum and the maximum.
+        span = deposits.filter(period).aggregate(
+            count=Count("pk"), first=Min("created_at"), last=Max("created_at")
+        )
+        if not span["count"]:
+            return
+        deposits = deposits.filter(period, created_at__range=(span["first"], span["last"]))
+    for deposit in read_newest_first(deposits.prefetch_related("vault")):
         amount = format_signed(deposit.amount, deposit.decimals)
         yield _address_cells(deposit) | {
             "time (UTC)": deposit.created_at,

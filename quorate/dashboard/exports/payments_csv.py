@@ -1,12 +1,13 @@
 """The CSV export of payments for accounting: amounts, recipients, approvers, and what became of each."""
 
 import heapq
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from operator import itemgetter
 from typing import Any
 
+from django.db.models import OuterRef, Q
 from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
@@ -16,10 +17,13 @@ from mpc.xpub import path_text
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.exports import deposit_rows
 from quorate.dashboard.exports.csv_writer import csv_response, format_id, read_newest_first
+from quorate.dashboard.exports.export_form import EXPORT_SCOPE, ExportForm, render_export_form
 from quorate.dashboard.forms.base import form_view, require_member
+from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.payments import payment_status
 from quorate.dashboard.payments.transfer_details import coin_symbol
 from quorate.payments.models import Attempt
+from quorate.payments.selectors import has_attempt
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_policy
 from tss.models import Decision, RequestType, State, TssRequest
@@ -75,20 +79,25 @@ class _Outcome:
 
 @form_view
 def export_payments(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    """Return a CSV file with one row for each payment and each deposit of the organisation, newest first."""
-    ctx = require_member(request, organisation_id, "mpc_key_group.read")
-    newer: dict[str, str] = {}
-    payments = (row for each in _sign_requests(ctx.organisation) for row in _request_rows(each, newer))
+    """Return a CSV file with one row for each payment and each deposit that matches, newest first."""
+    ctx = require_member(request, organisation_id, EXPORT_SCOPE)
+    form = ExportForm(request.GET, ctx.organisation)
+    if not form.is_valid():
+        return render_export_form(ctx, form)
     merged = heapq.merge(
-        payments, deposit_rows.list_rows(ctx.organisation), key=itemgetter("time (UTC)"), reverse=True
+        _payment_rows(ctx.organisation, form.cleaned_data),
+        *deposit_rows.list_streams(ctx.organisation, form.cleaned_data),
+        key=itemgetter("time (UTC)"),
+        reverse=True,
     )
     rows = ([row.get(column, "") for column in _COLUMNS] for row in merged)
     return csv_response(f"payments-{timezone.now():%Y-%m-%d}", _COLUMNS, rows)
 
 
-def _sign_requests(organisation: Organisation) -> Iterator[TssRequest]:
+def _payment_rows(organisation: Organisation, filters: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+    owner = Q(vault=filters["vault"]) if filters["vault"] else Q(organisation=organisation)
     rows = (
-        TssRequest.objects.filter(organisation=organisation, type=RequestType.SIGN)
+        TssRequest.objects.filter(owner, type=RequestType.SIGN)
         .select_related("vault", "requester_member")
         .prefetch_related(
             "approvals",
@@ -97,7 +106,15 @@ def _sign_requests(organisation: Organisation) -> Iterator[TssRequest]:
             "transfer_attempts__transfer__attempts",
         )
     )
-    return read_newest_first(rows)
+    period, newer = in_period("created_at", filters), dict[str, str]()
+    untracked = rows.filter(~has_attempt(request=OuterRef("pk"), withheld=False), state=State.SUCCEEDED)
+    if filters["until"] and untracked.filter(period).exists():
+        # A replacement after the period has the amount. Without its keys, two periods would both count it.
+        later = untracked.exclude(in_period("created_at", {"until": filters["until"]}))
+        for request in read_newest_first(later):
+            list(_request_rows(request, newer))
+    for request in read_newest_first(rows.filter(period)):
+        yield from _request_rows(request, newer)
 
 
 def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[str, Any]]:

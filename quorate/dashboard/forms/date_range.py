@@ -1,8 +1,11 @@
 """The base of the forms that filter a list by a range of days."""
 
+from collections.abc import Mapping
+from datetime import UTC, datetime, time
 from typing import Any
 
 from django import forms
+from django.db.models import Q
 from django.http import QueryDict
 
 
@@ -20,3 +23,12 @@ class DateRangeForm(forms.Form):
         if since and until and until < since:
             self.add_error("until", "This day is before the first day. Swap the two dates.")
         return self.cleaned_data
+
+
+def in_period(column: str, values: Mapping[str, Any]) -> Q:
+    """Return the condition that a time is on one of the form's days. A cast to a date would use no index."""
+    condition = Q()
+    for name, lookup, moment in (("since", "gte", time.min), ("until", "lte", time.max)):
+        if day := values.get(name):
+            condition &= Q(**{f"{column}__{lookup}": datetime.combine(day, moment, UTC)})
+    return condition

@@ -29,7 +29,10 @@ _LINKS = (
     AdminPageLink("API keys", "create and revoke keys for API clients", "api_keys"),
     AdminPageLink("Webhooks", "send events to your own systems", "webhooks", "webhook.read"),
     AdminPageLink(
-        "Payments (CSV export)", "download the Sign requests for accounting", "payments", "mpc_key_group.read"
+        "Payments (CSV export)",
+        "download payments and deposits for accounting",
+        "payments_form",
+        "mpc_key_group.read",
     ),
     AdminPageLink("Audit log", "search, export and verify audit events", "log", "api_key.read"),
 )

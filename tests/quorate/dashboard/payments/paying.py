@@ -57,8 +57,8 @@ def pay(pipeline, browser, **fields):
     return submit_form(browser, "pay", pipeline.coordinator.vault.id, **PAYMENT | fields)
 
 
-def exported(browser, coordinator):
-    response = browser.get(reverse("desk:payments", args=[coordinator.organisation.id]))
+def exported(browser, coordinator, **filters):
+    response = browser.get(reverse("desk:payments", args=[coordinator.organisation.id]), filters)
     return list(csv.DictReader(io.StringIO(b"".join(response).decode("utf-8-sig"), newline="")))
 
 

@@ -151,6 +151,8 @@ def test_a_replaced_sign_request_is_exported_once(keyed: SimulatedCoordinator, o
     cancellation, _ = replace_payment(keyed, reload_request(faster), call_off=True)
     TssRequest.objects.filter(pk=cancellation.pk).update(state="Succeeded")
     assert [amount for _, amount in counted()] == ["0", "", ""]
+    TssRequest.objects.filter(pk=original.pk).update(created_at="2020-01-31T12:00Z")
+    assert [row["amount"] for row in exported(olga, keyed, until="2020-01-31")] == [""]
 
 
 @pytest.mark.parametrize("text", ["=1+1", "+49 30", "-5", "@SUM(A1)", "\t=1", " =1", "\uff1d1"])
