@@ -60,7 +60,8 @@ def settle(request: HttpRequest, deposit_id: str) -> HttpResponse:
         form,
         title="Settle a deposit",
         lead=deposit.get_hold_reason_display() or "This deposit is not held, so it needs no settlement.",
-        about=f"{_describe(deposit, deposit.amount)}, in transaction {deposit.transaction_hash}.",
+        about=f"The RPC provider reported {_describe(deposit, deposit.amount)}, in transaction"
+        f" {deposit.transaction_hash} of block {deposit.block_number}.",
         caution="This cannot be undone. Your backend credits a confirmed deposit. A block explorer can show "
         "the same false payment, so compare the address's balance before and after the block.",
         button="Settle the deposit",
@@ -95,7 +96,8 @@ def adjust(request: HttpRequest, vault_id: str, balance_id: int) -> HttpResponse
 
 
 def _describe(row: AssetAtAddress, amount: int) -> str:
+    customer = f" (external id {row.address.external_id})" if row.address.external_id else ""
     return (
-        f"{format_signed(amount, row.decimals)} {row.asset or 'coins'} at {row.address.checksummed} on"
-        f" {display_name(evm_chain(row.chain_id))}"
+        f"{format_signed(amount, row.decimals)} {row.asset or 'coins'} at {row.address.checksummed}{customer}"
+        f" on {display_name(evm_chain(row.chain_id))}"
     )
