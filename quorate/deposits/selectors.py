@@ -9,12 +9,14 @@ from django.db.models.functions import Coalesce
 from foundation.app_settings import app_settings
 from quorate.deposits.models import AddressBalance, ChainCursor, Deposit, DepositState, TraceGap
 from quorate.payments.balances import list_balance_assets
+from quorate.payments.models import WatchedAddress
 from quorate.payments.provider import configured_chains
 from vaults import policies
 from vaults.models import Organisation, Vault
 
 # The state lets the database use the index of open deposits.
 IS_HELD = Q(state=DepositState.MINED) & ~Q(hold_reason="")
+_MAX_ADDRESS_IDS = 200
 
 
 def followed_chains() -> list[int]:
@@ -24,6 +26,15 @@ def followed_chains() -> list[int]:
 
 def select_deposits(organisation: Organisation) -> "QuerySet[Deposit]":
     return Deposit.objects.filter(organisation=organisation).select_related("address")
+
+
+def received_by(addresses: "QuerySet[WatchedAddress]") -> Q:
+    """Return the condition that one of these addresses has received a deposit.
+
+    With ids instead of a join, the planner can tell a customer's address from one with most of the deposits.
+    """
+    ids = list(addresses.values_list("pk", flat=True)[: _MAX_ADDRESS_IDS + 1])
+    return Q(address__in=ids if len(ids) <= _MAX_ADDRESS_IDS else addresses)
 
 
 def select_cursors(vault: Vault | None = None) -> "QuerySet[Any]":

@@ -8,8 +8,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, TypedDict
 
-from django.db.models import Exists, OuterRef, Q, QuerySet
-from django.db.models.functions import Lower
+from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -19,7 +18,7 @@ from foundation.runtime.leases import Lease, LeaseLost, unleased
 from quorate.payments import accounts
 from quorate.payments.balances import list_balance_assets, try_read_balance
 from quorate.payments.errors import ProviderUnavailable
-from quorate.payments.models import Account, BalanceSnapshot, WatchedAddress
+from quorate.payments.models import Account, BalanceSnapshot
 from quorate.payments.provider import RpcProvider, configured_chains
 from vaults import policies
 from vaults.models import Curve, Vault
@@ -57,10 +56,7 @@ def select_snapshots() -> "QuerySet[BalanceSnapshot]":
 
 def select_cached_accounts(vault: Vault) -> "QuerySet[Account]":
     """Select the accounts among the first 100 addresses. Sweeps create too many others to read them all."""
-    later = WatchedAddress.objects.filter(
-        vault=vault, index__gte=MAX_COUNT, address=Lower(OuterRef("address"))
-    )
-    return vault.evm_accounts.filter(~Exists(later))
+    return vault.evm_accounts.filter(path__4__gte=0, path__4__lt=MAX_COUNT)
 
 
 def request_refresh(vault: Vault, snapshots: Sequence[BalanceSnapshot], max_age: timedelta) -> None:

@@ -13,11 +13,12 @@ from django.urls import reverse
 from chains.amounts import format_decimal
 from chains.evm_networks import display_name, evm_chain
 from chains.schemes import ECDSA
+from foundation.runtime.trigram_index import contains_text
 from mpc.xpub import HARDENED
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.search.query import parse_identifier
+from quorate.dashboard.search.query import parse_evm_address
 from quorate.deposits.models import AddressBalance, Deposit
 from quorate.deposits.representation import format_signed
 from quorate.deposits.selectors import IS_HELD, ListedBalances, followed_chains
@@ -80,9 +81,8 @@ def _find(vault: Vault, values: dict[str, Any]) -> list[WatchedAddress]:
         rows = rows.filter(Exists(balances.exclude(unexplained=0)))
     if not text:
         return list(rows.filter(~Q(external_id="") | Exists(balances))[: PAGE_SIZE + 1])
-    rows = rows.filter(
-        Q(external_id=text) | Q(label__icontains=text) | Q(address=parse_identifier(text).lower())
-    )
+    address = parse_evm_address(text).lower()
+    rows = rows.filter(Q(external_id=text) | contains_text("label", text) | Q(address=address))
     if (index := parse_index(text)) is None:
         return list(rows[: PAGE_SIZE + 1])
     sender = accounts.sender_at(vault, index)

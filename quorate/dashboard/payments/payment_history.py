@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from heapq import merge
-from itertools import groupby
+from itertools import groupby, islice, tee
 from time import monotonic
 from typing import Any
 
@@ -28,7 +28,8 @@ from chains.decoders.effects import (
     TextEffect,
 )
 from chains.evm_networks import KNOWN_CHAINS, display_name, evm_chain, evm_chain_id
-from quorate.dashboard.forms.date_range import DateRangeForm
+from foundation.runtime.trigram_index import contains_text
+from quorate.dashboard.forms.date_range import DateRangeForm, in_period
 from quorate.dashboard.payments.payment_status import (
     DEPOSIT_STATUSES,
     TRANSFER_STATUSES,
@@ -39,18 +40,22 @@ from quorate.dashboard.payments.payment_status import (
 )
 from quorate.dashboard.payments.transfer_details import describe_transfers
 from quorate.dashboard.search import deposit_search, index
+from quorate.dashboard.search.distinct_values import distinct_values
 from quorate.dashboard.search.query import (
     TermPattern,
     find_named_addresses,
     match_requests,
     normalize_query,
+    parse_evm_address,
+    parse_evm_hash,
     parse_query,
 )
 from quorate.dashboard.search.terms import effect_terms, identifier_term, transfer_terms
 from quorate.deposits.models import Deposit, DepositState
-from quorate.deposits.selectors import followed_chains
+from quorate.deposits.selectors import IS_HELD, followed_chains
 from quorate.payments import queue
-from quorate.payments.models import Attempt, Transfer, TransferState
+from quorate.payments.models import Attempt, Transfer, TransferState, WatchedAddress
+from quorate.payments.selectors import has_attempt
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from vaults.models import Vault
@@ -73,6 +78,8 @@ _TIME_COLUMNS: Mapping[type[Source], str] = {
 # this time is up, because a vault may have signed millions of messages that pay nothing.
 _SCAN_FACTOR, _MAX_SCAN_S = 4, 3.0
 _COSMOS = "Cosmos"
+# This choice of the status filter is not a state, because a held deposit stays `Mined`.
+_HELD = "Held"
 # The states of a request without a transfer that each choice of the status filter matches.
 _REQUEST_STATES: Mapping[str, tuple[str, ...]] = {
     TransferState.AWAITING_APPROVAL: (*OPEN_STATES, State.FAILED),
@@ -82,6 +89,7 @@ _REQUEST_STATES: Mapping[str, tuple[str, ...]] = {
 _STATE_LABELS = {state: status.label for state, status in TRANSFER_STATUSES.items()} | {
     TransferState.AWAITING_APPROVAL: "Not signed yet",
     TransferState.CANCELLED: "Cancelled, rejected or expired",
+    _HELD: _HELD,
     DepositState.REORGED: DEPOSIT_STATUSES[DepositState.REORGED].label,
     DepositState.VOIDED: DEPOSIT_STATUSES[DepositState.VOIDED].label,
 }
@@ -153,7 +161,7 @@ class PaymentFilterForm(DateRangeForm):
 
     def __init__(self, query: QueryDict, vault: Vault) -> None:
         super().__init__(query)
-        ids = {*vault.evm_accounts.values_list("chain_id", flat=True).distinct(), *followed_chains()}
+        ids = {*distinct_values(vault.evm_accounts.all(), "chain_id"), *followed_chains()}
         used = (evm_chain(id) for id in sorted(ids))
         chains = dict.fromkeys((*used, *KNOWN_CHAINS, *ADDRESS_VALIDATORS, _COSMOS))
         field: Any = self.fields["chain"]
@@ -180,13 +188,7 @@ def latest_payments(vault: Vault, book: AddressBook, size: int) -> HistoryPage:
 def _load_page(
     vault: Vault, book: AddressBook, values: Mapping[str, Any], after: str, size: int, deadline: float
 ) -> HistoryPage:
-    queries: list[QuerySet[Any]] = []
-    if values.get("direction") != "in":
-        queries += *_select_transfers(vault, book, values), *_select_requests(vault, book, values)
-    if values.get("direction") != "out":
-        queries.append(_select_deposits(vault, book, values))
-    last = _find_source(vault, after) if after else None
-    sources = merge(*(_read_older(last, query, size + 1) for query in queries), key=_sort_key, reverse=True)
+    sources = _read_sources(vault, book, values, _find_source(vault, after) if after else None, size + 1)
     patterns, rows = parse_query(normalize_query(values.get("text", ""))), list[HistoryRow]()
     # Several queries can find the same source. The result of the first query counts.
     for position, (source, _) in enumerate(groupby(sources)):
@@ -203,6 +205,27 @@ def _load_page(
         elif payments := [each for each in _list_payments(source, book, patterns) if _matches(each, values)]:
             rows.append(_describe_request(source, payments))
     return HistoryPage(rows, "")
+
+
+def _read_sources(
+    vault: Vault, book: AddressBook, values: Mapping[str, Any], last: Source | None, count: int
+) -> Iterator[Source]:
+    """Return the sources after `last`, newest first. Those beyond the first `count` rows may be missing."""
+
+    def read(queries: Iterable["QuerySet[Any]"], *others: Iterator[Source]) -> Iterator[Source]:
+        streams = (_read_older(last, query, count) for query in queries)
+        return merge(*streams, *others, key=_sort_key, reverse=True)
+
+    deposits = read([] if values.get("direction") == "out" else _select_deposits(vault, book, values))
+    if values.get("direction") == "in":
+        return deposits
+    tracked, ahead = tee(read(_select_transfers(vault, book, values), deposits))
+    requests = _select_requests(vault, book, values)
+    # Without a text, each transfer and deposit is a row, so the page ends before `end`. The search for a
+    # request without transfers would otherwise read the requests of all transfers.
+    if "text" not in values and (end := next(islice(ahead, count - 1, None), None)):
+        requests = [each.filter(created_at__gte=_sort_key(end)[0]) for each in requests]
+    return read(requests, tracked)
 
 
 def _read_older(last: Source | None, rows: "QuerySet[Any]", count: int) -> Iterator[Source]:
@@ -244,16 +267,14 @@ def _older_than(last: Source | None, rows: "QuerySet[Any]") -> "QuerySet[Any]":
     return rows.filter(not_later if own_rank < rank else earlier)
 
 
-def _in_period(values: Mapping[str, Any]) -> Q:
-    lookups = {"since": "created_at__date__gte", "until": "created_at__date__lte"}
-    return Q(**{lookup: values[name] for name, lookup in lookups.items() if name in values})
-
-
 def _select_transfers(
     vault: Vault, book: AddressBook, values: Mapping[str, Any]
 ) -> list["QuerySet[Transfer]"]:
     """Return a query for each way in which a transfer can match."""
-    rows = queue.with_attempts(vault.transfers.select_related("account")).filter(_in_period(values))
+    rows = queue.with_attempts(vault.transfers.select_related("account"))
+    rows = rows.filter(in_period("created_at", values))
+    if "state" in values:
+        rows = rows.filter(organisation=vault.organisation_id)  # The index of the states starts with it.
     if not values.get("chain", "0").isdecimal():
         return []
     lookups = {"state": "state", "chain": "account__chain_id", "asset": "asset__iexact"}
@@ -261,31 +282,38 @@ def _select_transfers(
     if "text" not in values:
         return [rows]
     text = values["text"]
-    # The index lacks a transfer's id, the hash of a foreign replacement, today's names and parts of words.
-    by_own_fields = rows.filter(
-        Q(recipient__iexact=text)
-        | Q(recipient__in=find_named_addresses(book, text))
-        | Q(account__address__iexact=text)
-        | Q(pk__in=Attempt.objects.filter(transaction_hash=text.lower()).values("transfer"))
-        | Q(included_hash=text.lower())
-        | Q(pk=parse_id(text))
-        | Q(external_id=text)
-        | Q(description__icontains=text)
-    )
+    by_own_fields = map(rows.filter, _match_transfer_fields(vault, book, text))
     # The index has the terms of a whole batch payout, so each of its transfers must be compared again.
     batches = Attempt.objects.filter(request__transfer_attempts__transfer=OuterRef("pk"), position__gt=0)
     marked = rows.annotate(found_by_batch=Exists(batches))
     matches = match_requests(vault.tss_requests.all(), normalize_query(text))
     attempts = (Attempt.objects.filter(request__in=requests) for requests in matches)
-    return [by_own_fields, *(marked.filter(pk__in=each.values("transfer")) for each in attempts)]
+    return [*by_own_fields, *(marked.filter(pk__in=each.values("transfer")) for each in attempts)]
+
+
+def _match_transfer_fields(vault: Vault, book: AddressBook, text: str) -> Iterator[Q]:
+    """Yield conditions for what the search index lacks, such as today's names. Each has its own index."""
+    yield Q(external_id=text)
+    yield contains_text("description", text)
+    yield Q(recipient__in=find_named_addresses(book, text))
+    if key := parse_id(text):
+        yield Q(pk=key)
+    elif address := parse_evm_address(text):
+        yield Q(recipient=address)
+        yield Q(account__in=list(vault.evm_accounts.filter(address=address)))
+    elif transaction_hash := parse_evm_hash(text):
+        yield Q(included_hash=transaction_hash)
+        yield Q(pk__in=Attempt.objects.filter(transaction_hash=transaction_hash).values("transfer"))
 
 
 def _select_requests(
     vault: Vault, book: AddressBook, values: Mapping[str, Any]
 ) -> list["QuerySet[TssRequest]"]:
     """Return a query for each way in which a Sign request without transfers can match."""
-    has_transfers = Exists(Attempt.objects.filter(request=OuterRef("pk")))
-    rows = TssRequest.objects.filter(~has_transfers, _in_period(values), vault=vault, type=RequestType.SIGN)
+    has_transfers = has_attempt(request=OuterRef("pk"))
+    rows = TssRequest.objects.filter(
+        ~has_transfers, in_period("created_at", values), vault=vault, type=RequestType.SIGN
+    )
     if "state" in values:
         rows = rows.filter(state__in=_REQUEST_STATES.get(values["state"], ()))
     unused = ("manifest", "source_manifest", "policy", "signed_request")
@@ -296,12 +324,16 @@ def _select_requests(
     return [*match_requests(rows, normalize_query(text)), rows.filter(named.request_condition())]
 
 
-def _select_deposits(vault: Vault, book: AddressBook, values: Mapping[str, Any]) -> "QuerySet[Deposit]":
-    rows = deposit_search.filter_deposits(Deposit.objects.filter(vault=vault), values, book)
+def _select_deposits(vault: Vault, book: AddressBook, values: Mapping[str, Any]) -> list["QuerySet[Deposit]"]:
+    """Return a query for each way in which a deposit can match."""
     if not values.get("chain", "0").isdecimal():
-        return rows.none()
-    lookups = {"state": "state", "chain": "chain_id", "asset": "asset__iexact"}
-    return rows.filter(**{lookup: values[name] for name, lookup in lookups.items() if name in values})
+        return []
+    lookups = {"chain": "chain_id", "asset": "asset__iexact"}
+    wanted = {lookup: values[name] for name, lookup in lookups.items() if name in values}
+    rows = Deposit.objects.filter(vault=vault, **wanted)
+    if state := values.get("state"):
+        rows = rows.filter(IS_HELD if state == _HELD else Q(state=state))
+    return deposit_search.match_deposits(rows, WatchedAddress.objects.filter(vault=vault), values, book)
 
 
 def describe_deposit(deposit: Deposit) -> HistoryRow:

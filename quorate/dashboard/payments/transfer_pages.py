@@ -4,7 +4,8 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import Any
 
-from django.db.models import Count, Exists, OuterRef, QuerySet, Window
+from django.core.paginator import Page, Paginator
+from django.db.models import Count, Min, OuterRef, QuerySet, Window
 from django.db.models.functions import RowNumber
 from django.http import HttpRequest, JsonResponse
 from django.urls import reverse
@@ -16,7 +17,8 @@ from quorate.dashboard.forms.base import get_or_404
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.views import TemplateAndContext, live_update_response
-from quorate.payments.models import OPEN_STATES, Account, Attempt, Transfer, TransferState
+from quorate.payments.models import OPEN_STATES, Account, Transfer, TransferState
+from quorate.payments.selectors import has_attempt
 from tss import freezes
 from tss.models import State
 from tss.reports.explanation import explain_request
@@ -26,6 +28,8 @@ from wire.policy.address_book import AddressBook
 
 # A queue shows its first transfers, which are those that can delay the others.
 _QUEUE_SIZE = 20
+# A sweep gives each of its addresses a queue.
+_QUEUES_PER_PAGE = 5
 _GWEI_DECIMALS = 9
 
 
@@ -88,13 +92,23 @@ def _transfer_context(viewer: Viewer, transfer: Transfer) -> dict[str, Any]:
 
 def select_queued(vault: Vault) -> "QuerySet[Transfer]":
     """Select the vault's transfers that are in no block yet, and that the coordinator will send."""
-    sent = Attempt.objects.filter(transfer=OuterRef("pk"), withheld=False)
-    return Transfer.objects.filter(Exists(sent), account__vault=vault, state__in=OPEN_STATES, outcome="")
+    is_sent = has_attempt(transfer=OuterRef("pk"), withheld=False)
+    return Transfer.objects.filter(is_sent, vault=vault, state__in=OPEN_STATES, outcome="")
 
 
-def load_queues(viewer: Viewer, vault: Vault, book: AddressBook) -> list[AccountQueue]:
-    """Return the queues of the vault's accounts."""
-    rows = select_queued(vault).annotate(
+def find_queued_accounts(vault: Vault, page: str | None) -> "Page[int]":
+    """Return a page of the ids of the accounts with a queue: the longest queue first, and then the oldest."""
+    queues = select_queued(vault).values("account").annotate(size=Count("pk"), since=Min("created_at"))
+    ids = queues.order_by("-size", "since", "account").values_list("account", flat=True)
+    return Paginator(list(ids), _QUEUES_PER_PAGE).get_page(page)
+
+
+def load_queues(
+    viewer: Viewer, vault: Vault, book: AddressBook, account_ids: list[int]
+) -> list[AccountQueue]:
+    """Return the queues of these accounts, in the same order."""
+    queued = select_queued(vault).filter(account__in=account_ids)
+    rows = queued.annotate(
         position=Window(RowNumber(), partition_by="account", order_by=("nonce", "created_at")),
         size=Window(Count("pk"), partition_by="account"),
     )
@@ -111,4 +125,4 @@ def load_queues(viewer: Viewer, vault: Vault, book: AddressBook) -> list[Account
                 actions.fill_gap_actions(viewer, transfers[-1]),
             )
         )
-    return queues
+    return sorted(queues, key=lambda each: account_ids.index(each.account.pk))

@@ -3,19 +3,20 @@
 A deposit has no request, so it is not in the index. Its own columns are searched instead.
 """
 
-import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
 from django import forms
 from django.db.models import Q, QuerySet
 
-from chains.addresses import evm_checksum_address
-from chains.amounts import MAX_DECIMALS
+from foundation.runtime.trigram_index import contains_text
+from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.permissions import Viewer
-from quorate.dashboard.search.query import find_named_addresses, parse_identifier
+from quorate.dashboard.search.distinct_values import distinct_values
+from quorate.dashboard.search.query import find_named_addresses, parse_evm_address, parse_evm_hash
 from quorate.deposits.models import Deposit
+from quorate.deposits.selectors import received_by
 from quorate.payments.models import WatchedAddress
 from vaults.selectors import parse_id
 from wire import typed_input
@@ -31,41 +32,56 @@ def search_deposits(viewer: Viewer, filters: forms.Form) -> list[Deposit]:
     if filters.errors or "text" not in values or values.keys() & {"stands", "type"}:
         return []
     rows = viewer.filter_visible(Deposit.objects.all(), "organisation")
+    addresses = viewer.filter_visible(WatchedAddress.objects.all(), "vault__organisation")
     if "vault" in values:
-        rows = rows.filter(vault=values["vault"])
-    return list(filter_deposits(rows, values).order_by("-created_at", "-id")[:_SHOWN])
+        rows, addresses = rows.filter(vault=values["vault"]), addresses.filter(vault=values["vault"])
+    queries = match_deposits(rows, addresses, values)
+    found = {row for query in queries for row in query.order_by("-mined_at", "-id")[:_SHOWN]}
+    return sorted(found, key=lambda row: (row.mined_at, row.pk), reverse=True)[:_SHOWN]
 
 
-def filter_deposits(
-    rows: "QuerySet[Deposit]", values: Mapping[str, Any], book: AddressBook = EMPTY_ADDRESS_BOOK
-) -> "QuerySet[Deposit]":
-    """Apply the filters `text`, `since` and `until`. A name in `book` finds the deposits from its address."""
-    lookups = {"since": "mined_at__date__gte", "until": "mined_at__date__lte"}
-    rows = rows.filter(**{lookup: values[name] for name, lookup in lookups.items() if name in values})
-    return rows.filter(_match_text(values["text"], book) if "text" in values else Q()).select_related(
-        "address"
-    )
+def match_deposits(
+    rows: "QuerySet[Deposit]",
+    addresses: "QuerySet[WatchedAddress]",
+    values: Mapping[str, Any],
+    book: AddressBook = EMPTY_ADDRESS_BOOK,
+) -> list["QuerySet[Deposit]"]:
+    """Apply the filters `text`, `since` and `until` to the deposits of these addresses.
+
+    Each way to match gets its own query, because one query with OR could not use their indexes. A name in
+    `book` finds the deposits from its address.
+    """
+    # For a join, the planner may read all addresses before it applies a page's limit.
+    rows = rows.filter(in_period("mined_at", values)).prefetch_related("address")
+    if "text" not in values:
+        return [rows]
+    return [rows.filter(condition) for condition in _match_text(values["text"], addresses, book)]
 
 
-def _match_text(text: str, book: AddressBook) -> Q:
-    identifier = parse_identifier(text).lower()
-    if re.fullmatch("0x[0-9a-f]{64}", identifier):
-        return Q(transaction_hash=identifier)
-    if re.fullmatch("0x[0-9a-f]{40}", identifier):
-        # With the ids instead of a join, the database can combine two indexes.
-        own = list(WatchedAddress.objects.filter(address=identifier).values_list("pk", flat=True))
-        return Q(address__in=own) | Q(sender=evm_checksum_address(bytes.fromhex(identifier[2:])))
-    named = find_named_addresses(book, text)
-    of_address = Q(address__external_id=text) | Q(address__label__icontains=text)
-    return of_address | Q(pk=parse_id(text)) | Q(sender__in=named) | _match_amount(text)
+def _match_text(text: str, addresses: "QuerySet[WatchedAddress]", book: AddressBook) -> Iterator[Q]:
+    # A customer's id may look like anything, for example like the address of their wallet.
+    yield received_by(addresses.filter(external_id=text))
+    if transaction_hash := parse_evm_hash(text):
+        yield Q(transaction_hash=transaction_hash)
+    elif address := parse_evm_address(text):
+        yield received_by(addresses.filter(address=address.lower()))
+        yield Q(sender=address)
+    else:
+        if key := parse_id(text):
+            yield Q(pk=key)
+        yield received_by(addresses.filter(contains_text("label", text)))
+        yield Q(sender__in=find_named_addresses(book, text))
+        yield from _match_amount(text)
 
 
-def _match_amount(text: str) -> Q:
-    """Return the condition for an amount with an optional symbol, such as "1,250 USDC"."""
+def _match_amount(text: str) -> Iterator[Q]:
+    """Yield a condition for each asset that has such an amount. A symbol is optional, as in "1,250 USDC"."""
     number, _, symbol = (text, "", "") if typed_input.amount_readings(text) else text.rpartition(" ")
-    amounts = Q(pk__in=[])
-    for reading in typed_input.amount_readings(number).values():
-        for decimals in range(MAX_DECIMALS + 1):
+    if not (readings := set(typed_input.amount_readings(number).values())):
+        return
+    for decimals in distinct_values(Deposit.objects.all(), "decimals"):
+        for reading in readings:
             with suppress(UserInputError):
-                amounts |= Q(decimals=decimals, amount=typed_input.parse_amount(reading, decimals))
-    return amounts & Q(asset__iexact=symbol) if symbol else amounts
+                same = Q(decimals=decimals, amount=typed_input.parse_amount(reading, decimals))
+                assets = distinct_values(Deposit.objects.filter(same), "asset")
+                yield from (same & Q(asset=each) for each in assets if symbol.lower() in ("", each.lower()))

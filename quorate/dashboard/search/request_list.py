@@ -7,7 +7,7 @@ from django.db.models import Q, QuerySet
 from django.http import QueryDict
 
 from quorate.dashboard.display.labels import TYPE_LABELS
-from quorate.dashboard.forms.date_range import DateRangeForm
+from quorate.dashboard.forms.date_range import DateRangeForm, in_period
 from quorate.dashboard.payments.payment_status import prefetch_transfers
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search import index
@@ -110,8 +110,5 @@ def _apply_filters(rows: "QuerySet[TssRequest]", filters: RequestFilterForm) -> 
     values = filters.cleaned_data
     if values["stands"]:
         rows = rows.filter(state__in=_STATUS_FILTERS[values["stands"]][1])
-    if values["since"]:
-        rows = rows.filter(created_at__date__gte=values["since"])
-    if values["until"]:
-        rows = rows.filter(created_at__date__lte=values["until"])
+    rows = rows.filter(in_period("created_at", values))
     return rows.filter(**{name: values[name] for name in ("type", "vault") if values[name]})

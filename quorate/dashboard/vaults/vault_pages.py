@@ -108,9 +108,13 @@ def transactions(request: HttpRequest, viewer: Viewer, vault_id: str) -> Templat
     page = payment_history.search_payments(vault, book, filters, request.GET.get("after", ""))
     query = request.GET.copy()
     query["after"] = page.next
+    queued = transfer_pages.find_queued_accounts(vault, request.GET.get("queues"))
+    period = {name: day for name in ("since", "until") if (day := request.GET.get(name))}
     return "dashboard/vault_transactions.html", {
         **_tab_context(viewer, vault, "transactions"),
-        "queues": transfer_pages.load_queues(viewer, vault, book),
+        "queues": transfer_pages.load_queues(viewer, vault, book, list(queued)),
+        "queue_page": queued,
+        "export_query": urlencode({"vault": vault.pk, **period}),
         "filters": filters,
         "history": page.rows,
         "may_be_incomplete": page.may_be_incomplete,

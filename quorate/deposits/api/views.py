@@ -9,6 +9,7 @@ from quorate.deposits.representation import serialize_balance, serialize_deposit
 from quorate.deposits.totals import load_totals
 from quorate.payments.api import query
 from quorate.payments.api.schemas import CHAIN_ID
+from quorate.payments.models import WatchedAddress
 from tss.api import filters
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
@@ -40,7 +41,7 @@ class VaultDepositListView(ApiView):
     @ApiOperation(_DEPOSIT_SCOPE, "List a vault's deposits", _TAG, DEPOSIT_PARAMETERS)
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.DepositPage:
         vault = require_vault(request, ids["vault_id"])
-        rows = selectors.select_deposits(request.organisation).filter(vault=vault, address__vault=vault)
+        rows = selectors.select_deposits(request.organisation).filter(vault=vault)
         return _list_deposits(request, rows)
 
 
@@ -110,10 +111,15 @@ def _list_deposits(request: ApiRequest, rows: "QuerySet[Deposit]") -> responses.
     wanted = {
         "state": request.query_choices("state", DepositState.values),
         "sender": query.parse_addresses(request, "from"),
-        "address__address": [each.lower() for each in query.parse_addresses(request, "to")],
-        "address__external_id": query.parse_texts(request, "external_id"),
         "transaction_hash": [each.lower() for each in query.parse_texts(request, "transaction_hash")],
     }
+    receivers = {
+        "address__in": [each.lower() for each in query.parse_addresses(request, "to")],
+        "external_id__in": query.parse_texts(request, "external_id"),
+    }
+    if given := {lookup: values for lookup, values in receivers.items() if values}:
+        addresses = WatchedAddress.objects.filter(vault__organisation=request.organisation, **given)
+        rows = rows.filter(selectors.received_by(addresses))
     if chain_id := query.parse_chain_id(request):
         rows = rows.filter(chain_id=chain_id)
     rows = rows.filter(
