@@ -1,6 +1,7 @@
 """Helpers that fill tables with many rows, and find the queries that scan them in full."""
 
 import json
+from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
@@ -15,14 +16,15 @@ MANY = 5_000
 LARGE = {"vaults_group", "tss_tssrequest", "tss_voter", "tss_approval"}
 
 
-def copy_row(table: str, pk: Any, **changes: str) -> None:
-    """Insert `MANY` copies of a row. `changes` maps a column to SQL in terms of n, the copy's number."""
+def copy_row(table: str, pk: Any, numbers: range = range(1, MANY + 1), /, **changes: str) -> None:
+    """Insert a copy of a row for each number. `changes` maps a column to SQL in terms of n, that number."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT column_name FROM information_schema.columns WHERE table_name = %s", [table])
-        columns = [name for (name,) in cursor.fetchall() if name not in changes and name != "id"]
+        columns = [f'"{name}"' for (name,) in cursor.fetchall() if name not in changes and name != "id"]
         names = ", ".join([*columns, *changes])
         values = ", ".join([*columns, *changes.values()])
-        source = f"{table}, generate_series(1, {MANY}) AS n WHERE {table}.id = %s"
+        series = f"generate_series({numbers[0]}, {numbers[-1]}, {numbers.step})"
+        source = f"{table}, {series} AS n WHERE {table}.id = %s"
         cursor.execute(f"INSERT INTO {table} ({names}) SELECT {values} FROM {source}", [pk])  # noqa: S608
 
 
@@ -43,6 +45,26 @@ def count_queries_and_scans(act: Callable[[], object], large: set[str] = LARGE) 
                 [[plan]] = cursor.fetchall()
             read |= _scanned(json.loads(plan) if isinstance(plan, str) else plan)
     return len(captured), read & large
+
+
+def count_rows_read(act: Callable[[], object]) -> Counter[str]:
+    """Return how many table rows each SELECT of `act` visits, including the rows that it discards."""
+    with CaptureQueriesContext(connection) as captured:
+        act()
+    rows = Counter[str]()
+    for statement in SEPARATOR.join(query["sql"] for query in captured.captured_queries).split(SEPARATOR):
+        if statement.startswith("SELECT"):
+            with connection.cursor() as cursor:
+                cursor.execute(f"EXPLAIN (ANALYZE, FORMAT JSON) {statement}")
+                rows[statement] += _visited(cursor.fetchone()[0][0]["Plan"])
+    assert rows, "no query ran on this connection"
+    return rows
+
+
+def _visited(plan: Any) -> int:
+    counts = ("Actual Rows", "Rows Removed by Filter", "Rows Removed by Index Recheck")
+    own = sum(plan.get(name, 0) for name in counts) * plan["Actual Loops"] if "Relation Name" in plan else 0
+    return round(own) + sum(map(_visited, plan.get("Plans", ())))
 
 
 def _scanned(plan: Any) -> set[str]:

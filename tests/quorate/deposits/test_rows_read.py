@@ -1,0 +1,108 @@
+"""Pages, searches and lists read at most twice as many rows in a vault of ten times the size."""
+
+from functools import partial
+
+import pytest
+from django.db import connection, transaction
+from django.test import AsyncRequestFactory
+from django.urls import resolve, reverse
+
+from quorate.deposits.models import Deposit
+from tests.foundation.db.query_plans import count_rows_read
+from tests.quorate.deposits.large_vault import LargeVault
+from tests.quorate.payments.fake_chain import TOKEN
+
+pytestmark = pytest.mark.paired
+
+ADDRESS, HASH, DAY = f"0x1{77:039}", f"0x{77:064}", "since=2019-12-30&until=2019-12-30"
+MAIN_CASES = (
+    "{refresh}",
+    "{tab}?text=customer-77",
+    "{tab}?text=0.770001",
+    "{tab}?" + DAY,
+    "{requests}?text=invoice",
+    "/deposits?state=Reorged",
+    "/deposits?external_id=customer-77",
+)
+TEXTS = ("customer-77", "Customer 77", "sweep-77", "{deposit}", ADDRESS, HASH, "invoice", "zz")
+AMOUNTS = ("0.770001", "25", "25 USDC", "25 DAI", "300", "1.5", "7")
+FILTERS = ("state=Reorged", "state=Confirmed", "asset=DAI", "chain_id=5", f"to={ADDRESS}", f"from={ADDRESS}")
+OTHER_CASES = (
+    *("{overview}", "{vaults}", "{tab}", "{receive}", "{sweep}", "{requests}?" + DAY, "{export}?" + DAY),
+    *(f"{page}?text={text}" for page in ("{tab}", "{requests}") for text in (*TEXTS, *AMOUNTS)),
+    *(
+        "{tab}?" + each
+        for each in ("state=Reorged", "direction=out", "direction=in&asset=DAI", "text=Customer")
+    ),
+    *("{receive}?" + each for each in ("find=customer-77", "find=77", f"find={ADDRESS}", "unexplained=true")),
+    *(
+        f"{path}?{each}"
+        for path in ("/deposits", "{vault}/deposits", "/transfers")
+        for each in FILTERS
+        if (path, each) != ("/transfers", "state=Reorged")
+    ),
+    *("/deposits?internal=true", "/deposits?held=true", "/transfers?external_id=sweep-77"),
+    *("{vault}/balances/addresses?asset=ETH", "{vault}/balances/total"),
+    "{vault}/addresses/allocated?external_id=customer-77",
+)
+
+
+@pytest.fixture
+def find_growth(pipeline, vault, ada, settings):
+    """Return a function that maps each case whose rows more than double to its most expensive query."""
+    settings.QUORATE = settings.QUORATE | {"PAGE_RATE": 0}
+    tabs = {"overview": "vault", "refresh": "balances", "tab": "transfers", "receive": "vault_receive"}
+    names = {key: reverse(f"admin:{name}", args=[vault.pk]) for key, name in tabs.items()} | {
+        "requests": reverse("admin:requests"),
+        "vaults": reverse("admin:vaults"),
+        "sweep": f"{reverse('desk:sweep', args=[vault.pk])}?asset=1-{TOKEN}",
+        "export": reverse("desk:payments", args=[vault.organisation_id]),
+        "vault": pipeline.path,
+    }
+
+    def fetch(url):
+        if url.startswith("/admin/"):
+            response = ada.get(url)
+        else:
+            # The whole application would run the view in a thread, whose queries cannot be captured here.
+            path, _, query = url.partition("?")
+            call = pipeline.api.sign("GET", path, query=query)
+            view, _, ids = resolve(call.path)
+            request = AsyncRequestFactory().get(f"/v2{url}", headers=call.headers)
+            request.scope["query_string"] = query.encode()
+            response = view(request, **ids)
+        assert (response.status_code, bool(response.getvalue())) == (200, True), url
+
+    def measure(cases, customers):
+        large.grow_to(customers)
+        names["deposit"] = Deposit.objects.get(transaction_hash=HASH).pk
+        return {case: count_rows_read(partial(fetch, case.format(**names))) for case in dict.fromkeys(cases)}
+
+    def compare(cases, customers):
+        before, after = measure(cases, customers // 10), measure(cases, customers)
+        for case, rows in after.items():
+            print(f"{before[case].total():8,} {rows.total():8,}  {case}")
+        return {
+            case: rows.most_common(1)
+            for case, rows in after.items()
+            if rows.total() > 2 * before[case].total()
+        }
+
+    large = LargeVault(pipeline)
+    with transaction.atomic():
+        yield compare
+        transaction.set_rollback(True)
+    # Later tests must not get their plans from the dead rows.
+    connection.cursor().execute("VACUUM ANALYZE")
+
+
+def test_rows_read_do_not_grow_up_to_4_500_deposits(find_growth):
+    # Postgres rightly prefers to read such small tables whole.
+    connection.cursor().execute("SET LOCAL enable_seqscan = off; SET LOCAL random_page_cost = 0.1")
+    assert find_growth(MAIN_CASES, 1_500) == {}
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(3600)
+def test_rows_read_do_not_grow_up_to_300_000_deposits(find_growth):
+    assert find_growth((*MAIN_CASES, *OTHER_CASES), 100_000) == {}
