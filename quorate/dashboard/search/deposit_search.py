@@ -35,7 +35,12 @@ def search_deposits(viewer: Viewer, filters: forms.Form) -> list[Deposit]:
     addresses = viewer.filter_visible(WatchedAddress.objects.all(), "vault__organisation")
     if "vault" in values:
         rows, addresses = rows.filter(vault=values["vault"]), addresses.filter(vault=values["vault"])
-    queries = match_deposits(rows, addresses, values)
+    # The index that has the newest deposits first serves one organisation at a time.
+    everyone = distinct_values(Deposit.objects.all(), "organisation_id")
+    owners = list(everyone if viewer.is_superuser else viewer.organisations)
+    queries = (
+        each.filter(organisation=key) for each in match_deposits(rows, addresses, values) for key in owners
+    )
     found = {row for query in queries for row in query.order_by("-mined_at", "-id")[:_SHOWN]}
     return sorted(found, key=lambda row: (row.mined_at, row.pk), reverse=True)[:_SHOWN]
 

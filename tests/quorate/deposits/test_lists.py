@@ -1,12 +1,14 @@
 """The console's searches and lists in a vault with many addresses."""
 
 import pytest
+from django.contrib.auth.models import User
 from django.urls import reverse
 
 from quorate.dashboard.payments import payment_history, transfer_pages
 from quorate.deposits import selectors
 from quorate.payments import accounts, balance_cache
 from quorate.payments.services import create_sign_request
+from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.deposits.recorded import allocate, deposit, visible_text
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
@@ -36,6 +38,14 @@ def test_a_search_finds_whole_numbers_in_labels_and_an_amount_of_each_asset(vaul
         "(%\\": [],
     }.items():
         assert [row.source for row in open_tab(ada, vault, text=text).context["history"]] == expected, text
+
+
+def test_only_a_superuser_finds_the_deposits_of_other_organisations(vault):
+    found = deposit(allocate(vault, "customer-1"))
+    for name, expected in {"root": [found], "stranger": []}.items():
+        User.objects.create(username=name, is_staff=True, is_superuser=name == "root")
+        page = browser_of(name).get(reverse("admin:requests"), {"text": "1 USDC"})
+        assert [row.source for row in page.context["deposits"]] == expected
 
 
 def test_a_request_between_deposits_is_on_its_page(pipeline, vault, ada, monkeypatch):
