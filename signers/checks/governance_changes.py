@@ -31,7 +31,7 @@ from signers.checks.vote_counting import (
     find_valid_approvers,
     parse_decisions_leniently,
 )
-from signers.checks.vouching import Vouching
+from signers.checks.vouching import Vouching, retire_replaced
 from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
 from signers.store.store import NodeStore
@@ -107,11 +107,6 @@ class VaultChanges:
             return
         if not (accepted := is_accepted(self._store, intent)) and self._is_overtaken_by_erase(intent):
             return
-        # A second invented Recovery could then retire that id, and so erase the share.
-        held = self._store.shares.final_of_group(intent.target.group_id)
-        takes_id = intent.type != POLICY_CHANGE and any(each.role == "recovery" for each in held)
-        if takes_id and not has_consent(self._store, intent):
-            raise RefusalError("wrong_role", "the new Main group has the id of this node's Recovery group")
         certificate = None
         if moves_main(intent, anchor):
             certificate = self._verify_recovery(anchor, intent, documents)
@@ -129,8 +124,8 @@ class VaultChanges:
             self._store.history.save(documents, proved=True)
             if certificate is not None:
                 anchors.trust(certificate, anchor.vault_id, data_key, group_id=intent.target.group_id)
-                self._store.shares.retire_up_to(
-                    anchor.vault_id, anchor.main_group_id, intent.retires[0].epoch, erase_at
+                retire_replaced(
+                    self._store, data_key, anchor.vault_id, intent.retires[0], certificate, erase_at
                 )
             anchors.apply_change(intent, data_key)
 

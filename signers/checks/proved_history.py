@@ -33,7 +33,6 @@ from wire.history.state import (
     list_chain,
 )
 from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, ROLE_CHANGE, Intent, NamedSet
-from wire.policy.required_approvals import find_counted_type
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -202,13 +201,12 @@ class ProvedHistory:
         cannot see whether anybody has the set that they keep. An acceptance makes its share usable again.
         """
         key, state = share_set.certificate_hash, self.compute(anchor)
-        is_dropped = state is not None and any(key in side.dropped for side in state.sides)
-        entries = (each for each in self._load(anchor).values() if not (is_dropped and each.set_hash == key))
+        dropped = {each for side in (state.sides if state else ()) for each in side.dropped}
         certified = (each for each in self._store.shares.of_group(share_set.group_id) if each.certificate)
         own = [each for each in certified if parse_certificate(each.certificate).hash() == key]
-        if any(each.erase_at for each in own) or not is_outside(entries, key):
+        if any(each.erase_at for each in own) or not is_outside(self._load(anchor).values(), key, dropped):
             return False
-        for share in own if is_dropped and is_accepted(self._store, intent) else ():
+        for share in own if key in dropped and is_accepted(self._store, intent) else ():
             self._store.shares.set_dropped(share.session_id, False)
         return True
 
@@ -263,9 +261,8 @@ class ProvedHistory:
         after = compute_state([*state.entries.values(), settlement])
         if after is None or after.conflict:
             raise RefusalError(CONFLICT, "the request would not settle all of the vault's conflict")
-        policy = state.entries[link.after].policy
-        type = find_counted_type(intent, policy) if policy else intent.type
-        if link.approvals < (needed := state.approvals_to_settle(type, intent.source.participants)):
+        needed = state.approvals_to_settle(link.after, intent.source.role, intent.source.participants)
+        if link.approvals < needed:
             raise RefusalError(
                 CONFLICT, f"a side of the conflict demands {needed} approvals for this request"
             )

@@ -10,12 +10,12 @@ from signers.checks.governance_changes import VaultChanges
 from signers.checks.intent_checks import check_policy_is_current
 from signers.checks.proved_history import ProvedHistory
 from signers.checks.roster import TrustedPeers
-from signers.checks.vouching import Vouching, descends
+from signers.checks.vouching import Vouching, may_replace
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import AnchorStore, NewestSet, is_later, moves_main, parse_certificate
+from signers.store.tables.anchors import AnchorStore, NewestSet, is_later, moves_main
 from signers.store.tables.shares import ACTIVATED, FINAL
 from signers.store.tables.waiting_keys import import_name
 from wire.holders.manifest import Manifest, has_derived_id, is_bound_group_id
@@ -144,9 +144,8 @@ def _check_keeps_recovery_share(
     """Refuse a new share that would replace this node's share of another Recovery group with the same id."""
     is_receiver = intent.makes_shares and peers.own.node_id in manifest.node_ids
     for share in store.shares.final_of_group(manifest.group_id) if is_receiver else ():
-        is_at_risk = share.role == "recovery" and not share.erase_at and share.epoch < manifest.epoch
-        own = parse_certificate(share.certificate).hash()
-        if is_at_risk and not descends(store, peers.data_key, replaced, own):
+        is_at_risk = not share.erase_at and share.epoch < manifest.epoch
+        if is_at_risk and not may_replace(store, peers.data_key, replaced, share):
             raise RefusalError(
                 "target_mismatch",
                 "this node has a share of another Recovery group with this id: use a new node",

@@ -11,11 +11,12 @@ from itertools import pairwise
 from mpc.certificate import Certificate
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import holders_of
+from signers.store.tables.anchors import holders_of, parse_certificate
 from signers.store.tables.facts import Fact
 from signers.store.tables.group_ids import check_group_vault
 from signers.store.tables.sessions import ACTIVE_STATES
-from wire.intents.intent import Intent
+from signers.store.tables.shares import FINAL, ShareRecord
+from wire.intents.intent import Intent, RetiredSets
 from wire.trust_anchor import TrustAnchor
 
 
@@ -41,6 +42,25 @@ def descends(store: NodeStore, data_key: DataKey, certificate: Certificate, ance
             return False
         certificate = source
     return True
+
+
+def may_replace(store: NodeStore, data_key: DataKey, certificate: Certificate, share: ShareRecord) -> bool:
+    """Return whether a set can end a share of its group's id. A Recovery share needs its own successor.
+
+    Former Main holders could otherwise make that id the Main group's, and then retire it.
+    """
+    if share.role != "recovery" or share.state != FINAL:
+        return True
+    return descends(store, data_key, certificate, parse_certificate(share.certificate).hash())
+
+
+def retire_replaced(
+    store: NodeStore, data_key: DataKey, vault_id: str, sets: RetiredSets, by: Certificate, erase_at: int
+) -> None:
+    """Schedule the erasure of the shares that an unproved set has replaced, in the caller's transaction."""
+    held = (x for x in store.shares.final_of_vault(vault_id) if x.group_id == sets.group_id)
+    replaced = [each for each in held if each.epoch <= sets.epoch and may_replace(store, data_key, by, each)]
+    store.shares.retire(replaced, erase_at)
 
 
 class Vouching:

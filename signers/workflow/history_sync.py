@@ -17,7 +17,7 @@ from signers.errors import RefusalError, refuse_on_error
 from signers.store.tables.anchors import holders_of
 from signers.workflow.attachment_fetch import AttachmentFetcher
 from signers.workflow.context import NodeContext, NodePart
-from wire.intents.intent import ERASE, Intent
+from wire.intents.intent import ERASE, Intent, RetiredSets
 from wire.node_api.node_api_limits import MAX_HISTORIC_REQUESTS
 from wire.trust_anchor import TrustAnchor
 
@@ -104,4 +104,7 @@ class HistorySync(NodePart):
             store.history.save(documents, proved=True)
             if self._identity.node_id not in holders_of(certificate):
                 erase_at = store.now() + completed.policy.erase_grace
-                store.shares.retire_up_to(anchor.vault_id, group_id, intent.target.epoch - 1, erase_at)
+                earlier = RetiredSets(group_id, intent.target.epoch - 1, b"")
+                vouching.retire_replaced(
+                    store, self._data_key, anchor.vault_id, earlier, certificate, erase_at
+                )

@@ -10,7 +10,7 @@ from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
 from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
 from signers.checks.decision_facts import advise_acceptance, has_consent
-from signers.checks.vouching import Vouching
+from signers.checks.vouching import Vouching, may_replace
 from signers.errors import NodeError, RefusalError, SessionAbort
 from signers.store.tables import share_set_rules
 from signers.store.tables.anchors import holders_of
@@ -222,8 +222,9 @@ class ShareLifecycle(NodePart):
             return
         policy = VaultPolicy.parse(request.policy.encode())
         context = certificate.statement.context
+        held = self._store.shares.of_vault(intent.vault_id)
         obsolete = share_set_rules.to_erase(
-            self._store.shares.of_vault(intent.vault_id),
+            (each for each in held if may_replace(self._store, self._data_key, certificate, each)),
             intent.target.group_id,
             context.epoch,
             context.session_id().hex(),

@@ -20,6 +20,7 @@ from vaults.models import Group, GroupType
 from wire.codec.fields import WireError
 from wire.intents.intent import CONVERTED, RETIRED
 from wire.policy.required_approvals import check_can_be_changed
+from wire.policy.vault_policy import VaultPolicy
 
 
 def build_role_change(params: RequestParams) -> Draft:
@@ -87,15 +88,9 @@ def build_policy_change(params: RequestParams) -> Draft:
     is_proved = params.prove_history or bool(params.vault.history_tip)
     by_name = not lifts_unknown_freeze and (is_proved or all_can_read_named_freezes(params.vault))
     check_all_can_read(params.vault, policy)
-    for name in ("required_approvals", "export_approvals"):
-        if getattr(policy, name) <= active_set.manifest.participants:
-            continue
-        raise invalid(
-            f"policy.{name}",
-            f"must be at most {active_set.manifest.participants}, the number of holders in the Main group; "
-            "with a higher number, requests could never be approved",
-        )
-    _check_recovery_stays_possible(params, policy.required_approvals)
+    # Nothing may keep a conflict from being settled under the numbers that the policy already has.
+    if not (changes_no_rule and params.vault.history_conflict):
+        _check_numbers(params, policy, active_set.manifest.participants)
     if policy.attachment_hashes != params.vault_policy.attachment_hashes:
         policies.store_new_attachments(params.vault, policy)
     return Draft(
@@ -109,6 +104,19 @@ def build_policy_change(params: RequestParams) -> Draft:
         new_policy_hash=policy.hash(),
         lifts=tuple(freeze.reference() for freeze in lifted) if by_name else None,
     )
+
+
+def _check_numbers(params: RequestParams, policy: VaultPolicy, holders: int) -> None:
+    """Raise ServiceError if the Main group or a Recovery group cannot give the policy's approvals."""
+    for name in ("required_approvals", "export_approvals"):
+        if getattr(policy, name) <= holders:
+            continue
+        raise invalid(
+            f"policy.{name}",
+            f"must be at most {holders}, the number of holders in the Main group; "
+            "with a higher number, requests could never be approved",
+        )
+    _check_recovery_stays_possible(params, policy.required_approvals)
 
 
 def _check_recovery_stays_possible(params: RequestParams, approvals: int) -> None:

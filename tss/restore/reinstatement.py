@@ -17,11 +17,12 @@ from tss.sync import policy_updates
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import wrong_state
-from vaults.models import Group, GroupStatus, GroupType
+from vaults.models import Group, GroupStatus, GroupType, Vault
+from wire.history.state import Entry
 
 
-def reinstate_group(*, actor: Actor, group: Group) -> None:
-    """Reserve a group's row for Recovery shares that have no entry or were dropped.
+def reinstate_group(*, actor: Actor, group: Group, dropped_set: bytes = b"") -> None:
+    """Reserve a group's row for Recovery shares that have no entry at all, or for a `dropped_set`.
 
     Raises ServiceError 2029.
     """
@@ -42,28 +43,30 @@ def reinstate_group(*, actor: Actor, group: Group) -> None:
         ]
         if group.share_sets.exists():
             current_rows.update_group(group, group.type, in_use=False)
-        records.drop_sets(group.share_sets.exclude(pk__in=kept))
-        if _record_dropped_set(actor, group) or kept:
+        records.drop_sets(group.share_sets.exclude(pk__in=() if dropped_set else kept))
+        if dropped_set:
+            _record_dropped_set(actor, group, dropped_set)
+        if dropped_set or kept:
             current_rows.update_group(group, GroupType.RECOVERY, in_use=True)
         _announce(actor, group, "vault.group_reinstated")
 
 
-def _record_dropped_set(actor: Actor, group: Group) -> bool:
-    """Record the group's latest Recovery set that a settlement has dropped. Return whether there is one."""
-    if (state := history.load_state(group.vault_id)) is None:
-        return False
-    dealt = history_sides.map_dealings(state)
-    dropped = (dealt[key].intent for side in state.sides for key in sorted(side.dropped))
-    own = [
-        each for each in dropped if (each.target.group_id, each.target.role) == (str(group.pk), "recovery")
-    ]
-    if not own:
-        return False
-    completed = load_entry(max(own, key=lambda each: each.target.epoch).digest())
+def list_dropped_sets(vault: Vault) -> dict[bytes, Entry]:
+    """Return the entries of the Recovery sets that a settlement has dropped, by the hash of the set."""
+    if (state := history.load_state(vault.pk)) is None:
+        return {}
+    dealt, dropped = history_sides.map_dealings(state), {key for side in state.sides for key in side.dropped}
+    return {key: dealt[key] for key in sorted(dropped) if dealt[key].intent.target.role == "recovery"}
+
+
+def _record_dropped_set(actor: Actor, group: Group, set_hash: bytes) -> None:
+    entry = list_dropped_sets(group.vault).get(set_hash)
+    if entry is None or entry.intent.target.group_id != str(group.pk):
+        raise wrong_state(f"{set_hash.hex()} is not a dropped Recovery set of this group.")
+    completed = load_entry(entry.digest)
     assert completed.certificate is not None  # noqa: S101 - the entry has created a set
     request = records.record_request(actor, group.vault, completed)
     records.record_set(request, completed.certificate, completed.texts["manifest"])
-    return True
 
 
 def end_reinstatement(*, actor: Actor, group: Group) -> None:

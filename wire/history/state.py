@@ -136,10 +136,26 @@ class VaultState:
         own = (each for each in erases if each.intent.target.group_id == group_id)
         return frozenset(each.digest for each in own if now >= erase_proof.valid_until(each.intent))
 
-    def approvals_to_settle(self, type: str, holders: int) -> int:
-        """Return how many of a group's holders must approve a settlement to satisfy every side's policy."""
-        policies = filter(None, (side.chain[-1].policy for side in self.sides))
-        return min(holders, max((policy.approvals_for(type, holders) for policy in policies), default=0))
+    def approvals_to_settle(self, after: bytes, role: str, holders: int) -> int:
+        """Return how many holders of a group must approve a settlement that continues from `after`.
+
+        It must meet each number of approvals that another side has introduced since the fork, and that it
+        gives up. An older number was already met by whoever lowered it. A Recovery group decides no export
+        or payment, so their numbers do not apply to it.
+        """
+        own, numbers = list_chain(self.entries, after), [0]
+        for side in self.sides:
+            fork = [ours for ours, theirs in zip(own, side.chain, strict=False) if ours == theirs][-1:]
+            met = [each.policy for each in (*fork, *own[-1:]) if each.policy]
+            if (policy := side.chain[-1].policy) is None:
+                continue
+            if all(policy.required_approvals > each.required_approvals for each in met):
+                numbers.append(policy.required_approvals)
+            if role != "recovery":
+                if all(policy.export_approvals > each.export_approvals for each in met):
+                    numbers.append(policy.export_approvals)
+                numbers += (x.approvals for x in policy.spending if all(x not in y.spending for y in met))
+        return min(holders, max(numbers))
 
 
 def apply(before: Governance, intent: Intent) -> Governance | None:
@@ -298,9 +314,16 @@ def find_dealings(entries: Mapping[bytes, Entry]) -> dict[bytes, Entry]:
     return dealings
 
 
-def is_outside(entries: Iterable[Entry], set_hash: bytes) -> bool:
-    """Return whether no entry has created or ended a set. Its group's id may then be another group's too."""
-    return all(set_hash not in (each.set_hash, each.intent.target.certificate_hash) for each in entries)
+def is_outside(entries: Iterable[Entry], set_hash: bytes, dropped: Collection[bytes]) -> bool:
+    """Return whether a set has no entry or was dropped, and no entry has ended it.
+
+    What the entries say about its group's id may then concern other shares.
+    """
+    return not any(
+        set_hash == each.intent.target.certificate_hash
+        or (set_hash == each.set_hash and set_hash not in dropped)
+        for each in entries
+    )
 
 
 def _list_decided_sets(chain: Iterable[Entry]) -> Iterator[NamedSet]:
@@ -396,6 +419,6 @@ def _find_overtaken(
                 continue
             lost_deciders = source.group_id == target.group_id and (is_erase or target.epoch > source.epoch)
             if lost_deciders and entry.link.settles and entry.intent.type == RECOVERY:
-                lost_deciders = not is_outside(entries.values(), source.certificate_hash)
+                lost_deciders = not is_outside(entries.values(), source.certificate_hash, side.dropped)
             if lost_deciders or (is_erase and entry.intent.target.group_id == target.group_id):
                 yield entry, other

@@ -204,11 +204,6 @@ class ShareStore(Table):
                 sql = "UPDATE share_sets SET erase_at = ? WHERE session_id = ? AND erase_at = 0"
                 self._execute(sql, erase_at, share_set.session_id)
 
-    def retire_up_to(self, vault_id: str, group_id: str, epoch: int, erase_at: int) -> None:
-        """Schedule the erasure of a group's certified sets up to an epoch, within one vault (R36)."""
-        held = self.final_of_vault(vault_id)
-        self.retire((each for each in held if each.group_id == group_id and each.epoch <= epoch), erase_at)
-
     def cancel_erasure(self, session_id: str) -> None:
         with self._changing_epoch(session_id):
             self._execute("UPDATE share_sets SET erase_at = 0 WHERE session_id = ?", session_id)

@@ -46,7 +46,8 @@ def test_a_mere_settlement_needs_no_more_holders_than_a_reshare(world):
         losing = complete(world, change_policy(world, erase_grace=2), "cd")
     complete(world, change_policy(world, export_approvals=4), "ab")
     withheld.release("ab")
-    assert code_after_sync(world, settle(export_approvals=2)) == "history_conflict"
+    world.approve(lowering := settle(export_approvals=2), "a", "b")
+    assert lowering.state != SUCCEEDED
     complete(world, settle(), "ab")
     announce(world, "a")
     assert status(world).conflict == ""
@@ -89,7 +90,7 @@ def test_r40_former_main_holders_cannot_retire_a_sleeping_recovery_group_as_a_ma
     mailbox.decrees.append(invent(with_intent(world, second, retires=(RetiredSets(SPARE, 9, bytes(32)),))))
     mailbox.requests.clear()
     announce(world, "f")
-    assert (main_group(world, "f"), active_groups(world, "f")) == (GROUP, [SPARE])
+    assert (main_group(world, "f"), active_groups(world, "f")) == (NEW, [SPARE])
 
 
 def test_r36_the_first_key_of_another_vault_cannot_take_a_derived_id(world):

@@ -174,10 +174,19 @@ def test_a_settlement_overrules_the_other_tip_and_satisfies_its_policy(keyed):
 
 
 @pytest.mark.parametrize(("rules", "needed"), [({}, 2), ({"erase_grace": 77}, 3)])
-def test_only_a_settlement_that_changes_a_rule_needs_the_highest_number_of_a_policy(keyed, rules, needed):
-    fork_policy(keyed, **allow("Export", export_approvals=3))
-    request = keyed.request(type="PolicyChange", policy=rules)
-    assert (intent(request).history.approvals, request.approvals_needed) == (needed, needed)
+def test_only_a_settlement_that_changes_a_rule_needs_the_highest_number_of_its_policy(keyed, rules, needed):
+    change_policy(keyed, **allow("Export", export_approvals=3))
+    fork_policy(keyed)
+    assert keyed.request(type="PolicyChange", policy=rules).approvals_needed == needed
+
+
+def test_a_mere_settlement_can_keep_a_number_that_exceeds_the_main_group(keyed):
+    change_policy(keyed, **allow("Export", "Reshare", export_approvals=3))
+    holders = [HolderChoice(each.node_id) for each in keyed.group.holders.all()[:2]]
+    keyed.succeeded(type="Reshare", holders=holders, threshold=2)
+    Vault.objects.update(history_conflict=True)
+    keyed.vault.refresh_from_db()
+    assert keyed.request(type="PolicyChange", policy={}).approvals_needed == 2
 
 
 def test_a_recovery_that_settles_asks_enough_holders_even_if_they_are_offline(keyed, recovery_group):

@@ -94,7 +94,10 @@ def test_a_recovery_set_that_a_settlement_has_dropped_can_be_reinstated(site):
         sync(site)
         settle(site, 3000)
     with only(site, *SPARE_HOLDERS):
-        vault_history(site, "--reinstate", group_id)
+        with pytest.raises(CommandError, match="not a dropped Recovery set"):
+            vault_history(site, "--reinstate", group_id, "--set", active_set(group_id).certificate_hash)
+        (dropped,) = vault_history(site)["dropped_sets"]
+        vault_history(site, "--reinstate", group_id, "--set", dropped["hash"][:16])
         recovery = site.ask("Recovery", site.group(*SPARE_HOLDERS), source_group_id=group_id)
         sync(site)
         for node in site.nodes.values():

@@ -9,6 +9,7 @@ import pytest
 from tests.wire.builders import intent, policy
 from wire.history.state import Entry, compute_side, compute_state
 from wire.intents.intent import HistoryLink, NamedSet, NodeReplacement, RetiredSets
+from wire.policy.vault_policy import SpendingTier
 
 _NUMBERS = count()
 
@@ -320,6 +321,30 @@ def test_a_switch_names_the_live_sets_until_an_entry_replaces_them():
     assert (side.sets["spare"].epoch, side.obsolete) == (2, {SPARE.set_hash})
 
 
-def test_a_settlement_needs_the_approvals_of_the_strictest_side_but_no_more_than_there_are_holders():
-    sides = [replace(change_policy(ROOT, ROOT), policy=policy(required_approvals=each)) for each in (2, 4)]
-    assert [state_of(*sides).approvals_to_settle("Recovery", holders) for holders in (3, 5)] == [3, 4]
+@pytest.mark.parametrize(
+    ("rule", "binds_recovery"),
+    [
+        ({"required_approvals": 4}, True),
+        ({"export_approvals": 4}, False),
+        ({"spending": (SpendingTier({"ETH": 1}, 4),)}, False),
+    ],
+)
+def test_a_settlement_must_meet_a_number_that_another_side_has_introduced(rule, binds_recovery):
+    def count(at_fork, kept, role="main", holders=5):
+        fork = replace(change_policy(ROOT, ROOT), policy=at_fork)
+        own, other = (replace(change_policy(fork, ROOT), policy=each) for each in (kept, strict))
+        return state_of(fork, own, other).approvals_to_settle(own.digest, role, holders)
+
+    lax, strict = policy(), replace(policy(), **rule)
+    assert (count(lax, lax), count(lax, lax, holders=3)) == (4, 3)
+    assert (count(strict, lax), count(lax, strict)) == (0, 0)
+    assert count(lax, lax, "recovery") == 4 * binds_recovery
+
+
+def test_the_kept_line_does_not_overtake_a_settlement_by_a_dropped_recovery_set():
+    dropped, kept = reshare(ROOT, SPARE), reshare(ROOT, SPARE)
+    settled = keep(ROOT, kept)
+    entries, recovery = (dropped, kept, settled, reshare(settled, kept)), recover(settled, dropped, ROOT)
+    assert state_of(*entries, recovery).conflict
+    link = replace(recovery.link, settles=(settled.digest,))
+    assert not state_of(*entries, replace(recovery, intent=replace(recovery.intent, history=link))).conflict

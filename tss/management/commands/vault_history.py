@@ -13,7 +13,7 @@ from tss.restore import confirmations, current_rows, proved, reinstatement
 from tss.restore.verification import load_entry
 from vaults.management.command_helpers import as_command_errors, find_by_id, print_json, shell_actor
 from vaults.models import Group, Vault
-from wire.history.state import VaultState
+from wire.history.state import Entry, VaultState
 from wire.intents.intent import Intent
 
 
@@ -41,10 +41,14 @@ class Command(BaseCommand):
             help="Use this id for Recovery shares that a settlement has dropped, or that have no entry.",
         )
         action.add_argument("--end-reinstatement", metavar="GROUP_ID", help="Undo --reinstate.")
+        parser.add_argument("--set", metavar="HASH", help="With --reinstate, use this dropped share set.")
 
     def handle(self, *args: Any, **options: Any) -> None:
         vaults = Vault.objects.select_related("organisation")
         vault = find_by_id(vaults, options["vault"], f"The vault {options['vault']} does not exist.")
+        if options["set"] is not None and options["reinstate"] is None:
+            raise CommandError("--set needs --reinstate.")
+        dropped = reinstatement.list_dropped_sets(vault)
         with as_command_errors():
             if options["follow"] is not None:
                 choice = bytes.fromhex(_complete_hash(options["follow"], _list_choices(vault)))
@@ -55,7 +59,12 @@ class Command(BaseCommand):
                 confirmations.accept_upload(actor=shell_actor(), vault=vault, digest=digest)
             if options["reinstate"] is not None:
                 group = _find_group(vault, options["reinstate"])
-                reinstatement.reinstate_group(actor=shell_actor(), group=group)
+                chosen = (
+                    "" if options["set"] is None else _complete_hash(options["set"], map(bytes.hex, dropped))
+                )
+                reinstatement.reinstate_group(
+                    actor=shell_actor(), group=group, dropped_set=bytes.fromhex(chosen)
+                )
             if options["end_reinstatement"] is not None:
                 group = _find_group(vault, options["end_reinstatement"])
                 reinstatement.end_reinstatement(actor=shell_actor(), group=group)
@@ -66,6 +75,7 @@ class Command(BaseCommand):
             conflict=bool(state and state.conflict),
             sides=_list_sides(vault, state) if state else [],
             rival_sets=_list_rival_sets(state) if state else [],
+            dropped_sets=[_describe_set(each) for each in dropped.values()],
             unconfirmed=_list_unconfirmed(vault),
             reinstated=sorted(current_rows.list_reinstated(vault)),
         )
@@ -110,16 +120,17 @@ def _list_sides(vault: Vault, state: VaultState) -> list[dict[str, Any]]:
 
 def _list_rival_sets(state: VaultState) -> list[dict[str, Any]]:
     dealt = history_sides.map_dealings(state)
-    return [
-        {
-            "hash": key.hex(),
-            "followed": ShareSet.objects.filter(certificate_hash=key.hex()).exists(),
-            "request": _describe(dealt[key].intent),
-            "epoch": dealt[key].intent.target.epoch,
-            "holders": load_entry(dealt[key].digest).manifest.node_ids,
-        }
-        for key in sorted({key for side in state.sides for key in side.rivals})
-    ]
+    return [_describe_set(dealt[key]) for key in sorted({key for side in state.sides for key in side.rivals})]
+
+
+def _describe_set(entry: Entry) -> dict[str, Any]:
+    return {
+        "hash": entry.set_hash.hex(),
+        "followed": ShareSet.objects.filter(certificate_hash=entry.set_hash.hex()).exists(),
+        "request": _describe(entry.intent),
+        "epoch": entry.intent.target.epoch,
+        "holders": load_entry(entry.digest).manifest.node_ids,
+    }
 
 
 def _list_unconfirmed(vault: Vault) -> list[dict[str, Any]]:
