@@ -262,9 +262,13 @@ class ProvedHistory:
         if after is None or after.conflict:
             raise RefusalError(CONFLICT, "the request would not settle all of the vault's conflict")
         needed = state.approvals_to_settle(link.after, intent.source.role, intent.source.participants)
-        if link.approvals < needed:
+        # A withheld side may demand holders who are gone by now. No entry can show that, but people can.
+        if link.approvals < needed and not is_receiver and not is_accepted(self._store, intent):
             raise RefusalError(
-                CONFLICT, f"a side of the conflict demands {needed} approvals for this request"
+                CONFLICT,
+                f"a side of the conflict demands {needed} approvals for this request. Call every holder. Only"
+                " if all who are left agree, and they are too few, run"
+                f" `changes accept {intent.digest().hex()}` on this node",
             )
         if state.conflict:
             settles = {*disputed, link.after}.intersection(link.settles)

@@ -87,8 +87,8 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
     also ignores a RoleChange or a Recovery if you approved an Erase of the new Main group. It then refuses
     later requests. Ask the other holders first, and compare the digest with them.
 
-    This also lets your node take part in a request that it has refused with `disputed_source`, or in the
-    Recovery by a group that the operator has reinstated.
+    This also lets your node take part in a request that it has refused with `disputed_source`, in the
+    Recovery by a group that the operator has reinstated, or in a settlement that lacks holders.
     """
     text = "".join(request.split()).lower()
     with context.unlock_node() as node:

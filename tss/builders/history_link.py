@@ -3,16 +3,16 @@
 from django.utils import timezone
 
 from tss import history, history_sides
-from tss.builders.draft import Draft
+from tss.builders.draft import ActiveShareSet, Draft
 from tss.builders.params import RequestParams
 from tss.models import HistoryEntry, RequestType, ShareSet
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.errors import wrong_state
-from vaults.models import Group, GroupStatus
+from vaults.models import Group, GroupStatus, HolderStatus
 from vaults.representation import list_nodes_to_upgrade, reads_history, to_milliseconds
 from wire.history.state import VaultState
-from wire.holders.manifest import Manifest, is_bound_group_id
+from wire.holders.manifest import is_bound_group_id
 from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, HistoryLink, NamedSet
 
 
@@ -52,9 +52,8 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
         return HistoryLink(
             after=tip, starts_line=_starts_line(params, draft.source.active_set.reference().named_set)
         )
-    roster = draft.source.active_set.manifest
-    approvals = state.approvals_to_settle(tip, roster.role, roster.participants)
-    lapsed = state.lapsed_erases(roster.group_id, to_milliseconds(timezone.now()))
+    approvals = count_approvals_to_settle(params, draft.source.active_set)
+    lapsed = state.lapsed_erases(draft.source.active_set.manifest.group_id, to_milliseconds(timezone.now()))
     # If only the tip or share sets are in dispute, the settlement confirms the tip.
     settles = sorted({*_list_overruled(params, state), *lapsed}) or [tip]
     return HistoryLink(
@@ -62,10 +61,12 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
     )
 
 
-def count_approvals_to_settle(params: RequestParams, roster: Manifest) -> int:
+def count_approvals_to_settle(params: RequestParams, source: ActiveShareSet) -> int:
     """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
     state, tip = _load_conflict(params), bytes.fromhex(params.vault.history_tip)
-    return state.approvals_to_settle(tip, roster.role, roster.participants) if state else 0
+    # If too few holders are left for a side's number, their nodes ask them to accept the lower one.
+    left = sum(each.status == HolderStatus.VALID for each in source.holders)
+    return state.approvals_to_settle(tip, source.manifest.role, left) if state else 0
 
 
 def _check_has_proved_shares(params: RequestParams, group: Group) -> None:

@@ -141,7 +141,7 @@ def _count_required_approvals(
     )
     if params.type == POLICY_CHANGE:
         needed = min(needed, roster.participants)
-    return max(needed, count_approvals_to_settle(params, roster))
+    return max(needed, count_approvals_to_settle(params, active_set))
 
 
 def _exclude_own_nodes(holders: Sequence[Holder], params: RequestParams) -> list[Holder]:

@@ -244,9 +244,9 @@ def _build_request(
         history=build_history_link(params, draft),
     )
     decoding = find_required_decoding(source.active_set, params, intent.decoded_payloads) if source else ""
-    if decoding:
+    if counted_as := decoding or (NAMED_FREEZES if draft.lifts is not None else ""):
         # The number of required approvals depends on `min_software`.
-        intent = replace(intent, min_software=FEATURE_VERSIONS[decoding])
+        intent = replace(intent, min_software=FEATURE_VERSIONS[counted_as])
     request_voters = _collect_voters(intent, params, draft)
     rosters = (draft.manifest, source.active_set.manifest if source else None)
     rules = (params.vault_policy, parse_policy(draft.new_policy) if draft.new_policy else None)

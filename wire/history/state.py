@@ -139,22 +139,15 @@ class VaultState:
     def approvals_to_settle(self, after: bytes, role: str, holders: int) -> int:
         """Return how many holders of a group must approve a settlement that continues from `after`.
 
-        It must meet each number of approvals that another side has introduced since the fork, and that it
-        gives up. An older number was already met by whoever lowered it. A Recovery group decides no export
-        or payment, so their numbers do not apply to it.
+        It must meet each number of approvals that another side has and that it gives up. A Recovery group
+        decides no export or payment, so their numbers do not apply to it.
         """
-        own, numbers = list_chain(self.entries, after), [0]
-        for side in self.sides:
-            fork = [ours for ours, theirs in zip(own, side.chain, strict=False) if ours == theirs][-1:]
-            met = [each.policy for each in (*fork, *own[-1:]) if each.policy]
-            if (policy := side.chain[-1].policy) is None:
-                continue
-            if all(policy.required_approvals > each.required_approvals for each in met):
-                numbers.append(policy.required_approvals)
-            if role != "recovery":
-                if all(policy.export_approvals > each.export_approvals for each in met):
-                    numbers.append(policy.export_approvals)
-                numbers += (x.approvals for x in policy.spending if all(x not in y.spending for y in met))
+        own, numbers = self.entries[after].policy, [0]
+        for policy in filter(None, (side.chain[-1].policy for side in self.sides)):
+            numbers.append(policy.required_approvals)
+            if own is not None and role != "recovery":
+                numbers += [policy.export_approvals] * (policy.export_approvals > own.export_approvals)
+                numbers += (tier.approvals for tier in policy.spending if tier not in own.spending)
         return min(holders, max(numbers))
 
 

@@ -53,6 +53,21 @@ def test_a_mere_settlement_needs_no_more_holders_than_a_reshare(world):
     assert status(world).conflict == ""
 
 
+@pytest.mark.parametrize("number", ["required_approvals", "export_approvals"])
+def test_a_settlement_below_the_number_of_another_side_needs_each_voters_acceptance(world, number):
+    with Withholding(world, "cd") as withheld:
+        losing = complete(world, change_policy(world, **{number: 4}), "cd")
+    complete(world, change_policy(world, erase_grace=2), "ab")
+    withheld.release("ab")
+    settling = settlement(world, world.mailbox.tip, losing.intent.digest())
+    for name in "ab":
+        assert code_after_sync(world, settling, name) == "history_conflict"
+        assert world.command(name, "changes", "accept", settling.digest, "--yes").exit_code == 0
+    complete(world, settling, "ab")
+    announce(world, "s")
+    assert (status(world, "s").tip, status(world, "s").conflict) == (settling.digest, "")
+
+
 def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):
     world.run(world.ask.reshare("fgxy", group_id=SPARE))
     with Withholding(world, "xy") as withheld:

@@ -36,7 +36,7 @@ from tss.documents import parse_certificate, parse_intent
 from vaults import representation, upgrades
 from vaults.errors import ServiceError
 from vaults.models import Node, Vault
-from vaults.services import HolderChoice
+from vaults.services import HolderChoice, replace_holder
 from wire.intents import erase_proof
 from wire.intents.intent import HistoryLink
 
@@ -178,6 +178,14 @@ def test_only_a_settlement_that_changes_a_rule_needs_the_highest_number_of_its_p
     change_policy(keyed, **allow("Export", export_approvals=3))
     fork_policy(keyed)
     assert keyed.request(type="PolicyChange", policy=rules).approvals_needed == needed
+
+
+def test_a_settlement_does_not_wait_for_a_holder_who_is_being_replaced(keyed):
+    fork_policy(keyed, required_approvals=3)
+    (new,) = keyed.join("Gina")
+    replace_holder(actor=keyed.actor, holder=keyed.group.holders.first(), new_tss_node_id=new.node_id)
+    request = keyed.request(type="PolicyChange", policy={})
+    assert (intent(request).history.approvals, request.approvals_needed) == (2, 2)
 
 
 def test_a_mere_settlement_can_keep_a_number_that_exceeds_the_main_group(keyed):

@@ -329,16 +329,14 @@ def test_a_switch_names_the_live_sets_until_an_entry_replaces_them():
         ({"spending": (SpendingTier({"ETH": 1}, 4),)}, False),
     ],
 )
-def test_a_settlement_must_meet_a_number_that_another_side_has_introduced(rule, binds_recovery):
-    def count(at_fork, kept, role="main", holders=5):
-        fork = replace(change_policy(ROOT, ROOT), policy=at_fork)
-        own, other = (replace(change_policy(fork, ROOT), policy=each) for each in (kept, strict))
-        return state_of(fork, own, other).approvals_to_settle(own.digest, role, holders)
+def test_a_settlement_must_meet_each_number_that_it_gives_up(rule, binds_recovery):
+    def count(kept, role="main", holders=5):
+        own, other = (replace(change_policy(ROOT, ROOT), policy=each) for each in (kept, strict))
+        return state_of(own, other).approvals_to_settle(own.digest, role, holders)
 
     lax, strict = policy(), replace(policy(), **rule)
-    assert (count(lax, lax), count(lax, lax, holders=3)) == (4, 3)
-    assert (count(strict, lax), count(lax, strict)) == (0, 0)
-    assert count(lax, lax, "recovery") == 4 * binds_recovery
+    assert (count(lax), count(lax, holders=3)) == (4, 3)
+    assert count(strict) == count(lax, "recovery") == (4 if binds_recovery else 2)
 
 
 def test_the_kept_line_does_not_overtake_a_settlement_by_a_dropped_recovery_set():
