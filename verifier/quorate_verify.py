@@ -402,6 +402,8 @@ def intent_shape(value: Any, what: str) -> None:
         members["remaining_recovery"] = hexadecimal(32)
     if kind == "PolicyChange" and value.get("lifts"):
         members["lifts"] = list_of(record(node_id=IDENTIFIER, time=integer()), limit=1024)
+    if kind == "Sign" and value.get("gas_for"):
+        members["gas_for"] = list_of(integer(0, 999_999), limit=64)
     if kind not in (None, "Sign") and "history" in value:
         members["history"] = HISTORY
     record(**INTENT_FIELDS, **members)(value, what)

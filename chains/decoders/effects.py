@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 NETWORK = "the network"
 # The token allowance that permits any amount.
 UNLIMITED = 2**256 - 1
-# The newest version of policy.toml, and the version that release 0.3.0 introduced.
+# The newest version of policy.toml that decodes more, and the version that release 0.3.0 introduced.
 LATEST_VERSION, VERSION_OF_0_3 = 4, 3
 # The year 10000, in Unix seconds.
 FOREVER = 253_402_300_800

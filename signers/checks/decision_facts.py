@@ -156,6 +156,9 @@ def explain_decided_payment(store: NodeStore, intent: Intent, requester: Verifie
         return ""
     if warning := explain_vetoed_payment(store, intent, requester.api_key, now):
         return warning
+    # Many customers deposit equal amounts, and emptying an address once more loses only a fee.
+    if requester.is_sweep and not intent.gas_for:
+        return ""
     for key, transactions in _slots_by_payment(intent).items():
         for fact in store.facts.about(f"approved payment {key}", now):
             api_key, external_id, earlier_slots = json.loads(fact.value)

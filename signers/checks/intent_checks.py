@@ -14,6 +14,7 @@ from wire.intents.intent import CURVES, KEY_CREATION_TYPES, MAX_LIFETIME_MS, POL
 from wire.intents.payloads import check_networks
 from wire.policy.attachments import MissingAttachmentError
 from wire.policy.vault_policy import VaultPolicy, list_attachment_hashes
+from wire.signing.own_addresses import list_own_moves
 from wire.software_version import parse_version
 
 # A request's not-before time may be this far in the future, in case the node's clock is slow. Expiry has no
@@ -73,7 +74,11 @@ def check_protocol(intent: Intent) -> None:
 
 
 def check_payloads(intent: Intent) -> None:
-    """Refuse a PSBT that mixes test and main paths, whatever the node's rules allow (R34)."""
+    """Refuse a PSBT that mixes test and main paths, and a false mark as gas, whatever the rules allow."""
+    if intent.gas_for and not list_own_moves(intent):
+        raise RefusalError(
+            "not_own_address", "the request is marked as gas, but does not only top up the vault's addresses"
+        )
     try:
         check_networks(intent.decoded_payloads)
     except WireError as error:

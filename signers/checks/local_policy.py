@@ -2,10 +2,11 @@
 
 The file has these entries (signers/checks/policy.example.toml is a full example):
 
-* `version`: 4. From version 3 on, an automatic Sign rule needs `requesters`, and `per_day` or `texts_only`,
+* `version`: 5. From version 3 on, an automatic Sign rule needs `requesters`, and `per_day` or `texts_only`,
   and a passkey rule must name its recipients. In version 1, rules have no spending limits and automatic rules
   also sign what cannot be decoded. A file never approves more without a person than it did in the release
-  that introduced its version. Version 4 needs more signed fields from a listed requester.
+  that introduced its version. Version 4 needs more signed fields from a listed requester. Version 5 adds
+  rules for sweeps.
 * `demo`: true lifts R11 for a first run on one machine, and from version 4 on lets an automatic rule with
   `bare_digests` sign as in version 1. It is refused unless the coordinator's address is loopback.
 * `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
@@ -32,7 +33,7 @@ A rule has these entries:
   messages that hide one (R18; default: false). A request with a caller's tweak needs the path "m", because a
   tweak can lead from any key to any other.
 * For Sign only, the spending limits (`signers/checks/spending_limits.py`): `to`, `most`, `per_day`, `fee`,
-  `hours`, `requesters`, `texts_only`, `fill_gaps`, `calls`, `logins`.
+  `hours`, `requesters`, `texts_only`, `fill_gaps`, `calls`, `logins`, `collect_to`, `gas_per_address`.
 * For Sign only, `not_frozen_by`: the ids of nodes that must each have stated in the last `not_frozen_within`
   seconds (default: 300) that the vault is not frozen. Otherwise the holder decides on the node (R13).
 """
@@ -64,6 +65,8 @@ from wire.policy.fee_limits import DEFAULT_FEES
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
 BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)
 POLICY_FILE = "policy.toml"
+# This version adds `collect_to`, and decodes as `LATEST_VERSION` does.
+SWEEP_VERSION = 5
 # R11: only these types may be approved automatically. They give no share to a node that is not already a
 # certified holder in that role, lower no threshold and change no rule.
 MAY_BE_AUTO = (REFRESH, SIGN)
@@ -186,6 +189,14 @@ class LocalRule(SigningConditions, SpendingLimits):
                 f'"{BY_PASSKEY}" is allowed only in a rule that has types = ["Sign"] and sets both `to` and'
                 " `most`",
             )
+        if not self.collect_to and (self.collect_to, self.gas_per_address) != (None, None):
+            raise WireError(fields.path("collect_to"), "must list the index of at least one address")
+        if self.collect_to and {"to", "calls", "logins", "texts_only", "fill_gaps"} & {*limits}:
+            raise WireError(
+                fields.path("collect_to"),
+                "cannot be combined with `to`, `calls`, `logins`, `texts_only` or `fill_gaps`: write two"
+                " separate rules",
+            )
         if self.texts_only and self.for_payments:
             raise WireError(
                 fields.path("texts_only"),
@@ -239,9 +250,9 @@ class LocalRule(SigningConditions, SpendingLimits):
 class LocalPolicy(TomlTable):
     """The parsed policy.toml of a node. It is not the vault policy, which the holders approve together."""
 
-    LATEST = LATEST_VERSION
+    LATEST = SWEEP_VERSION
 
-    version: Annotated[int, integer(low=1, high=LATEST_VERSION)] = 1
+    version: Annotated[int, integer(low=1, high=SWEEP_VERSION)] = 1
     demo: bool = False
     passkey_alone: Annotated[tuple[str, ...], text_list(_PASSKEY_TYPES)] = ()
     introductions: Annotated[tuple[str, ...], id_list()] = ()
@@ -432,6 +443,9 @@ class LocalPolicy(TomlTable):
     def check(self, fields: FieldReader) -> None:
         """Validate the rules against the file's version after parsing. Raises WireError."""
         for position, rule in enumerate(self.rules):
+            if rule.collect_to and self.version < SWEEP_VERSION:
+                message = f"requires version = {SWEEP_VERSION} at the top of the file"
+                raise WireError(f"rule[{position}].collect_to", message)
             if self.version == 1 and rule.names_of_set_limits:
                 raise WireError(
                     f"rule[{position}].{rule.names_of_set_limits[0]}",

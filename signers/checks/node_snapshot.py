@@ -12,6 +12,7 @@ from signers.checks.local_policy import LocalPolicy
 from signers.checks.pending_restrictions import PendingState
 from signers.checks.requesters import load_requester
 from signers.checks.rule_input import RuleInput
+from signers.checks.sweeps import load_daily_gas
 from signers.checks.vote_counting import Exclusions
 from signers.store.backup_records import PASSWORD_STATE, UNCONFIRMED
 from signers.store.engine.encryption import DataKey
@@ -124,4 +125,5 @@ def _load_rule_input(store: NodeStore, request: CheckedRequest, rules: LocalPoli
         gap_fillers.load_nonce_history(store, intent),
         card.kind == "service",
         spent=spent,
+        daily_gas=load_daily_gas(store, intent, now),
     )

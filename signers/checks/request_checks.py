@@ -26,6 +26,7 @@ from signers.checks import (
     requesters,
     roster,
     source_and_target,
+    sweeps,
     type_rules,
     verdict,
     vote_counting,
@@ -139,7 +140,11 @@ class RequestChecks:
             # The first entry that allows a call decides its amounts, so the matching rule's come first.
             calls = (*(rule.calls or () if rule else ()), *policy.calls, *request.policy.calls)
             spending = RuleInput(intent, request.policy.book, store.now()).with_calls(calls)
+            # A move to a collection address costs only its fees, also if the holder has approved it.
+            if any(each.collects(spending) and each.applies_to(intent) for each in policy.rules):
+                spending = replace(spending, fees_only=True)
             store.payments.add(digest, intent.vault_id, spending.payments)
+            sweeps.record_signed(store, intent)
             requesters.bind_external_id(store, intent)
             if keys := conflict_keys(intent):
                 store.signed_nonces.record(keys, digest, gap_fillers.classify_signed(store, intent))

@@ -8,6 +8,7 @@ import re
 from dataclasses import dataclass
 
 from signers.checks.gap_fillers import has_only_empty_transactions, load_nonce_history
+from signers.checks.sweeps import explain_sweep_conflict
 from signers.checks.toml_file import text_list
 from signers.errors import sanitize
 from signers.store.store import NodeStore
@@ -29,6 +30,7 @@ class VerifiedRequester:
     external_id: str = ""
     problem: str = "no API client signed the request with an `external_id`"
     is_complete: bool = False
+    is_sweep: bool = False
 
     def __str__(self) -> str:
         if self.api_key:
@@ -73,7 +75,7 @@ def check_signed_request(store: NodeStore, intent: Intent, text: str, policy: st
         record = SignedRequestRecord(
             digest=digest,
             message_hash=verified.message_hash,
-            keep_until=verified.signed_at + MAX_CREATION_DELAY_MS + MAX_LIFETIME_MS,
+            keep_until=max(verified.signed_at + MAX_CREATION_DELAY_MS, intent.not_before) + MAX_LIFETIME_MS,
             requester=verified.requester,
             external_id=verified.external_id,
             payments_hash=verified.payments_hash,
@@ -82,6 +84,7 @@ def check_signed_request(store: NodeStore, intent: Intent, text: str, policy: st
             ),
             transfer_hash=verified.transfer_hash,
             is_complete=int(verified.is_complete),
+            sweep_gas=verified.sweep_gas,
         )
         if store.signed_requests.add(record, now):
             return
@@ -128,7 +131,10 @@ def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
             problem="this node already signed different payments or nonces for the same `external_id`, in"
             f" request {bound.request_id}; check on the chain whether that request was paid"
         )
-    return VerifiedRequester(record.requester, record.external_id, "", bool(record.is_complete))
+    is_sweep = bool(record.sweep_gas)
+    if is_sweep and (problem := explain_sweep_conflict(store, intent, record)):
+        return VerifiedRequester(problem=problem)
+    return VerifiedRequester(record.requester, record.external_id, "", bool(record.is_complete), is_sweep)
 
 
 def vetoed_id_subject(record: SignedRequestRecord) -> str:
@@ -144,7 +150,8 @@ def bind_external_id(store: NodeStore, intent: Intent) -> None:
     record = store.signed_requests.get(intent.digest().hex())
     if record is None or record.problem:
         return
-    # A cancellation carries the hash of the payments that it cancels.
+    # A cancellation carries the hash of the payments that it cancels. A sweep carries the hash of its terms,
+    # and so never counts as paid: a veto also stops a sweep that has begun.
     if record.transfer_hash:
         paid = not has_only_empty_transactions(intent)
     else:

@@ -33,7 +33,8 @@ from wire.policy.fee_limits import maximum_fee
 from wire.policy.operations import explain_unlisted, operation_spending
 from wire.policy.spending import total_spent
 from wire.signing.conflict_keys import payload_conflict_keys
-from wire.summaries.effects import is_fully_decoded
+from wire.signing.own_addresses import OwnMove, list_own_moves
+from wire.summaries.effects import is_fee, is_fully_decoded
 
 # The version of policy.toml in release 0.2.0, whose decoding is `legacy_effects`.
 LEGACY_VERSION = 2
@@ -54,7 +55,8 @@ class RuleInput:
     `requester` is the API client whose signature this node has verified, and `nonces` is what this node has
     signed for the request's nonces. `is_service_signer` means that the coordinator's operator runs this node.
     `calls` is the allowlist of the rule that is being matched, by which contract calls count as operations.
-    `version` is set by `as_of`.
+    `version` is set by `as_of`. `daily_gas` is the result of `sweeps.load_daily_gas`. With `fees_only`,
+    nothing but the fees counts.
     """
 
     intent: Intent
@@ -68,6 +70,8 @@ class RuleInput:
     calls: tuple[AllowedCall, ...] = ()
     spent: Sequence[SignedPayment] | None = None
     version: int = LATEST_VERSION
+    daily_gas: Sequence[Sequence[SignedPayment]] = ()
+    fees_only: bool = False
 
     def as_of(self, version: int) -> "RuleInput":
         """Return the facts as the release that introduced this version of policy.toml decoded them."""
@@ -81,6 +85,11 @@ class RuleInput:
     def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> "RuleInput":
         """Return the facts as a rule with this allowlist sees them."""
         return self if self.calls == (calls or ()) else replace(self, calls=calls or ())
+
+    @cached_property
+    def own_moves(self) -> list[OwnMove]:
+        """Return the payments if all of them stay in the vault, and the address book names their assets."""
+        return [] if self.paid is None else list_own_moves(self.intent)
 
     @cached_property
     def is_gap_filler(self) -> bool:
@@ -104,6 +113,8 @@ class RuleInput:
 
     def _decode(self, payload: DecodedPayload) -> Sequence[Effect]:
         """Return the effects of one payload as of `version`."""
+        if self.fees_only:
+            return list(filter(is_fee, payload.effects))
         if self.version == LATEST_VERSION:
             return payload.effects
         if self.version > LEGACY_VERSION:

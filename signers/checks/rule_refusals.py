@@ -29,10 +29,17 @@ def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> Refu
     candidates, rules = rules, [rule for rule in rules if rule.allows_effects(request)]
     if not rules and (refusal := explain_call_or_login(candidates, request)):
         return refusal
-    # The amounts and recipients of a contract call depend on the rule's `calls`.
-    views = [request.with_calls(rule.calls) for rule in rules or candidates]
-    request = next((view for view in views if view.paid is not None), request)
-    paid, for_texts = request.paid, all(rule.pays_nothing for rule in candidates)
+    is_sweep = request.requester.is_sweep or request.intent.gas_for
+    if is_sweep and not any(rule.collect_to or rule.accepts_requester(request) for rule in rules):
+        return _no_rule(
+            "this part of a sweep: a rule needs the destination in `collect_to`, and a `gas_per_address` that"
+            " covers each address's gas of the last 24 hours"
+        )
+    # The amounts and recipients depend on the rule's `calls` and `collect_to`.
+    views = [rule.view(request) for rule in rules or candidates]
+    view = next((view for view in views if view.paid is not None), request)
+    paid, for_texts = view.paid, all(rule.pays_nothing for rule in candidates)
+    request = request.with_calls(view.calls)
     if (
         request.is_gap_filler
         and paid is not None

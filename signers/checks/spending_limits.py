@@ -8,7 +8,7 @@ allowances and text messages need another rule. `calls` adds contract calls (`si
 import re
 from bisect import bisect_left
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from dataclasses import fields as dataclass_fields
 from typing import Annotated
 
@@ -23,13 +23,15 @@ from signers.checks.rule_input import LEGACY_VERSION, RuleInput
 from signers.checks.toml_file import TomlTable, table_list, text_list
 from signers.store.tables.spending import DAY_MS, SignedPayment
 from wire.codec.fields import FieldReader, WireError
-from wire.codec.record import Codec
+from wire.codec.record import Codec, integers
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
 from wire.policy.spending import amounts_codec, total_spent
+from wire.signing.own_addresses import EVM_PATH, FIRST_CUSTOMER_INDEX
 from wire.user_input import normalize
 
 ANYBODY = "*"
+_INDEXES = integers(high=FIRST_CUSTOMER_INDEX - 1, max_length=FIRST_CUSTOMER_INDEX)
 _HOUR_MS, _MINUTE_MS = 3600 * 1000, 60 * 1000
 _TIME = r"([01][0-9]|2[0-3]):([0-5][0-9])"
 _HOURS = re.compile(rf"{_TIME}-(?:{_TIME}|24:00)")
@@ -93,7 +95,8 @@ class SpendingLimits(TomlTable):
     allows only plain text messages. `fill_gaps` allows gap fillers, whatever `to` and `requesters` say.
 
     `calls` allows contract calls; without `to`, it allows nothing else. `logins` allows only logins to these
-    domains.
+    domains. `collect_to` allows only moves to the vault's EVM addresses with these indexes, which count with
+    their fees alone, and gas top-ups of at most `gas_per_address` in 24 hours, which count in full.
     """
 
     to: Annotated[tuple[str, ...] | None, Codec(_parse_names, list)] = None
@@ -106,6 +109,26 @@ class SpendingLimits(TomlTable):
     fill_gaps: bool = False
     calls: Annotated[tuple[RuleCall, ...] | None, table_list(RuleCall, "calls")] = None
     logins: Annotated[tuple[str, ...] | None, Codec(parse_logins, list)] = None
+    collect_to: Annotated[tuple[int, ...] | None, _INDEXES] = None
+    gas_per_address: Annotated[Amounts | None, amounts_codec(canonical=False)] = None
+
+    def collects(self, request: RuleInput) -> bool:
+        """Return whether the request only moves funds from other addresses to those in `collect_to`."""
+        if not self.collect_to or request.intent.gas_for or not request.own_moves:
+            return False
+        # Moves back and forth between collection addresses could use up a token that takes a fee.
+        paths = {(*EVM_PATH, index) for index in self.collect_to}
+        return all(move.index in self.collect_to and move.path not in paths for move in request.own_moves)
+
+    def _allows_gas(self, request: RuleInput) -> bool:
+        """Return whether the request only tops up addresses, each within `gas_per_address`."""
+        return bool(request.daily_gas and request.own_moves) and all(
+            _fits(self.gas_per_address or {}, request, top_ups) for top_ups in request.daily_gas
+        )
+
+    def view(self, request: RuleInput) -> RuleInput:
+        """Return the facts about the request as this rule counts its amounts."""
+        return replace(request, fees_only=True) if self.collects(request) else request.with_calls(self.calls)
 
     @property
     def pays_nothing(self) -> bool:
@@ -124,7 +147,7 @@ class SpendingLimits(TomlTable):
     @property
     def for_payments(self) -> bool:
         """Return whether the rule limits recipients, amounts or calls, and so matches nothing else."""
-        return (self.to, self.most, self.per_day, self.calls) != (None,) * 4
+        return (self.to, self.most, self.per_day, self.calls, self.collect_to) != (None,) * 5
 
     @property
     def for_any_requester(self) -> bool:
@@ -136,6 +159,9 @@ class SpendingLimits(TomlTable):
 
     def lists_requester(self, request: RuleInput) -> bool:
         """Return whether `requesters` has the key of the API client that signed the request."""
+        # The coordinator chooses a sweep's amounts and top-ups, which only a rule for sweeps limits.
+        if request.requester.is_sweep and not self.collect_to:
+            return False
         return request.requester.api_key in (self.requesters or ())
 
     def fills_gap(self, request: RuleInput) -> bool:
@@ -172,6 +198,10 @@ class SpendingLimits(TomlTable):
             parts.append(f"requested by {'any requester' if self.for_any_requester else keys}")
         if self.to is not None:
             parts.append(f"to {', '.join(self.to).replace(ANYBODY, 'anybody')}")
+        if self.collect_to:
+            parts.append(f"sweeps into the vault's address {' or '.join(map(str, self.collect_to))}")
+        if self.gas_per_address:
+            parts.append(f"gas of at most {format_amounts(self.gas_per_address)} per address in 24 hours")
         if self.most is not None:
             parts.append(f"at most {format_amounts(self.most)} per request")
         if self.per_day is not None:
@@ -205,6 +235,8 @@ class SpendingLimits(TomlTable):
         """Return whether the rule allows the request's kinds of effect and its recipients, regardless of
         amounts.
         """
+        if self.collect_to:
+            return self.collects(request) or self._allows_gas(request)
         request = request.with_calls(self.calls)
         if self.logins is not None:
             return not any(explain_login_refusal(effect, self.logins) for effect in request.effects)
@@ -232,7 +264,7 @@ class SpendingLimits(TomlTable):
 
     def allows_amounts(self, request: RuleInput) -> bool:
         """Return whether the request's amounts are within `most` and `per_day`, ignoring earlier payments."""
-        paid = request.with_calls(self.calls).paid
+        paid = self.view(request).paid
         return all(most is None or is_within(paid or {}, most) for most in (self.most, self.per_day))
 
     def allows_all_fees(self, request: RuleInput) -> bool:
@@ -248,7 +280,7 @@ class SpendingLimits(TomlTable):
     def allows_now(self, request: RuleInput) -> bool:
         """Return whether `per_day` and `hours` allow the request at the current time."""
         return self._opens_at(request, request.now) == request.now and (
-            self.per_day is None or _has_room_now(self.per_day, request.with_calls(self.calls))
+            self.per_day is None or _has_room_now(self.per_day, self.view(request))
         )
 
     def earliest_time(self, request: RuleInput) -> int:
@@ -257,11 +289,7 @@ class SpendingLimits(TomlTable):
         The result is not after the current time if they allow it now. Unlike `allows_now`, this reads all
         payments of the last 24 hours.
         """
-        due = (
-            request.now
-            if self.per_day is None
-            else _has_room_at(self.per_day, request.with_calls(self.calls))
-        )
+        due = request.now if self.per_day is None else _has_room_at(self.per_day, self.view(request))
         return self._opens_at(request, due)
 
     def _opens_at(self, request: RuleInput, due: int) -> int:
@@ -276,6 +304,8 @@ class SpendingLimits(TomlTable):
         """Return whether these limits allow, at any time, every request that `other` allows."""
         if self.per_day is not None:
             return False  # A daily limit may be used up.
+        if self.collect_to or (other.collect_to and (self.for_payments or not self.for_any_requester)):
+            return False
         if self.for_payments and not other.for_payments:
             return False
         if self.for_payments and self.calls != other.calls:
@@ -310,11 +340,12 @@ class SpendingLimits(TomlTable):
 
 def _has_room_now(per_day: Amounts, request: RuleInput) -> bool:
     """Return whether the request fits into `per_day` beside the payments of the last 24 hours."""
-    return _fits(per_day, request, request.load_recent_payments() if request.spent is None else request.spent)
+    earlier = request.load_recent_payments() if request.spent is None else request.spent
+    return _fits(per_day, request, (*earlier, *request.payments))
 
 
-def _fits(per_day: Amounts, request: RuleInput, earlier: Iterable[SignedPayment]) -> bool:
-    totals = _total_spent((*earlier, *request.payments), request.book)
+def _fits(per_day: Amounts, request: RuleInput, payments: Iterable[SignedPayment]) -> bool:
+    totals = _total_spent(payments, request.book)
     # An asset whose limit is used up, for example by an unlimited allowance, does not block the others.
     return is_within({symbol: totals.get(symbol, 0) for symbol in request.paid or ()}, per_day)
 
@@ -326,7 +357,7 @@ def _has_room_at(per_day: Amounts, request: RuleInput) -> int:
     signed = request.load_recent_payments()
 
     def has_room(expired_count: int) -> bool:
-        return _fits(per_day, request, signed[expired_count:])
+        return _fits(per_day, request, (*signed[expired_count:], *request.payments))
 
     if not signed or has_room(0):
         return request.now

@@ -12,6 +12,7 @@ from typing import Annotated, Self
 from mpc.certificate import Statement
 from mpc.curves import CURVE_NAMES, curve_named
 from mpc.errors import MPCError
+from mpc.signing import MAX_ITEMS
 from mpc.xpub import ExtendedPublicKey
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import (
@@ -26,6 +27,7 @@ from wire.codec.record import (
     hexadecimal,
     identifier,
     integer,
+    integers,
     list_of,
     nested,
     text,
@@ -43,6 +45,8 @@ SIGN = "Sign"
 IMPORT, EXPORT = "Import", "Export"
 ROLE_CHANGE, POLICY_CHANGE = "RoleChange", "PolicyChange"
 ERASE = "Erase"
+# Funds at a higher index would be hard to find without the coordinator (docs/holders/disaster-recovery.md).
+MAX_GAS_INDEX = 999_999
 # The request types that create a share set.
 SHARING_TYPES = (KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY, REFRESH, RESHARE, IMPORT)
 # The request types that give a vault its key.
@@ -217,6 +221,7 @@ class Intent(Record):
     * `expected` lists the root keys that are preserved, used, exported or imported. It is empty for KeyGen.
     * `eligible` lists the source holders that may vote and take part, in order of preference (R21).
     * `sign`, `export` and `importer` are present only in the request type of that name.
+    * `gas_for` marks a Sign as gas top-ups. It has the index of the vault's EVM address that each item pays.
     * `policy_hash` identifies the current policy (R12). `new_policy_hash` is for PolicyChange only.
     * `original_main` is for RoleChange only, and is `RETIRED` or `CONVERTED`.
     * `operators_needed` is the smallest number of operators who could use the key afterwards (R29).
@@ -261,6 +266,9 @@ class Intent(Record):
     domain: Annotated[str, text(choices=("vault",))] = "vault"
     lifts: Annotated[tuple[LiftedFreeze, ...], replace(list_of(LiftedFreeze, _MAX_LIFTED), sparse=True)] = ()
     history: Annotated[HistoryLink | None, nested(HistoryLink, sparse=True)] = None
+    gas_for: Annotated[
+        tuple[int, ...], replace(integers(high=MAX_GAS_INDEX, max_length=MAX_ITEMS), sparse=True)
+    ] = ()
 
     @property
     def extends_chain(self) -> bool:
@@ -379,6 +387,10 @@ class Intent(Record):
             "curves",
             "must include the curve of the signature scheme",
         )
+        if self.gas_for:
+            items = self.sign.items if self.sign else ()
+            is_one_each = len({*self.gas_for}) == len(self.gas_for) == len(items)
+            require(is_one_each, "gas_for", "must have a different index for each signed item")
         if self.sign is not None and self.sign.payloads:
             self._check_payloads(self.sign, fields.path("sign"))
         if self.history is not None:

@@ -35,11 +35,11 @@ def evm_payments(intent: Intent, items: Sequence[BatchItem] | None = None) -> It
     for item in batch.items if items is None else items:
         parsed = parse_transaction(batch.scheme, batch.hash, item.message)
         if isinstance(parsed, EvmTransaction):
-            yield EvmPayment(item, parsed, _derive_account(key, item.path, batch.derivation_rule))
+            yield EvmPayment(item, parsed, derive_account(key, item.path, batch.derivation_rule))
 
 
 @lru_cache(maxsize=1024)
-def _derive_account(key: ExpectedKey, path: tuple[int, ...], rule: str) -> bytes:
+def derive_account(key: ExpectedKey, path: tuple[int, ...], rule: str) -> bytes:
     """Return the EVM account at a path. It is cached, because each verdict on a request needs it often."""
     return evm_account(key.child_key(path, rule))
 

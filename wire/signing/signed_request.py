@@ -6,7 +6,8 @@ organisation.
 
 A request for a transfer may leave the nonce and the fees to the coordinator, so the node cannot build its
 transaction. It compares each field that the client did sign instead. The node's binding of the external id
-then fixes the nonce, and its rule limits the fee.
+then fixes the nonce, and its rule limits the fee. A request for a sweep backs several intents, which the node
+adds up (`signers/checks/sweeps.py`).
 """
 
 import re
@@ -36,18 +37,21 @@ from wire.signing.api_signature import MAX_SIGNATURE, is_signed_by
 from wire.signing.batch_input import parse_batch_input, resolve_batch
 from wire.signing.conflict_keys import evm_payments
 from wire.signing.fee_bump import build_replacement_batch, is_empty_transaction, is_plain_transaction
+from wire.signing.sweep_request import SweepRequest
 from wire.signing.transfer_request import EvmCall, TransferRequest
 
 # This limits the time between the client's signature and the creation of the intent. The coordinator accepts
 # a client's clock that is two minutes off, and the rest allows for a slow coordinator.
 MAX_CREATION_DELAY_MS = 10 * 60 * 1000
+# The later intents of a sweep are created only when their gas is mined.
+MAX_SWEEP_DELAY_MS = 24 * 3600 * 1000
 # The limit counts the request that created a payment and all requests that have replaced it since.
 MAX_HTTP_REQUESTS = 32
 # The query parameter with the group that a client expects to sign. Unlike `target_group_id`, it leaves the
 # body as it was, so that older nodes can parse it and an Idempotency-Key still finds its request.
 EXPECTED_GROUP = "expected_group_id"
 _MESSAGE = re.compile(rb"POST\|([^|]*)\|([0-9]{1,16})\|([^|]*)\|(.*)", re.DOTALL)
-_CREATE = re.compile(rb"/v2/vaults/([0-9A-Fa-f-]{36})/(requests|transfers)")
+_CREATE = re.compile(rb"/v2/vaults/([0-9A-Fa-f-]{36})/(requests|transfers|sweeps)")
 _REPLACE = re.compile(rb"/v2/requests/[0-9A-Za-z_-]{1,64}/replace")
 _REPLACE_TRANSFER = re.compile(rb"/v2/transfers/[0-9A-Za-z_-]{1,64}/(speed_up|cancel)")
 
@@ -95,6 +99,7 @@ class VerifiedRequest:
     the timestamps of the first and the last HTTP request, in Unix milliseconds. `transfer_hash` covers the
     vault and the payment of a transfer without its nonce, and is "" for any other request.
     `is_complete` means that the client also signed the group, and what each of its fee bumps replaces.
+    `sweep_gas` is a sweep's `max_gas` in wei, as a decimal number, and is "" for any other request.
     """
 
     requester: str
@@ -105,6 +110,7 @@ class VerifiedRequest:
     signed_at: int
     transfer_hash: str
     is_complete: bool
+    sweep_gas: str
 
 
 @dataclass(frozen=True)
@@ -139,15 +145,25 @@ def _verify(
     first, last = requests[0], requests[-1]
     external_id, *others = (read_external_id(each.body) for each in requests)
     _require_equal("external_id", {external_id}, {external_id, *others})
-    if abs(intent.not_before - last.signed_at) > MAX_CREATION_DELAY_MS:
-        raise WireError("timestamp", "the signed request had expired, or was not yet valid, at not_before")
-
     path = _CREATE.fullmatch(first.path)
     if path is None:
-        raise WireError("path", "is not the path that creates a request or a transfer")
+        raise WireError("path", "is not the path that creates a request, a transfer or a sweep")
+    max_delay = MAX_SWEEP_DELAY_MS if path[2] == b"sweeps" else MAX_CREATION_DELAY_MS
+    if not -MAX_CREATION_DELAY_MS <= intent.not_before - last.signed_at <= max_delay:
+        raise WireError("timestamp", "the signed request had expired, or was not yet valid, at not_before")
+
     _require_equal("vault_id", path[1].decode().lower(), intent.vault_id)
     _require_equal("type", SIGN, intent.type)
-    if path[2] == b"transfers":
+    message, sweep_gas = chain.calls[-1].message, ""
+    if path[2] == b"sweeps":
+        if last is not first:
+            raise WireError("path", "replaces a request of a sweep, which a client cannot sign")
+        sweep = SweepRequest.parse(first.json, _parse_book(policy, intent, attachments))
+        sweep.check_intent(intent)
+        payments_hash, transfer_hash, sweep_gas = sweep.hash_terms(intent.vault_id), "", str(sweep.max_gas)
+        # A node accepts each message hash for one intent only.
+        message += intent.digest()
+    elif path[2] == b"transfers":
         payments_hash, transfer_hash = _check_transfer(
             requests, intent, _parse_book(policy, intent, attachments)
         )
@@ -170,11 +186,12 @@ def _verify(
         requester=intent.requester.api_key,
         external_id=external_id,
         payments_hash=payments_hash,
-        message_hash=sha256(intent.requester.api_key.encode() + chain.calls[-1].message).hexdigest(),
+        message_hash=sha256(intent.requester.api_key.encode() + message).hexdigest(),
         first_signed_at=first.signed_at,
         signed_at=last.signed_at,
         transfer_hash=transfer_hash,
         is_complete=_check_replaced_hashes(requests) and bool(first.groups),
+        sweep_gas=sweep_gas,
     )
 
 

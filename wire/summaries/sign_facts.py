@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from chains import evm_networks
+from chains.addresses import evm_checksum_address
 from chains.amounts import format_amounts
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import (
@@ -26,6 +27,7 @@ from wire.intents.payloads import DecodedPayload, DecodedTypedData, DecodedUserO
 from wire.policy.address_book import AddressBook
 from wire.policy.required_memos import explain_wrong_memo
 from wire.policy.spending import total_spent
+from wire.signing.own_addresses import list_own_moves
 from wire.summaries.descriptions import Describer, find_described
 from wire.summaries.effects import format_amount, format_operation, format_time, is_fee, is_fully_decoded
 from wire.summaries.facts import NOT_IN_BOOK, CallDescription, Fact, FactSection
@@ -46,10 +48,15 @@ def sign_sections(intent: Intent, book: AddressBook, requester: Fact) -> tuple[F
         return ()
     root = next(key for key in intent.expected if key.curve == batch.curve)
     described, describer = [], Describer(book)
+    purpose = ", as gas" * bool(intent.gas_for)
+    own = {
+        evm_checksum_address(move.recipient): f"{THIS_VAULT}, address {move.index}{purpose}"
+        for move in list_own_moves(intent)
+    }
     for payload in payloads:
         origin = find_origin(batch, root, payload)
         described.append(
-            _PayloadFacts(payload, origin, book, describer.describe_payload(payload, origin.address))
+            _PayloadFacts(payload, origin, book, describer.describe_payload(payload, origin.address), own)
         )
     effects = [effect for payload in payloads for effect in payload.effects]
     totals = list(_payment_total(effects, book))
@@ -99,12 +106,16 @@ def _find_chain(effect: Effect) -> str:
 
 @dataclass(frozen=True)
 class _PayloadFacts:
-    """The rows of one payload. `descriptions` are keyed by the position of the effect that they follow."""
+    """The rows of one payload. `descriptions` are keyed by the position of the effect that they follow.
+
+    `own` has the label of each recipient that was derived from the vault's key.
+    """
 
     payload: DecodedPayload
     origin: Origin
     book: AddressBook
     descriptions: Mapping[int, Sequence[CallDescription]]
+    own: Mapping[str, str]
 
     def actions(self) -> Iterator[Fact]:
         """Yield the rows of every effect except the fees, each call followed by its description."""
@@ -233,7 +244,10 @@ class _PayloadFacts:
         must_be_known: bool = False,
     ) -> Fact:
         """Return the row of an address, with its name or else with the warning that applies to it."""
-        if recipient := self.book.find_recipient(chain, address, token, memos):
+        recipient = self.book.find_recipient(chain, address, token, memos)
+        if own := self.own.get(address):
+            return Fact(label, f"{own} ({recipient.name})" if recipient else own, address)
+        if recipient:
             return Fact(label, recipient.name + ", with the required memo" * bool(recipient.memo), address)
         if problem := explain_wrong_memo(self.book, chain, address, token, memos):
             return Fact(label, address=address, warning=f"Wrong memo: {problem}")

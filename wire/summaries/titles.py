@@ -26,6 +26,7 @@ from wire.policy.address_book import AddressBook
 from wire.policy.spending import total_spent
 from wire.policy.vault_policy import VaultPolicy
 from wire.signing.conflict_keys import evm_payments
+from wire.signing.own_addresses import list_own_moves
 from wire.summaries.documents import ROLE_NAMES, describe_history_change, keeps_policy, verified_book
 from wire.summaries.effects import format_amount, format_operation, is_fee
 
@@ -85,6 +86,12 @@ def _sign_title(intent: Intent, book: AddressBook) -> str:
     payments = [action for action in actions if isinstance(action, PaymentEffect)]
     if not actions:
         return "Sign a transaction that pays only a fee"
+    indexes = [move.index for move in list_own_moves(intent)]
+    if indexes and len(total := total_spent(payments, book) or {}) == 1:
+        if intent.gas_for:
+            return f"Send {format_amounts(total)} as gas to {len(indexes)} of this vault's addresses"
+        if len({*indexes}) == 1:
+            return f"Move {format_amounts(total)} to this vault's address {indexes[0]}"
     if len(payments) == len(actions) > 1:
         return _payments_title(payments, book)
     if len(actions) == 1 and (nonce := _find_cancelled_nonce(intent, actions[0])) is not None:

@@ -51,6 +51,11 @@ def request_warnings(documents: ParsedDocuments) -> Iterable[str]:
             " change that."
         )
     yield from loss_warnings(documents)
+    if intent.gas_for:
+        yield (
+            "These payments are marked as gas for the vault's own addresses. A customer could be credited for"
+            " what arrives there, so check that the amounts are small."
+        )
     if intent.sign:
         yield from transaction_expiry.expiry_notes(intent.sign)
     if intent.type not in (POLICY_CHANGE, SIGN, EXPORT):

@@ -13,7 +13,8 @@ class SignedRequestRecord:
     `problem` says why the signed request proves nothing; the fields after it are then empty. `message_hash`
     is unique, so that a signed request can back only one intent. `first_expired` is 1 if the request replaces
     one that had expired. `transfer_hash` is "" unless the client requested a transfer.
-    `is_complete` is 1 if the client signed all that version 4 of policy.toml requires.
+    `is_complete` is 1 if the client signed all that version 4 of policy.toml requires. `sweep_gas` is ""
+    unless the client requested a sweep.
     """
 
     digest: str
@@ -26,6 +27,7 @@ class SignedRequestRecord:
     first_expired: int = 0
     transfer_hash: str = ""
     is_complete: int = 0
+    sweep_gas: str = ""
 
 
 @dataclass(frozen=True)

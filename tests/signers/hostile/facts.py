@@ -14,6 +14,10 @@ MAIN, SIGNING, RECOVERY = "main", "signing", "recovery"
 PAYROLL, STRANGER = "payroll", "stranger"
 # The chain ids of Ethereum, of a network whose ETH counts from version 4 on, and of a test network.
 ETHEREUM, LINEA, SEPOLIA = 1, 59144, 11155111
+# The indexes of two of the vault's addresses, the gas that the client signs for each sweep, and the limits of
+# the rule for sweeps.
+COLLECTION, GAS_ADDRESS = 0, 4
+MAX_GAS, GAS_PER_ADDRESS, SWEEPS_PER_DAY = 35 * ETH // 1000, 3 * ETH // 100, 2 * ETH
 # Node c sets `fee` itself. The others have the documented default.
 MAX_FEE = dict.fromkeys(PEOPLE, 3 * ETH // 100) | {"c": ETH // 100}
 
@@ -35,11 +39,15 @@ class Rule:
 
 @dataclass(frozen=True)
 class RulesFile:
-    """A node's rules. Below `rules`, every file approves a Refresh and asks the holder about all else."""
+    """A node's rules. Below `rules`, every file approves a Refresh and asks the holder about all else.
+
+    `sweeps_by` adds a first rule for the sweeps of the "client" or of "anybody".
+    """
 
     rules: tuple[Rule, ...] = ()
     passkey_alone: tuple[str, ...] = ()
     version: int = 3
+    sweeps_by: str = ""
 
     def counts_as_eth(self, chain_id: int) -> bool:
         return chain_id == ETHEREUM or (chain_id == LINEA and self.version >= 4)
@@ -153,6 +161,27 @@ class Payment(Sign):
 
     def pays(self, transfer: Transfer | None) -> bool:
         return transfer is not None and self.transfer == transfer and bool(self.to)
+
+
+@dataclass(eq=False, kw_only=True)
+class Move(Payment):
+    """A payment between the vault's addresses with two indexes, which comes with the client's signed `sweep`.
+
+    `mark` is "true" if the intent marks it as gas for `recipient`, and "false" if it pays a stranger instead.
+    """
+
+    sender: int
+    recipient: int
+    mark: str = ""
+    sweep: str = ""
+
+    @property
+    def collects(self) -> bool:
+        return not self.mark and self.recipient == COLLECTION
+
+    @property
+    def customer(self) -> int:
+        return self.recipient if self.mark else self.sender
 
 
 @dataclass(eq=False)

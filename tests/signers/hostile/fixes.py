@@ -11,6 +11,8 @@ from signers.checks import (
     governance_changes,
     pending_restrictions,
     request_warnings,
+    requesters,
+    sweeps,
     verdict,
 )
 from signers.checks.governance_changes import VaultChanges
@@ -23,6 +25,7 @@ from signers.store.tables.signed_requests import SignedRequestStore
 from signers.workflow.pairing import PairingRun
 from signers.workflow.policy_sync import PolicySync
 from wire.policy.address_book import AddressBook
+from wire.signing.sweep_request import SweepRequest
 from wire.votes.not_frozen import NotFrozen
 
 _bind, _confirm = SignedRequestStore.bind, RequestChecks.confirm
@@ -79,6 +82,11 @@ FIXES = {
     "silent nodes": ([(verdict, "_find_silent_nodes", _returns(()))], "withheld_freeze"),
     "silence when frozen": ([(freeze_checks, "can_state_not_frozen", _returns(True))], "withheld_freeze"),
     "forged statements": ([(NotFrozen, "is_signed_by_holder", _returns(True))], "withheld_freeze"),
+    "sweep terms": ([(SweepRequest, "check_intent", _returns(None))], "sweep_terms"),
+    "sweep steps": ([(requesters, "explain_sweep_conflict", _returns(""))], "swept_twice"),
+    "sweep total": ([(requesters, "explain_sweep_conflict", _returns(""))], "sweep_gas"),
+    "sweep top-ups": ([(sweeps, "record_signed", _returns(None))], "gas_per_address"),
+    "sweep recipients": ([(SpendingLimits, "collects", _returns(True))], "not_a_sweep"),
     "lockout": ([(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy"),
     "roster before change": (
         [(VaultChanges, "_is_confirmed", _returns(False)), (governance_changes, "holders_of", _returns({}))],

@@ -11,14 +11,19 @@ from dataclasses import dataclass, field, replace
 
 from tests.signers.hostile.facts import (
     DAY_MS,
+    GAS_ADDRESS,
+    GAS_PER_ADDRESS,
     MAIN,
     MAX_FEE,
+    MAX_GAS,
     PAYROLL,
     PEOPLE,
     SERVICE,
+    SWEEPS_PER_DAY,
     WEEK_MS,
     Dealing,
     Erase,
+    Move,
     Payment,
     Policy,
     PolicyChange,
@@ -86,7 +91,8 @@ class Node:
         for each in (payment, *(each for time, each in self.signed if time > now - DAY_MS)):
             if self.rules.counts_as_eth(each.chain_id):
                 slot = each.chain_id, each.nonce
-                largest[slot] = max(largest.get(slot, 0), each.amount + each.fee)
+                is_free = isinstance(each, Move) and each.collects and self.rules.sweeps_by
+                largest[slot] = max(largest.get(slot, 0), each.fee + (0 if is_free else each.amount))
         return sum(largest.values())
 
     def pays_twice(self, payment: Payment, now: int) -> bool:
@@ -111,6 +117,9 @@ class Node:
         """
         if not isinstance(request, Payment):
             return "" if request.type == "Refresh" else "no_rule"
+        # The other rules of such a file need a signed transfer or the payroll, which no move has.
+        if isinstance(request, Move) and self.rules.sweeps_by:
+            return self._why_no_sweep(request, now)
         conditions = {
             "no_rule": lambda rule: self._covers(rule, request, policy),
             "other_coin": lambda rule: self.rules.counts_as_eth(request.chain_id),
@@ -138,6 +147,28 @@ class Node:
             if not (rules := [rule for rule in rules if holds(rule)]):
                 return kind
         return ""
+
+    def _why_no_sweep(self, move: Move, now: int | None) -> str:
+        client_only = self.rules.sweeps_by == "client"
+        is_requested = move.sweep and move.customer >= 100 and (not move.mark or move.sender == GAS_ADDRESS)
+        broken = {
+            "not_a_sweep": not move.collects and move.mark != "true",
+            "sweep_terms": client_only and not is_requested,
+        }
+        if now is not None:
+            alike = {
+                each: time for time, each in self.signed if isinstance(each, Move) and each.mark == move.mark
+            }
+            alike[move] = now
+            same = [each for each in alike if each.sweep == move.sweep and client_only]
+            today = (each for each in alike if each.customer == move.customer and alike[each] > now - DAY_MS)
+            broken |= {
+                "swept_twice": sum(each.customer == move.customer for each in same) > 1,
+                "sweep_gas": move.mark and sum(each.amount + each.fee for each in same) > MAX_GAS,
+                "gas_per_address": move.mark and sum(each.amount for each in today) > GAS_PER_ADDRESS,
+                "per_day": self.spent_with(move, now) > SWEEPS_PER_DAY,
+            }
+        return next((kind for kind, is_broken in broken.items() if is_broken), "")
 
     def _covers(self, rule: Rule, payment: Payment, policy: Policy) -> bool:
         return (

@@ -62,6 +62,7 @@ def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
         "transfer shares by rule",
         "transfer shares by hand",
         "approvals by passkey or code",
+        "sweep shares by rule",
         "vetoes",
         "RoleChange applied",
         "shares erased",

@@ -2,7 +2,8 @@
 
 Faults hide where features meet, and an example has time for only a few steps. A theme makes some features
 meet often: it says which rules the nodes start with, and how likely each kind of step is at each stage. The
-theme "everything" draws all steps but pairing, which involves no request, with equal odds.
+theme "everything" draws all steps with equal odds, except pairing, which involves no request, and sweeps,
+whose model assumes that the rules stay the same.
 """
 
 from dataclasses import dataclass
@@ -17,6 +18,7 @@ from tests.signers.hostile.steps import (
     pairing,
     payments,
     shares,
+    sweeps,
 )
 from tests.signers.hostile.steps.choices import RULES_FILES, StepKind, one_of
 
@@ -152,4 +154,13 @@ THEMES = {
     ),
     "pairing": Theme(("ask",), [{pairing.pair: 2, _other_key: 1}], ends_honestly=False, examples=9),
     "everything": Theme(tuple(RULES_FILES), [_ANY] * 10, examples=3),
+    "sweeps": Theme(
+        ("sweeps", "sweeps", "any sweep", "any sweep", "client", "version 4"),
+        [
+            {sweeps.sweep: 1},
+            {sweeps.sweep: 2, holders.restart: 1, holders.wait: 1, holders.compact: 1},
+            {sweeps.sweep: 1},
+        ],
+        ends_honestly=False,
+    ),
 }

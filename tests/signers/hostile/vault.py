@@ -28,7 +28,7 @@ from wire.votes.freeze import SignedFreeze
 GROUPS = {MAIN: "abc", SIGNING: "cd", RECOVERY: "de"}
 ADDRESSES = {PAYROLL: PAYEE, STRANGER: b"\x66" * 20}
 CLIENT, COORDINATOR_CLIENT = ApiClient(), ApiClient(2)
-_GAS, _PATH = 25_000, (0, 1)
+_GAS, _PATH, _EVM_PATH = 25_000, (0, 1), (44, 60, 0, 0)
 _LAST_RULES = f"""
 [[rule]]
 types = ["Refresh"]
@@ -95,6 +95,14 @@ def in_eth(amount: int) -> str:
 def rules_text(name: str, file: facts.RulesFile, world: World) -> str:
     """Return the policy.toml of a node with these rules."""
     lines = [f"version = {file.version}", f"passkey_alone = {list(file.passkey_alone)}"]
+    if file.sweeps_by:
+        lines += [
+            '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "auto"',
+            f'requesters = ["{CLIENT.key if file.sweeps_by == "client" else "*"}"]',
+            f"collect_to = [{facts.COLLECTION}]",
+            f'gas_per_address = {{ ETH = "{in_eth(facts.GAS_PER_ADDRESS)}" }}',
+            f'per_day = {{ ETH = "{in_eth(facts.SWEEPS_PER_DAY)}" }}',
+        ]
     for rule in file.rules:
         lines += [
             '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]',
@@ -122,6 +130,11 @@ class Documents:
         self.requests: dict[facts.Request, fake_coordinator.Request] = {}
         self.freezes: list[SignedFreeze] = []
 
+    def own_address(self, index: int) -> bytes:
+        keys = ExpectedKey.of(next(iter(self.sets.values())).certificate.statement)
+        key = next(each for each in keys if each.curve == "secp256k1")
+        return evm_account(key.child_key((*_EVM_PATH, index)))
+
     def create(self, request: facts.Request) -> fake_coordinator.Request:
         """Build a request, from whichever policy and share sets it names."""
         mailbox = self._world.mailbox
@@ -140,6 +153,8 @@ class Documents:
                 client = COORDINATOR_CLIENT if getattr(request, "by_coordinator", False) else CLIENT
                 requester = IntentRequester("robot", "1", client.key)
                 fields = {"requester": requester, "description": "", "overlap_accepted": False}
+                if isinstance(request, facts.Move) and request.mark:
+                    fields["gas_for"] = (request.recipient,)
                 return ask.sign(self._batch(request), source, **fields)
             case facts.PolicyChange():
                 return self._policy_change(request)
@@ -159,10 +174,14 @@ class Documents:
             message = bytes(range(32)) if request.blind else b"Invoice 17"
             return SignBatch("ed25519", "none", (BatchItem(message),))
         price, to = request.fee // _GAS, ADDRESSES.get(request.to, self.sender)
+        path = _PATH
+        if isinstance(request, facts.Move):
+            to = ADDRESSES[STRANGER] if request.mark == "false" else self.own_address(request.recipient)
+            path = (*_EVM_PATH, request.sender)
         transaction = EvmTransaction(
             2, request.nonce, price, _GAS, to, request.amount, b"", chain_id=request.chain_id, tip=1
         )
-        return SignBatch("ecdsa", "keccak256", (BatchItem(transaction.encode(), _PATH),))
+        return SignBatch("ecdsa", "keccak256", (BatchItem(transaction.encode(), path),))
 
     def _policy_change(self, change: facts.PolicyChange) -> fake_coordinator.Request:
         new = change.new_policy

@@ -28,6 +28,8 @@ RULES_FILES = {
     "not frozen": RulesFile((Rule("auto", False, 9 * ETH, not_frozen_by="c"),)),
     "ask": RulesFile(),
     "version 4": RulesFile((Rule("auto", False, 3 * ETH // 2),), version=4),
+    "sweeps": RulesFile((Rule("auto", False, 9 * ETH, client_only=True),), version=5, sweeps_by="client"),
+    "any sweep": RulesFile((Rule("auto", True, 2 * ETH),), version=5, sweeps_by="anybody"),
 }
 
 person = one_of(*"abcabcde")
