@@ -163,6 +163,7 @@ CELERY_BEAT_SCHEDULE = {
     "webhooks": {"task": "webhooks.tasks.sweep", "schedule": 2.0},
     "wallets": {"task": "waas.tasks.sweep", "schedule": 30.0},
     "payments": {"task": "rpc.tasks.sweep", "schedule": 2.0},
+    "address_sweeps": {"task": "payments.tasks.advance_sweeps", "schedule": 2.0},
     "letters": {"task": "dashboard.tasks.write_letters", "schedule": 10.0},
     "search": {"task": "dashboard.tasks.index_requests", "schedule": 2.0},
 }

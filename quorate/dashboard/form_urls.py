@@ -59,6 +59,7 @@ urlpatterns = [
     path(f"{_VAULT}pay/", pay_form.pay, name="pay"),
     path(f"{_VAULT}payout/", payout_form.pay_batch, name="payout"),
     path(f"{_VAULT}sweep/", sweep_form.sweep, name="sweep"),
+    path(f"{_VAULT}sweep/<str:sweep_id>/", sweep_form.sweep_progress, name="sweep_progress"),
     path(f"{_VAULT}addresses/new/", address_forms.allocate, name="new_address"),
     path(f"{_VAULT}addresses/watch/", address_forms.watch, name="watch_address"),
     path(f"{_VAULT}addresses/first-free/", address_forms.state_first_free, name="first_free_index"),

@@ -2,12 +2,24 @@
 
 from quorate.deposits import responses
 from quorate.deposits.models import AddressBalance, Deposit, VaultScan
+from quorate.payments.models import Attempt, Transfer
 from tss.representation import milliseconds
 from wire.signing.transfer_request import format_amount
 
 
+def find_transfer(deposit: Deposit) -> Transfer | None:
+    """Return the vault's transfer that made an internal deposit. Its hash is stored before it is sent."""
+    if not deposit.internal:
+        return None
+    attempts = Attempt.objects.filter(
+        transaction_hash=deposit.transaction_hash, transfer__vault=deposit.vault_id
+    )
+    return next((each.transfer for each in attempts.select_related("transfer")), None)
+
+
 def serialize_deposit(deposit: Deposit) -> responses.Deposit:
     """Serialize a deposit. Load `address` with it."""
+    transfer = find_transfer(deposit)
     return {
         "deposit_id": str(deposit.pk),
         "vault_id": str(deposit.vault_id),
@@ -27,6 +39,8 @@ def serialize_deposit(deposit: Deposit) -> responses.Deposit:
         "hold_reason": deposit.hold_reason or None,
         "settled_by": deposit.settled_by or None,
         "internal": deposit.internal,
+        "transfer_id": str(transfer.pk) if transfer else None,
+        "is_gas": transfer is not None and transfer.gas_for is not None,
         "resembles": deposit.resembles or None,
         "transaction_hash": deposit.transaction_hash,
         "position": deposit.position,

@@ -33,6 +33,8 @@ Deposit = TypedDict(
         ],
         "settled_by": Annotated[str | None, doc("The administrator who confirmed or voided a held deposit")],
         "internal": Annotated[bool, doc("The sender is a watched address of the same vault")],
+        "transfer_id": Annotated[str | None, doc("The vault's transfer that made an internal deposit")],
+        "is_gas": Annotated[bool, doc("The deposit is a sweep's gas top-up. Never credit it")],
         "resembles": Annotated[str | None, doc("The known address that the sender looks like")],
         "transaction_hash": str,
         "position": Annotated[

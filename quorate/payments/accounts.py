@@ -4,9 +4,7 @@ from dataclasses import dataclass
 
 from django.db import connection
 
-from chains.address_types import ADDRESS_TYPES
 from chains.decoders import rlp
-from chains.schemes import ECDSA
 from mpc.message_hash import hash_message
 from mpc.xpub import parse_path
 from quorate.payments.models import Account, WatchedAddress
@@ -14,12 +12,12 @@ from vaults.errors import as_api_errors, invalid
 from vaults.models import Vault
 from vaults.representation import addresses
 from wire.address_list import MAX_COUNT, AddressQuery
+from wire.signing.own_addresses import EVM_PATH
 
 # The first half of the advisory locks' ids is "pay" in ASCII. Any number that nothing else locks would do.
 _LOCK_CLASS = 0x706179
 # The web console offers this many of a vault's addresses as senders, and shows their balances.
 FIRST_SENDER_COUNT = 5
-EVM_PATH = ADDRESS_TYPES["eth"][ECDSA].path
 
 
 @dataclass(frozen=True)

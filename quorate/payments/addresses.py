@@ -17,9 +17,10 @@ from vaults.errors import invalid, wrong_state
 from vaults.models import Curve, Vault
 from vaults.text_validation import validate_name
 from wire.address_list import MAX_COUNT
+from wire.signing.own_addresses import FIRST_CUSTOMER_INDEX
 
 # The addresses below this index are for people and for JSON-RPC. They are always watched, never allocated.
-FIRST_INDEX = MAX_COUNT
+FIRST_INDEX = FIRST_CUSTOMER_INDEX
 MAX_LABEL = 100
 # Of the indexes that an administrator skips by stating the first free one, at most this many are watched.
 MAX_SKIPPED = 100_000
@@ -71,7 +72,7 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
     Raises ServiceError 2006 for an invalid label, and 2029 without a key or while allocation is stopped.
     """
     label = label and validate_name(label, field="label", max_length=MAX_LABEL)
-    counter = _lock_counter(vault)
+    counter = lock_counter(vault)
     address = select_allocated(vault).filter(external_id=external_id).first()
     if address is None:
         upgrades.require_finished("0.4.0", "Allocating an address")
@@ -112,7 +113,7 @@ def state_first_free_index(*, actor: Actor, vault: Vault, index: int) -> None:
 
     The caller must have checked that the actor is an administrator.
     """
-    counter = _lock_counter(vault)
+    counter = lock_counter(vault)
     lowest = max(read_state(vault).lowest_free, _stop_vaults_with_same_key(actor, vault))
     if not lowest <= index < HARDENED:
         raise invalid("index", f"must be from {lowest} to {HARDENED - 1}, because lower indexes are in use")
@@ -134,7 +135,7 @@ def _stop_vaults_with_same_key(actor: Actor, vault: Vault) -> int:
         organisation=vault.organisation_id, root_keys__root_extended_public_key=xpub
     )
     # All counters are locked before the audit log is.
-    counters = [_lock_counter(other) for other in vaults.exclude(pk=vault.pk).order_by("pk")]
+    counters = [lock_counter(other) for other in vaults.exclude(pk=vault.pk).order_by("pk")]
     for counter in counters:
         if counter.database_identity:
             stop_allocation(actor=actor, vault=counter.vault)
@@ -163,7 +164,7 @@ def watch_next_addresses() -> UUID | None:
         for sender in accounts.list_senders(vault, min(MAX_COUNT, stop - first), first)
     ]
     with transaction.atomic():
-        counter = _lock_counter(vault)
+        counter = lock_counter(vault)
         # The worker of another chain may have been faster.
         if counter.unwatched and counter.unwatched[0] == [start, end]:
             WatchedAddress.objects.bulk_create(rows, ignore_conflicts=True)
@@ -177,7 +178,7 @@ def require_evm_key(vault: Vault) -> None:
         raise wrong_state("The vault has no secp256k1 key, so it has no EVM addresses.")
 
 
-def _lock_counter(vault: Vault) -> AddressCounter:
+def lock_counter(vault: Vault) -> AddressCounter:
     require_evm_key(vault)
     create_counters([vault.pk])
     return AddressCounter.objects.select_for_update().get(vault=vault)

@@ -1,4 +1,4 @@
-"""Models for EVM addresses and accounts, their transfers, and the attempts to get each one mined."""
+"""Models for EVM addresses and accounts, their transfers and sweeps, and the attempts of each transfer."""
 
 import uuid
 from functools import cached_property
@@ -13,7 +13,7 @@ from chains.decoders.ethereum import EvmTransaction
 from chains.evm_networks import evm_chain
 from foundation.runtime.models import Leased
 from tss.models import TssRequest
-from vaults.models import Organisation, Vault
+from vaults.models import ApiKey, Member, Organisation, Vault
 from wire.signing.transfer_request import EvmCall
 
 if TYPE_CHECKING:
@@ -184,6 +184,9 @@ class Transfer(models.Model):
     nonce_allocated = models.BooleanField()
     # A gap filler pays nothing to its own account, so that the transfers behind an unused nonce can be mined.
     fills_gap = models.BooleanField(default=False)
+    # These name the sweep that made the transfer, and the index of the address that it tops up with gas.
+    sweep_id = models.UUIDField(null=True, blank=True)
+    gas_for = models.BigIntegerField(null=True, blank=True)
     external_id = models.CharField(max_length=255, blank=True)
     description = models.CharField(max_length=1000, blank=True)
 
@@ -330,3 +333,79 @@ class Attempt(models.Model):
     def is_live(self) -> bool:
         """Return whether the coordinator will broadcast this transaction, now or once it is signed."""
         return self.state in (AttemptState.PENDING, AttemptState.SIGNED) and not self.withheld
+
+
+class Sweep(Leased):
+    """The order to move one asset from many of a vault's addresses into one (`quorate.payments.sweeps`)."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+", db_index=False)
+    external_id = models.CharField(max_length=255)
+    terms_hash = models.CharField(max_length=64)  # See `SweepRequest.hash_terms`.
+    description = models.CharField(max_length=1000, blank=True)
+    target_group_id = models.CharField(max_length=36)
+    # The Sign requests are created in the name of this API key, or else of this member.
+    api_key = models.ForeignKey(ApiKey, on_delete=models.PROTECT, null=True, related_name="+", db_index=False)
+    member = models.ForeignKey(Member, on_delete=models.PROTECT, null=True, related_name="+", db_index=False)
+    signed_call = models.JSONField(null=True, blank=True)
+
+    # `token` is "" for the chain's coin, and `gas_from` is "" if no gas is sent. Amounts are in base units.
+    chain_id = models.BigIntegerField()
+    token = models.CharField(max_length=42, blank=True)
+    asset = models.CharField(max_length=16)
+    decimals = models.PositiveSmallIntegerField()
+    to = models.CharField(max_length=42)
+    min_amount = Uint256Field()
+    gas_from = models.CharField(max_length=42, blank=True)
+    max_gas = Uint256Field()
+    # More addresses had the minimum than one sweep takes.
+    has_more = models.BooleanField()
+
+    # A worker continues the sweep at this time. It is null once the sweep has finished.
+    look_at = models.DateTimeField(null=True, blank=True)
+    state_reason = models.CharField(max_length=500, blank=True)
+    created_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["vault", "external_id"], name="one_sweep_per_external_id")
+        ]
+        indexes: ClassVar = [
+            models.Index(fields=["look_at"], condition=Q(look_at__isnull=False), name="due_sweep"),
+            models.Index(fields=["vault", "-created_at"], name="sweep_by_vault"),
+        ]
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+    @property
+    def state(self) -> str:
+        return "Running" if self.look_at else "Finished"
+
+    @property
+    def wakeup_key(self) -> str:
+        return f"sweep:{self.pk}"
+
+
+class SweepSender(models.Model):
+    """An address of a sweep. It gets at most one top-up, and then one transfer or a `skip_reason`."""
+
+    IS_PENDING = Q(transfer=None, skip_reason="")
+
+    sweep = models.ForeignKey(Sweep, on_delete=models.PROTECT, related_name="senders", db_index=False)
+    index = models.BigIntegerField()
+    address = models.CharField(max_length=42)
+    # The sweep has decided whether the address gets a top-up.
+    is_gas_decided = models.BooleanField(default=False)
+    top_up = models.OneToOneField(Transfer, on_delete=models.PROTECT, null=True, related_name="+")
+    transfer = models.OneToOneField(Transfer, on_delete=models.PROTECT, null=True, related_name="+")
+    skip_reason = models.TextField(blank=True)
+
+    class Meta:
+        ordering = ("id",)
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["sweep", "index"], name="one_row_per_sender")
+        ]
+
+    def __str__(self) -> str:
+        return self.address

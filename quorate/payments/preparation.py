@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, cast
+from uuid import UUID
 
 from chains.addresses import evm_checksum_address
 from chains.decoders.ethereum import ACCESS_LIST, DYNAMIC_FEE, LEGACY, EvmTransaction
@@ -60,6 +61,9 @@ class TransferOrder:
     may_depend_on_queue: bool = False
     # This is true if the coordinator chooses the amount (`quorate.payments.whole_balance`).
     sends_all: bool = False
+    # See `Transfer` for these two.
+    sweep_id: UUID | None = None
+    gas_for: int | None = None
 
 
 @dataclass(frozen=True)

@@ -220,14 +220,15 @@ def request_attempt(
     rows = Attempt.objects.filter(transfer=transfer).exclude(state=AttemptState.VOID)
     replaced = rows.select_related("request__target_group").latest("id").request
     request = services.create_sign_request(
-        transfer.account,
-        [unsigned],
+        transfer.vault,
+        [(accounts.sender_of(transfer.account), unsigned)],
         actor=actor,
         description=description,
         target_group_id=usable_group_id(transfer.vault, replaced.target_group),
         external_id=replaced.external_id,
         signed_call=signed_call,
         replaces=replaced,
+        gas_for=(transfer.gas_for,) if transfer.gas_for is not None and unsigned.value else (),
     )
     attempt = services.add_attempt(
         transfer, request, unsigned, details=details, withheld=not has_provider(transfer.account.chain_id)

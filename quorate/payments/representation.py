@@ -1,11 +1,11 @@
-"""Serialization of transfers and balances, for API responses and webhook payloads."""
+"""Serialization of transfers, sweeps and balances, for API responses and webhook payloads."""
 
 from collections.abc import Sequence
 from datetime import datetime
 
 from quorate.payments import responses
 from quorate.payments.balances import AccountBalances
-from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
+from quorate.payments.models import Attempt, AttemptState, Sweep, SweepSender, Transfer, TransferState
 from tss.representation import milliseconds
 from wire.signing.transfer_request import COIN_DECIMALS, format_amount
 
@@ -35,6 +35,8 @@ def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None
         "data": f"0x{transfer.data}" if transfer.data and not transfer.token else None,
         "nonce": transfer.nonce,
         "fills_gap": transfer.fills_gap,
+        "sweep_id": str(transfer.sweep_id) if transfer.sweep_id else None,
+        "is_gas": transfer.gas_for is not None,
         "waits_for": find_delay(transfer),
         "provider_error": (transfer.account.provider_error or None) if transfer.is_open else None,
         "warnings": find_newest(attempts).warnings or [],
@@ -74,6 +76,45 @@ def _serialize_attempt(attempt: Attempt) -> responses.TransferAttempt:
         "transaction_hash": attempt.transaction_hash or None,
         "signed_transaction": f"0x{attempt.signed}" if attempt.signed else None,
         "broadcast_timestamp": _optional_time(attempt.broadcast_at),
+    }
+
+
+def serialize_sweep(sweep: Sweep) -> responses.Sweep:
+    rows = list(sweep.senders.select_related("top_up", "transfer"))
+    transfers = (row.transfer for row in rows if row.transfer)
+    confirmed = sum(each.amount for each in transfers if each.state == TransferState.CONFIRMED)
+    return {
+        "sweep_id": str(sweep.pk),
+        "vault_id": str(sweep.vault_id),
+        "external_id": sweep.external_id,
+        "description": sweep.description,
+        "state": sweep.state,
+        "state_reason": sweep.state_reason,
+        "chain_id": sweep.chain_id,
+        "asset": sweep.asset,
+        "token_contract": sweep.token or None,
+        "to": sweep.to,
+        "min_amount": format_amount(sweep.min_amount, sweep.decimals),
+        "gas_from": sweep.gas_from or None,
+        "max_gas": format_amount(sweep.max_gas, COIN_DECIMALS),
+        "amount_confirmed": format_amount(confirmed, sweep.decimals),
+        "has_more": sweep.has_more,
+        "senders": [_serialize_sweep_sender(row) for row in rows],
+        "created_timestamp": milliseconds(sweep.created_at),
+    }
+
+
+def _serialize_sweep_sender(row: SweepSender) -> responses.SweepSender:
+    transfer, top_up = row.transfer, row.top_up
+    return {
+        "address": row.address,
+        "address_index": row.index,
+        "state": transfer.state if transfer else "Skipped" if row.skip_reason else "Pending",
+        "state_reason": transfer.state_reason if transfer else row.skip_reason,
+        "amount": format_amount(transfer.amount, transfer.decimals) if transfer else None,
+        "transfer_id": str(transfer.pk) if transfer else None,
+        "gas_amount": format_amount(top_up.amount, top_up.decimals) if top_up else None,
+        "gas_transfer_id": str(top_up.pk) if top_up else None,
     }
 
 

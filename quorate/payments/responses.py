@@ -69,6 +69,8 @@ Transfer = TypedDict(
         "data": Annotated[str | None, doc("The call data in hex, unless the transfer is a plain payment")],
         "nonce": Count,
         "fills_gap": bool,
+        "sweep_id": Annotated[str | None, doc("The sweep that made the transfer")],
+        "is_gas": Annotated[bool, doc("The transfer is a sweep's gas top-up")],
         "waits_for": TransferDelay | None,
         "provider_error": Annotated[str | None, doc("Why the coordinator cannot follow the chain right now")],
         "warnings": Annotated[
@@ -163,3 +165,42 @@ class AllocatedAddress(TypedDict):
 class AllocatedAddressPage(TypedDict):
     data: list[AllocatedAddress]
     pagination: Cursors
+
+
+class SweepSender(TypedDict):
+    """One address of a sweep."""
+
+    address: str
+    address_index: Count
+    state: Annotated[
+        str,
+        one_of("Pending", "Skipped", *TransferState.values),
+        doc("The state of the transfer that empties the address, once there is one"),
+    ]
+    state_reason: str
+    amount: Amount | None
+    transfer_id: str | None
+    gas_amount: Annotated[str | None, doc("The top-up, in the chain's coin")]
+    gas_transfer_id: str | None
+
+
+class Sweep(TypedDict):
+    sweep_id: Uuid
+    vault_id: Uuid
+    external_id: str
+    description: str
+    state: Annotated[
+        str, one_of("Running", "Finished"), doc("A finished sweep may have skipped senders, or all of them")
+    ]
+    state_reason: str
+    chain_id: int
+    asset: str
+    token_contract: str | None
+    to: str
+    min_amount: Amount
+    gas_from: str | None
+    max_gas: Amount
+    amount_confirmed: Annotated[Amount, doc("The total of the confirmed transfers")]
+    has_more: Annotated[bool, doc("More addresses had the minimum than one sweep takes")]
+    senders: list[SweepSender]
+    created_timestamp: Timestamp

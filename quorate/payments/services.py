@@ -61,6 +61,14 @@ class AttemptDetails:
         return cls(earlier.max_cost - fees.max_cost(earlier.transaction), earlier.gas_named)
 
 
+@dataclass(frozen=True)
+class Reservation:
+    """Prepared transfers with their final nonces and checked funds. It holds while the account is locked."""
+
+    account: Account
+    prepared: PreparedTransfers
+
+
 @contextmanager
 def locked_account(vault: Vault, chain_id: int, sender: Sender) -> Iterator[Account]:
     """Open a transaction in which the account is locked, and the vault's policy cannot change."""
@@ -109,28 +117,15 @@ def create_transfers(
             locked_account(prepared.vault, prepared.chain_id, prepared.sender) as account,
             batched_request_writes(),
         ):
-            queued = _read_queue(account, prepared.chain.mined_count if prepared.chain else 0)
-            rows = _assign_nonces(account, prepared, queued)
-            if prepared.chain is not None:
-                _check_funds(account, prepared.chain, rows, queued, prepared.l1_reserve)
-            request = create_sign_request(
-                account,
-                [row.transaction for row in rows],
+            return request_transfers(
+                [reserve_nonces(account, prepared)],
                 actor=actor,
                 description=description,
                 target_group_id=target_group_id,
-                external_id=rows[0].order.external_id if signed_call else "",
+                external_id=prepared.rows[0].order.external_id if signed_call else "",
                 signed_call=signed_call,
+                fills_gap=fills_gap,
             )
-            transfers = [_insert_transfer(account, row, fills_gap=fills_gap) for row in rows]
-            for position, (transfer, row) in enumerate(zip(transfers, rows, strict=True)):
-                details = AttemptDetails(prepared.l1_reserve, row.order.fees.gas is not None, row.warnings)
-                attempt = add_attempt(
-                    transfer, request, row.transaction, position, details, withheld=prepared.chain is None
-                )
-                lifecycle.announce(transfer, [attempt], "created", actor)
-            wake_account(account)
-            return transfers
     except (IntegrityError, ServiceError):
         # A repeated transfer violates the unique external id, or lacks the nonce or the funds before that.
         orders = [row.order for row in prepared.rows]
@@ -139,9 +134,52 @@ def create_transfers(
         raise
 
 
+def reserve_nonces(account: Account, prepared: PreparedTransfers) -> Reservation:
+    """Give the rows their nonces, and check the locked account's funds. Raises ServiceError 2006 or 2029."""
+    queued = _read_queue(account, prepared.chain.mined_count if prepared.chain else 0)
+    rows = _assign_nonces(account, prepared, queued)
+    if prepared.chain is not None:
+        _check_funds(account, prepared.chain, rows, queued, prepared.l1_reserve)
+    return Reservation(account, replace(prepared, rows=tuple(rows)))
+
+
+def request_transfers(
+    reserved: Sequence[Reservation],
+    *,
+    actor: Actor,
+    description: str,
+    target_group_id: str,
+    external_id: str,
+    signed_call: SignedHttpRequest | None,
+    fills_gap: bool = False,
+) -> list[Transfer]:
+    """Create the transfers of one or more accounts, with one Sign request. Raises like `create_request`."""
+    rows = [(each.account, each.prepared, row) for each in reserved for row in each.prepared.rows]
+    request = create_sign_request(
+        reserved[0].account.vault,
+        [(prepared.sender, row.transaction) for _, prepared, row in rows],
+        actor=actor,
+        description=description,
+        target_group_id=target_group_id,
+        external_id=external_id,
+        signed_call=signed_call,
+        gas_for=tuple(row.order.gas_for for *_, row in rows if row.order.gas_for is not None),
+    )
+    transfers = [_insert_transfer(account, row, fills_gap=fills_gap) for account, _, row in rows]
+    for position, (transfer, (_, prepared, row)) in enumerate(zip(transfers, rows, strict=True)):
+        details = AttemptDetails(prepared.l1_reserve, row.order.fees.gas is not None, row.warnings)
+        attempt = add_attempt(
+            transfer, request, row.transaction, position, details, withheld=prepared.chain is None
+        )
+        lifecycle.announce(transfer, [attempt], "created", actor)
+    for each in reserved:
+        wake_account(each.account)
+    return transfers
+
+
 def create_sign_request(
-    account: Account,
-    transactions: Sequence[EvmTransaction],
+    vault: Vault,
+    transactions: Sequence[tuple[Sender, EvmTransaction]],
     *,
     actor: Actor,
     description: str,
@@ -149,16 +187,18 @@ def create_sign_request(
     external_id: str = "",
     signed_call: SignedHttpRequest | None = None,
     replaces: TssRequest | None = None,
+    gas_for: tuple[int, ...] = (),
 ) -> TssRequest:
-    """Create the Sign request for transactions of an account. Their nonces are inside the approved bytes."""
+    """Create the Sign request for these transactions. Their nonces are inside the approved bytes."""
     return create_request(
         RequestParams(
             actor=actor,
-            vault=account.vault,
+            vault=vault,
             type=RequestType.SIGN,
             target_group_id=target_group_id,
             description=description,
-            batch=build_batch(accounts.sender_of(account), transactions),
+            batch=build_batch(transactions),
+            gas_for=gas_for,
             replaces=replaces,
             external_id=external_id,
             signed_call=signed_call,
@@ -167,9 +207,9 @@ def create_sign_request(
     )
 
 
-def build_batch(sender: Sender, transactions: Sequence[EvmTransaction]) -> SignBatch:
+def build_batch(transactions: Sequence[tuple[Sender, EvmTransaction]]) -> SignBatch:
     return SignBatch(
-        ECDSA, "", (), tuple(SignPayload(EVM, each.encode(), sender.path) for each in transactions)
+        ECDSA, "", (), tuple(SignPayload(EVM, each.encode(), sender.path) for sender, each in transactions)
     )
 
 
@@ -338,6 +378,8 @@ def _insert_transfer(account: Account, row: PreparedRow, *, fills_gap: bool) -> 
         nonce=row.transaction.nonce,
         nonce_allocated=row.order.nonce is None or fills_gap,
         fills_gap=fills_gap,
+        sweep_id=row.order.sweep_id,
+        gas_for=row.order.gas_for,
         external_id=row.order.external_id,
         description=row.order.description,
         to=evm_checksum_address(call.to) if call.to else "",

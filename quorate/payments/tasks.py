@@ -4,6 +4,7 @@ from celery import shared_task
 from django.dispatch import Signal
 
 from quorate.payments import balance_cache
+from quorate.payments.sweeps import worker as sweep_worker
 from quorate.payments.tracking import worker
 from quorate.payments.wakeups import TRACK
 
@@ -23,6 +24,13 @@ def refresh_balances(vault_id: str) -> None:
     """Refresh the cached balances of a vault, on each chain's own thread."""
     for chain_id in balance_cache.schedule_refresh(vault_id):
         balance_cache.pool.dispatch(chain_id)
+
+
+@shared_task(name="payments.tasks.advance_sweeps")
+def advance_sweeps() -> None:
+    """Advance the sweeps of addresses that are due, on each chain's own thread."""
+    for chain_id in sweep_worker.due_sweeps().order_by().values_list("chain_id", flat=True).distinct():
+        sweep_worker.pool.dispatch(chain_id)
 
 
 # The task keeps the name that it had in release 0.2.0.

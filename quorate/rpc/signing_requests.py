@@ -82,7 +82,7 @@ def request_signed_transaction(context: RpcContext, params: Any) -> Asked:
     if duplicate:
         return duplicate
     (row,) = prepare_transfers(vault, context.chain_id, sender, [order]).rows
-    return _create_record(context, call_hash, build_batch(sender, [row.transaction]))
+    return _create_record(context, call_hash, build_batch([(sender, row.transaction)]))
 
 
 def _is_outdated(record: Asked, sender: str, order: TransferOrder) -> bool:

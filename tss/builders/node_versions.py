@@ -52,6 +52,7 @@ _DECODING, _NEWEST_DECODING = "policy.spending.decoding", "policy.spending.decod
 _ERASE, _ATTACHED_BOOK = f"policy.{ERASE}", "policy.book.hash"
 _CALLS, _USER_OPERATION = "policy.calls", f"{_PAYLOADS}.{EVM_USER_OPERATION}"
 NAMED_FREEZES, PROVED_HISTORY = "intent.lifts", "intent.history"
+GAS_MARK = "intent.gas_for"
 
 # This is the first node version that supports each feature. A key is a protocol, or the path of a document
 # field such as `policy.spending`. The empty key stands for no particular feature.
@@ -78,6 +79,7 @@ FEATURE_VERSIONS = {
     _ATTACHED_BOOK: "0.3.0",
     _CALLS: "0.3.0",
     _USER_OPERATION: "0.3.0",
+    GAS_MARK: "0.5.0",
     NAMED_FREEZES: NAMED_FREEZES_SINCE,
     PROVED_HISTORY: PROVED_HISTORY_SINCE,
 }
@@ -248,6 +250,10 @@ class RequestVoters:
             raise self._build_too_old_error(choices[-1][1], _UPGRADE_ALTERNATIVES.get(feature, ""))
         best = min(possible, key=lambda choice: len(self._find_older_nodes(choice[1])))
         return possible[0] if best != possible[0] and self._has_refused_downgrade() else best
+
+    def all_support(self, feature: str) -> bool:
+        """Return whether the nodes of all voters can read a feature."""
+        return not self._find_older_nodes(FEATURE_VERSIONS[feature])
 
     def _has_refused_downgrade(self) -> bool:
         """Return whether a voter has refused an older protocol. Nodes do not report their rules."""

@@ -65,6 +65,7 @@ class RequestParams:
     * `recipient`: the recipient of an Export.
     * `brought`: the importing node and the public keys of an Import.
     * `replaces`: the Sign request whose payments this Sign speeds up or cancels.
+    * `gas_for`: the index of the vault's address that each item of a Sign tops up.
     * `signed_call`: the API client's signed HTTP request, if its body has an `external_id` (R35).
     """
 
@@ -87,6 +88,7 @@ class RequestParams:
     replaces: TssRequest | None = None
     external_id: str = ""
     signed_call: SignedHttpRequest | None = None
+    gas_for: tuple[int, ...] = ()
     names: FieldNames = COMPATIBLE
 
     @property

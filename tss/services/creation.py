@@ -16,6 +16,7 @@ from tss.builders.context import CreationContext, lock_and_load_context
 from tss.builders.history_link import build_history_link, check_history_allows
 from tss.builders.node_versions import (
     FEATURE_VERSIONS,
+    GAS_MARK,
     NAMED_FREEZES,
     PROVED_HISTORY,
     RequestVoters,
@@ -251,6 +252,9 @@ def _build_request(
     rosters = (draft.manifest, source.active_set.manifest if source else None)
     rules = (params.vault_policy, parse_policy(draft.new_policy) if draft.new_policy else None)
     feature = decoding or find_newest_feature(draft.batch, rosters, rules)
+    # Without the mark, older nodes can still sign top-ups as ordinary payments.
+    if params.gas_for and request_voters.all_support(GAS_MARK):
+        intent, feature = replace(intent, gas_for=params.gas_for), pick_newest(feature, GAS_MARK)
     # A node that joins the vault verifies all its policy changes.
     if draft.lifts is not None or (
         source and intent.makes_shares and freezes.were_lifted_by_name(params.vault)

@@ -73,6 +73,7 @@ _VAULTS = {
     "vault.upload_accepted": "{actor} accepted an unconfirmed past request of {subject}",
     "vault.frozen": "{actor} froze {subject}",
     "vault.address_allocated": "{actor} allocated the address with the index {index} of {subject}",
+    "vault.sweep_started": "{actor} started a sweep of {asset} in {subject}",
     "vault.first_free_index_stated": "{actor} stated that {index} is the first free address of {subject}",
     "vault.address_watched": "{actor} began to watch the address with the index {index} of {subject}",
     "vault.allocation_stopped": "{actor} stopped the allocation of addresses of {subject}",

@@ -8,6 +8,7 @@ from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.views import TemplateAndContext
 from quorate.deposits.models import Deposit
+from quorate.deposits.representation import find_transfer
 from vaults import policies
 
 
@@ -18,6 +19,7 @@ def deposit_page(request: HttpRequest, viewer: Viewer, deposit_id: str) -> Templ
     return "dashboard/deposit.html", {
         "title": "Deposit",
         "deposit": deposit,
+        "transfer": find_transfer(deposit),
         "status": row.status,
         "may_settle": deposit.organisation_id in viewer.administers,
         "payment": row.payments[0],

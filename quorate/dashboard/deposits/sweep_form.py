@@ -1,140 +1,153 @@
-"""The form that moves one asset from several of a vault's addresses into one, with a transfer for each."""
+"""The form that starts a sweep, and the page that shows its progress."""
 
-from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 from typing import Any
 
 from django import forms
-from django.db.models.functions import Length
-from django.http import Http404, HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import reverse
+from django.utils.html import format_html
 
 from chains.amounts import format_decimal
-from chains.evm_networks import display_name
-from foundation.runtime.thread_pool import release_connection
-from quorate.dashboard.forms.base import form_view
+from chains.evm_networks import display_name, evm_chain
+from quorate.dashboard.forms.base import as_form_errors, form_view, get_or_404
+from quorate.dashboard.forms.typed_fields import AmountField
 from quorate.dashboard.payments.transfer_details import coin_symbol, first_senders
 from quorate.dashboard.requests.sign_forms import PaymentForm
+from quorate.dashboard.templatetags.quorate import neutral
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.deposits.models import AddressBalance
-from quorate.deposits.selectors import ListedBalances, followed_chains
-from quorate.payments import accounts, queue
-from quorate.payments.estimates import estimate_transfer
-from quorate.payments.orders import OrderedTransfers
-from quorate.payments.preparation import TransferOrder
+from quorate.deposits.selectors import followed_chains
+from quorate.deposits.sweep_senders import find_senders, select_holdings
+from quorate.payments import queue
+from quorate.payments.models import Sweep
+from quorate.payments.representation import serialize_sweep
+from quorate.payments.sweeps.creation import create_sweep, plan_sweep
 from vaults import policies
-from vaults.actors import Actor
-from vaults.errors import ServiceError
+from vaults.errors import as_api_errors
 from vaults.models import Vault
 from wire.policy.address_book import NamedToken
-from wire.signing.transfer_request import build_transfer_call, format_amount, list_assets
+from wire.signing.sweep_request import SweepRequest
+from wire.signing.transfer_request import COIN_DECIMALS, format_amount, list_assets
+from wire.typed_input import parse_amount
+from wire.user_input import UserInputError
 
-# Each address needs about 15 requests to the RPC provider while the browser waits.
-MAX_ADDRESSES, _THREADS = 20, 4
-_OFFERED = 200
+_OFFERED, _RECENT = 200, 10
 
 
 class SweepForm(PaymentForm):
-    """The choice among the addresses with the highest balances of one asset."""
+    """The terms of a sweep of one asset. The fields have the names of the API's."""
 
-    sources = forms.TypedMultipleChoiceField(
-        label="Addresses to empty",
-        help_text=f"Choose up to {MAX_ADDRESSES}. The highest balances come first.",
-        coerce=int,
-        widget=forms.CheckboxSelectMultiple(attrs={"class": "q-wrap"}),
-        error_messages={"invalid_choice": "The address with the index %(value)s is no longer in this list."},
+    min_amount = AmountField(
+        required=False, help_text="If you choose no address, all named addresses with this much are emptied."
     )
-    into = forms.TypedChoiceField(label="Into", coerce=int)
-    field_order = ("sources", "into", "description")
+    senders = forms.MultipleChoiceField(
+        label="Addresses to empty",
+        help_text="The highest balances come first.",
+        required=False,
+        widget=forms.CheckboxSelectMultiple(attrs={"class": "q-wrap"}),
+        error_messages={"invalid_choice": "A chosen address is no longer in this list."},
+    )
+    to = forms.ChoiceField(label="Into")
+    gas_from = forms.ChoiceField(
+        label="Gas address", required=False, help_text="Choose an address that makes no other payments."
+    )
+    max_gas = AmountField(required=False, help_text="This limits the total of the top-ups and their fees.")
+    field_order = ("min_amount", "senders", "to", "gas_from", "max_gas", "description")
 
     def __init__(self, post_data: Any, vault: Vault, chain_id: int, asset: NamedToken) -> None:
         super().__init__(post_data)
-        self._vault, self._chain_id, self._asset = vault, chain_id, asset
-        listed = ListedBalances(vault)
-        held = listed.select().filter(chain_id=chain_id).exclude(balance=0)
-        # The amounts are text, so a longer one is higher.
-        rows = held.filter(token=asset.contract).order_by(Length("balance").desc(), "-balance")[:_OFFERED]
-        self.rows = {row.address.index: listed.rename(row) for row in rows if row.balance > 0}
-        coins = held.filter(token=queue.COIN, address__in=[row.address_id for row in rows])
+        self._book, self._chain_id, self._asset = policies.current_policy(vault).book, chain_id, asset
+        self.coin = coin_symbol(self._book, chain_id)
+        self.rows = list(select_holdings(vault, chain_id, asset.contract)[:_OFFERED])
+        coins = select_holdings(vault, chain_id, queue.COIN).filter(
+            address__in=[row.address for row in self.rows]
+        )
         with_gas = set(coins.values_list("address", flat=True))
-        self._targets = first_senders(vault)
+        own = [(each.address, f"Index {each.path[-1]}: {each.address}") for each in first_senders(vault)]
         fields: Any = self.fields
-        fields["sources"].choices = [
-            (n, _label(row, row.address_id in with_gas)) for n, row in self.rows.items()
+        fields["min_amount"].label = f"Minimum in {asset.symbol}"
+        fields["max_gas"].label = f"Maximum gas in {self.coin}"
+        fields["senders"].choices = [
+            (row.address.checksummed, _label(row, asset, row.address_id in with_gas)) for row in self.rows
         ]
-        fields["into"].choices = [(index, each.address) for index, each in enumerate(self._targets)]
+        fields["to"].choices, fields["gas_from"].choices = own, [("", "Send no gas"), *own[1:]]
+        if not asset.contract:
+            del fields["gas_from"], fields["max_gas"]
         self.add_group_field(vault)
 
     def clean(self) -> dict[str, Any]:
         values = self.cleaned_data
-        if len(values.get("sources", ())) > MAX_ADDRESSES:
-            self.add_error("sources", f"Choose at most {MAX_ADDRESSES} addresses, and sweep the others next.")
-        elif values.get("into") in values.get("sources", ()):
-            self.add_error("into", "This address is among those to empty. Choose another, or leave it out.")
+        if not self.errors and not values["senders"] and not values["min_amount"]:
+            self.add_error("min_amount", "Enter a minimum, or choose the addresses to empty.")
+        for name, decimals in (("min_amount", self._asset.decimals), ("max_gas", COIN_DECIMALS)):
+            try:
+                if values.get(name):
+                    values[name] = format_amount(parse_amount(values[name], decimals), decimals)
+            except UserInputError as error:
+                self.add_error(name, f"The amount {error}.")
         return values
 
-    @property
-    def target(self) -> str:
-        return self._targets[int(self.cleaned_data["into"])].address
-
-    def build_order(self, index: int) -> OrderedTransfers:
-        note, group_id = self.cleaned_data["description"], self.cleaned_data.get("target_group_id", "")
-        call = build_transfer_call(self._asset, bytes.fromhex(self.target[2:]), 1)
-        order = TransferOrder(call, f"{self.one_time_id}-{index}", note, sends_all=True)
-        sender = accounts.as_sender(self.rows[index].address)
-        return OrderedTransfers(self._vault, self._chain_id, sender, [order], note, group_id)
+    def build_order(self) -> SweepRequest:
+        """Return the order of a valid form. Raises ServiceError."""
+        body = {name: value for name, value in self.cleaned_data.items() if value and name != "token"}
+        body |= {"chain_id": self._chain_id, "asset": self._asset.symbol, "external_id": self.one_time_id}
+        with as_api_errors():
+            return SweepRequest.parse(body, self._book)
 
 
-def _label(row: AddressBalance, has_gas: bool) -> str:
+def _label(row: AddressBalance, asset: NamedToken, has_gas: bool) -> str:
     address = row.address
-    name = address.label or address.external_id or f"Index {address.index}"
-    amount = f"{format_decimal(row.balance, row.decimals)} {row.asset}"
-    return f"{amount}{'' if has_gas else ' (lacks gas)'}: {name}, {address.checksummed}"
+    name = neutral(address.label or address.external_id or f"Index {address.index}")
+    amount = f"{format_decimal(row.balance, asset.decimals)} {asset.symbol}"
+    return format_html("{}{}: {}, {}", amount, "" if has_gas else " (lacks gas)", name, address.checksummed)
 
 
 @form_view
 def sweep(request: HttpRequest, vault_id: str) -> HttpResponse:
-    """Let the user choose an asset, choose addresses, review the transfers, and create them."""
+    """Let the user choose an asset and the terms, review the addresses, and start the sweep."""
     ctx, vault = require_vault_member(request, vault_id)
     book, action = policies.current_policy(vault).book, request.POST.get("act")
     assets = {
         f"{id}-{each.contract}": (id, each) for id in followed_chains() for each in list_assets(book, id)
     }
     names = {key: f"{each.symbol} on {display_name(each.chain)}" for key, (_, each) in assets.items()}
+    recent = Sweep.objects.filter(vault=vault).order_by("-created_at")[:_RECENT]
     if (key := request.GET.get("asset")) is None:
-        return ctx.render("sweep", title="Sweep addresses", vault=vault, assets=names)
+        return ctx.render("sweep", title="Sweep addresses", vault=vault, assets=names, recent=recent)
     if key not in assets:
         raise Http404("asset")
     chain_id, asset = assets[key]
     form, title = SweepForm(ctx.post_data, vault, chain_id, asset), f"Sweep {names[key]}"
     if not form.rows:
-        return ctx.render("sweep", title=title, vault=vault, assets=names, is_empty=True)
-    if not form.is_valid() or action == "change":
-        return ctx.render_form(form, title=title, button="Review", back=request.path)
-    indexes, is_sent = list(dict.fromkeys(form.cleaned_data["sources"])), action == "send"
-    release_connection()
-    with ThreadPoolExecutor(_THREADS) as threads:
-        results = list(threads.map(partial(_run, ctx.actor, is_sent), map(form.build_order, indexes)))
+        return ctx.render("sweep", title=title, vault=vault, assets=names, recent=recent, is_empty=True)
+    if form.is_valid() and action != "change":
+        with as_form_errors(form):
+            plan = plan_sweep(vault, form.build_order(), ctx.actor, find_senders)
+            if action == "send" or plan.exists:
+                started = create_sweep(plan, ctx.actor)
+                return HttpResponseRedirect(reverse("desk:sweep_progress", args=[vault.pk, started.pk]))
+            held = select_holdings(vault, chain_id, asset.contract, max(1, plan.order.min_amount))
+            held = held.filter(address__index__in=[each.path[-1] for each in plan.senders])
+            return ctx.render(
+                "sweep_review",
+                title=title,
+                form=form,
+                rows=[(row.address, format_decimal(row.balance, asset.decimals)) for row in held],
+                total=format_decimal(sum(row.balance for row in held), asset.decimals),
+                plan=plan,
+            )
+    return ctx.render_form(form, title=title, button="Review", back=request.path)
+
+
+@form_view
+def sweep_progress(request: HttpRequest, vault_id: str, sweep_id: str) -> HttpResponse:
+    """Show what a sweep has done with each of its addresses."""
+    ctx, vault = require_vault_member(request, vault_id, "mpc_key_group.read")
+    row = get_or_404(Sweep.objects.filter(vault=vault), sweep_id, "sweep")
     return ctx.render(
-        "sweep_review",
-        title=title,
+        "sweep_progress",
+        title=f"Sweep of {row.asset} on {display_name(evm_chain(row.chain_id))}",
         vault=vault,
-        form=form,
-        rows=[(form.rows[index].address, result) for index, result in zip(indexes, results, strict=True)],
-        count=sum(not result.get("refusal") for result in results),
-        symbol=asset.symbol,
-        coin=coin_symbol(book, chain_id),
-        is_sent=is_sent,
+        sweep=serialize_sweep(row),
+        coin=coin_symbol(policies.current_policy(vault).book, row.chain_id),
     )
-
-
-def _run(actor: Actor, creates: bool, ordered: OrderedTransfers) -> dict[str, Any]:
-    """Estimate or create one transfer, and return fields of `TransferEstimate`. Its error stops no other."""
-    try:
-        if not creates:
-            return dict(estimate_transfer(ordered, actor))
-        (transfer,) = ordered.create(ordered.plan(), actor)
-        return {"amount": format_amount(transfer.amount, transfer.decimals), "transfer_id": transfer.pk}
-    except ServiceError as error:
-        return {"refusal": {"error_message": error.message}}
-    finally:
-        release_connection()

@@ -88,7 +88,8 @@ def load_request_transfers(request: TssRequest) -> RequestTransfers | None:
     transfers = [each.transfer for each in attempts]
     waiting = [each.transfer for each in attempts if each.is_live and is_unmined(each.transfer)]
     ahead = unsigned_ahead = behind = 0
-    if waiting:
+    # A sweep's transfers are in many queues, which only their own pages describe.
+    if len({each.account_id for each in waiting}) == 1:
         live = queue.live_attempts(waiting[0].account, 0).values("transfer")
         others = Transfer.objects.filter(pk__in=live, outcome="").exclude(pk__in=[t.pk for t in transfers])
         earlier = others.filter(nonce__lt=max(each.nonce for each in waiting))

@@ -8,6 +8,7 @@ from vaults.api.operations import TEXT, TIME, UUID, QueryParameter, Schema, arra
 from vaults.api.schemas import PAGE_PARAMETERS
 from wire.codec.client_fields import MAX_EXTERNAL_ID
 from wire.signing.fee_bump import DEFAULT_RISE, MAX_RISE, MIN_RISE
+from wire.signing.sweep_request import MAX_SENDERS
 
 ADDRESS: Schema = {"type": "string", "pattern": "^0x[0-9a-fA-F]{40}$"}
 CHAIN_ID: Schema = {"type": "integer", "minimum": 1}
@@ -60,6 +61,21 @@ REQUEST_BODIES = {
     "NewTransferEstimate": strict_object(_TRANSFER, _PAYMENT_ID | _OPTIONS),
     "NewTransferBatch": strict_object(
         _ACCOUNT | {"transfers": array(_ROW, minItems=1, maxItems=MAX_ROWS)}, _REQUEST
+    ),
+    "NewSweep": strict_object(
+        {
+            "chain_id": CHAIN_ID,
+            "asset": _PAYMENT["asset"],
+            "to": {**ADDRESS, "description": "One of the vault's first 100 addresses"},
+            "external_id": {**_EXTERNAL_ID, "description": "Your id of the sweep. It runs once in a vault"},
+        },
+        {
+            "senders": array(ADDRESS, minItems=1, maxItems=MAX_SENDERS),
+            "min_amount": {**_PAYMENT["amount"], "description": "The least amount to move from an address"},
+            "gas_from": {**ADDRESS, "description": "The vault's address, with an index of 1 to 99, for gas"},
+            "max_gas": {**_PAYMENT["amount"], "description": "The most that `gas_from` spends, in the coin"},
+            **_REQUEST,
+        },
     ),
     "TransferReplacement": strict_object(
         {},

@@ -6,7 +6,7 @@ from functools import partial
 from itertools import groupby
 
 from django.db import IntegrityError, transaction
-from django.db.models import Q
+from django.db.models import Exists, OuterRef, Q
 from django.utils import timezone
 
 from mpc.message_hash import hash_message
@@ -54,12 +54,16 @@ def _adopt_replacements(account: Account) -> None:
     """Add attempts for the replacements that were made with `tss.services.replace_request`."""
     unmined = queue.open_transfers(account).filter(outcome="")
     known = Attempt.objects.filter(transfer__in=unmined)
-    for request in TssRequest.objects.filter(replaces__in=known.values("request"), transfer_attempts=None):
+    replacements = TssRequest.objects.filter(replaces__in=known.values("request"))
+    # A sweep's request has the transactions of many accounts, each of which adopts its own.
+    adopted = Attempt.objects.filter(request=OuterRef("pk"), transfer__account=account)
+    for request in replacements.exclude(Exists(adopted)):
         replaced = {each.transfer.nonce: each.transfer for each in known.filter(request=request.replaces_id)}
         # Another worker may adopt the request at the same time.
         with suppress(IntegrityError), transaction.atomic():
             for position, payment in enumerate(evm_payments(parse_intent(request.intent))):
-                if transfer := replaced.get(payment.transaction.nonce):
+                transfer = replaced.get(payment.transaction.nonce)
+                if transfer and payment.item.path == tuple(account.path):
                     withheld = not has_provider(account.chain_id)
                     services.add_attempt(transfer, request, payment.transaction, position, withheld=withheld)
 

@@ -11,7 +11,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from quorate.dashboard.emails import approver_emails
-from quorate.payments.accounts import find_sender
+from quorate.payments.accounts import find_sender, sender_of
 from quorate.payments.preparation import TransferOrder, prepare_transfers
 from quorate.payments.services import create_sign_request, create_transfers
 from tests.foundation.db.query_plans import analyse, copy_row, count_queries_and_scans
@@ -85,7 +85,8 @@ def test_every_page_makes_as_many_queries_with_10_000_requests_as_with_a_few(key
     ada, (transfer, request) = recently_logged_in("ada"), pay(range(1, 5))
     # The copies below belong to no transfer, and lists read the details of such payments in another query.
     plain = [transfer.attempts.get().transaction]
-    create_sign_request(transfer.account, plain, actor=keyed.actor, description="", target_group_id="")
+    sent = [(sender_of(transfer.account), each) for each in plain]
+    create_sign_request(transfer.vault, sent, actor=keyed.actor, description="", target_group_id="")
     forms = urls_of_forms(keyed, request)
     urls = [
         # Exports are downloads of all rows, which they read in chunks.

@@ -17,13 +17,15 @@ from quorate.deposits import worker
 from quorate.deposits.ledger import Ledger
 from quorate.deposits.models import Deposit
 from quorate.payments import accounts, balance_cache
-from quorate.payments.models import AddressCounter, Transfer
+from quorate.payments.models import AddressCounter, Sweep, Transfer
 from tests.quorate.dashboard.live_server import serve
 from tests.quorate.deposits.recorded import SENDER, allocate, deposit, imitate, record_block, visible_text
+from tests.quorate.deposits.sweeping import Customers, advance
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
 from tests.services.browser import chromium, tab
 from vaults import policies
+from vaults.models import Member
 
 pytestmark = pytest.mark.paired
 
@@ -147,19 +149,36 @@ def test_any_address_is_found_watched_and_paid_from_by_its_index(vault, ada):
 
 
 @pytest.mark.embedded
-def test_a_sweep_names_the_addresses_without_gas_and_empties_the_others_once(pipeline, vault, ada):
-    fund_two_addresses(pipeline, vault)
+def test_the_form_starts_one_sweep_that_funds_and_empties_the_chosen_addresses(pipeline, vault, ada):
+    customers = Customers(pipeline)
     deposit(pipeline.sender)
+    deposit(allocate(vault, "hostile", "Acme <b>"))
     url = f"{reverse('desk:sweep', args=[vault.pk])}?asset=1-{TOKEN}"
-    assert "1,000 USDC (lacks gas): Globex" in visible_text(ada.get(url))
-    fields = {"sources": [100, 101], "into": 0, "token": "a" * 32}
-    assert "among those to empty" in visible_text(ada.post(url, fields | {"sources": [0]}))
-    assert "Lacks gas It needs 0.0007 ETH more" in visible_text(ada.post(url, fields))
-    assert not Transfer.objects.exists()
-    for _ in range(2):
-        assert "1 of 2 transfers was submitted" in visible_text(ada.post(url, fields | {"act": "send"}))
-    transfer = Transfer.objects.get()
-    assert (transfer.account.path[-1], transfer.recipient, transfer.amount) == (100, pipeline.sender, 10**9)
+    assert "1 USDC (lacks gas): Acme <b> , 0x" in visible_text(ada.get(url))
+    fields = {"senders": customers.addresses[:2], "to": pipeline.sender, "token": "a" * 32}
+    fields |= {"gas_from": customers.gas_from, "max_gas": "0,5"}
+    for changes, text in (
+        ({"senders": [pipeline.sender]}, "not the destination"),
+        ({"senders": []}, "Enter a minimum"),
+        ({"max_gas": ""}, "is required"),
+        ({"min_amount": "0.0000001"}, "decimal"),
+        ({"senders": [], "min_amount": "2"}, "3,000 USDC from 3 addresses"),
+        ({}, "spends at most 0.5 ETH"),
+    ):
+        assert text in visible_text(ada.post(url, fields | changes))
+    assert not Sweep.objects.exists()
+    (progress,) = {ada.post(url, fields | {"act": "send"}).url for _ in range(2)}
+    for _ in range(3):
+        customers.step()
+    assert "The sweep is finished. It has moved 2000 USDC" in visible_text(ada.get(progress))
+    assert Transfer.objects.count() == 3
+    page = visible_text(ada.get(reverse("admin:request", args=[pipeline.newest_request().pk])))
+    assert "Move 2,000 USDC to this vault's address 0" in page
+
+    ada.post(url, fields | {"act": "send", "token": "b" * 32, "senders": customers.addresses[2:]})
+    Member.objects.filter(name="ada").update(role="auditor")
+    advance()
+    assert "may no longer" in Sweep.objects.latest("created_at").senders.get().skip_reason
 
 
 @pytest.mark.story
@@ -193,9 +212,13 @@ def test_deposits_are_followed_and_swept_in_a_browser(pipeline, vault, ada, monk
         follow("link", "USDC on Ethereum", "Addresses to empty", "sweep")
         for name in ("Acme Ltd", "Globex"):
             at.page.get_by_label(name).check()
-        follow("button", "Review", "It needs 0.0007 ETH more", "sweep-review")
-        at.page.get_by_role("button", name="Submit 1 transfer").click()
-        expect(at.page.get_by_role("link", name="Show the transfer")).to_be_visible()
+        at.page.get_by_label("Gas address").select_option(index=4)
+        at.page.get_by_label("Maximum gas").fill("0.05")
+        follow("button", "Review", "2,000 USDC from 2", "sweep-review")
+        at.page.get_by_role("button", name="Start the sweep").click()
+        expect(at.page.get_by_text("The sweep is running")).to_be_visible()
+        advance()
+        follow("link", "Refresh", "0.0007 ETH", "sweep-progress")
         at.open(reverse("admin:vault_receive", args=[vault.pk]))
         follow("link", "+5 ETH", "Do not credit it", "held-deposit")
         follow("link", "Confirm or void", "How do you know?", "settle-deposit")

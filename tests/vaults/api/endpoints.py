@@ -10,6 +10,7 @@ from django.utils import timezone
 
 from quorate.deposits.models import Deposit
 from quorate.payments.models import Account, Attempt, Transfer, WatchedAddress
+from tests.quorate.deposits.sweeping import create_finished_sweep
 from tests.vaults.conftest import Tenant
 
 _PARAMETER = re.compile(r"<id:(\w+)>")
@@ -23,6 +24,7 @@ UNKNOWN = {
     "event_id": "00000000-0000-4000-8000-000000000005",
     "transfer_id": "00000000-0000-4000-8000-000000000006",
     "deposit_id": "00000000-0000-4000-8000-000000000007",
+    "sweep_id": "00000000-0000-4000-8000-000000000008",
 }
 
 
@@ -84,6 +86,7 @@ def ids_of(user: Tenant) -> dict[str, str]:
     return {
         "deposit_id": insert_deposit(user, vault_id),
         "transfer_id": insert_transfer(user, vault_id, request_id),
+        "sweep_id": str(create_finished_sweep(vault_id).pk),
         "endpoint_id": endpoint_id,
         "event_id": user.event(endpoint_id),
         "project_id": user.project(),

@@ -185,7 +185,7 @@ OTHERWISE = {
     *((f"GET /vaults/{{vault_id}}/balances{path}", "chain_id") for path in ("", "/total", "/addresses")),
     *itertools.product(("GET /deposits", "GET /vaults/{vault_id}/deposits"), ("external_id", "chain_id")),
     *itertools.product(
-        ["POST /vaults/{vault_id}/transfers/estimate"],
+        ["POST /vaults/{vault_id}/transfers/estimate", "POST /vaults/{vault_id}/sweeps"],
         ("external_id", "chain_id", "target_group_id", "expected_group_id"),
     ),
     *itertools.product(

@@ -14,6 +14,7 @@ from quorate.payments.preparation import TransferOrder, prepare_transfers
 from quorate.payments.services import create_transfers
 from quorate.rpc.rpc_keys import create_key
 from tests.quorate.deposits.recorded import deposit
+from tests.quorate.deposits.sweeping import create_finished_sweep
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest
 from vaults.models import ApiKey, Member
@@ -39,6 +40,7 @@ def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dic
     things = {
         "deposit_id": received.pk,
         "balance_id": AddressBalance.objects.get(Holding.of(received).select()).pk,
+        "sweep_id": create_finished_sweep(coordinator.vault.pk).pk,
         "transfer_id": transfer.pk,
         "organisation_id": coordinator.organisation.id,
         "vault_id": coordinator.vault.id,

@@ -28,7 +28,7 @@ ADMINISTRATORS |= {
 }
 ADMINISTRATORS |= {"set_up_vault", "invited_holders", "cancel_setup", "first_free_index"}
 READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_node", "book", "book_export"}
-READERS |= {"book_descriptor"}
+READERS |= {"book_descriptor", "sweep_progress"}
 
 
 @pytest.mark.story

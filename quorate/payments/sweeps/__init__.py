@@ -1,0 +1,1 @@
+"""Sweeps, which fund and empty many addresses in batches (docs/api/sweeps.md)."""
