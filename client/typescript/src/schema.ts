@@ -215,6 +215,8 @@ export type Deposit = {
   hold_reason: string | null;
   /** The sender is a watched address of the same vault */
   internal: boolean;
+  /** The deposit is a sweep's gas top-up. Never credit it */
+  is_gas: boolean;
   /** Unix milliseconds */
   mined_timestamp: number;
   /** 0 for the transaction's value, or n for its nth other payment of this asset to `to` */
@@ -228,6 +230,8 @@ export type Deposit = {
   to: string;
   token_contract: string | null;
   transaction_hash: string;
+  /** The vault's transfer that made an internal deposit */
+  transfer_id: string | null;
   /** Unix milliseconds */
   updated_timestamp: number;
   vault_id: string;
@@ -599,6 +603,22 @@ export type NewRescan = {
   chain_id: number;
   from_block: number;
   to_block?: number | null;
+};
+
+export type NewSweep = {
+  chain_id: number;
+  /** The symbol of the chain's coin, or of a token in the address book */
+  asset: string;
+  /** One of the vault's first 100 addresses */
+  to: string;
+  /** Your id of the sweep. It runs once in a vault */
+  external_id: string;
+  senders?: Array<string> | null;
+  min_amount?: string | null;
+  gas_from?: string | null;
+  max_gas?: string | null;
+  description?: string | null;
+  target_group_id?: string | null;
 };
 
 export type NewTSSRequest = {
@@ -1290,6 +1310,55 @@ export type SourceGroup = {
   tss_node_ids: Array<string> | null;
 };
 
+export type Sweep = {
+  /** The total of the confirmed transfers */
+  amount_confirmed: string;
+  asset: string;
+  chain_id: number;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  description: string;
+  external_id: string;
+  gas_from: string | null;
+  /** More addresses had the minimum than one sweep takes */
+  has_more: boolean;
+  /** A decimal number in whole units of the asset, such as "12.5" */
+  max_gas: string;
+  /** A decimal number in whole units of the asset, such as "12.5" */
+  min_amount: string;
+  senders: Array<SweepSender>;
+  /** A finished sweep may have skipped senders, or all of them */
+  state: "Running" | "Finished";
+  state_reason: string;
+  sweep_id: string;
+  to: string;
+  token_contract: string | null;
+  vault_id: string;
+};
+
+/** One address of a sweep. */
+export type SweepSender = {
+  address: string;
+  address_index: number;
+  amount: string | null;
+  /** The top-up, in the chain's coin */
+  gas_amount: string | null;
+  gas_transfer_id: string | null;
+  /** The state of the transfer that empties the address, once there is one */
+  state: "Pending"
+    | "Skipped"
+    | "AwaitingApproval"
+    | "Signed"
+    | "Broadcast"
+    | "Mined"
+    | "Confirmed"
+    | "Reverted"
+    | "Replaced"
+    | "Cancelled";
+  state_reason: string;
+  transfer_id: string | null;
+};
+
 export type TSSKeyShareGroup = {
   curve: "SECP256K1" | "ED25519";
   /** The extended public key */
@@ -1417,6 +1486,8 @@ export type Transfer = {
   fee_paid: string | null;
   fills_gap: boolean;
   from: string;
+  /** The transfer is a sweep's gas top-up */
+  is_gas: boolean;
   mined_timestamp: number | null;
   nonce: number;
   /** The state that the transfer gets, or got, when the block with its nonce is final. It is `Mined`
@@ -1437,6 +1508,8 @@ export type Transfer = {
     | "Replaced"
     | "Cancelled";
   state_reason: string;
+  /** The sweep that made the transfer */
+  sweep_id: string | null;
   /** The recipient, or the contract that is called; null for a deployment */
   to: string | null;
   token_contract: string | null;
