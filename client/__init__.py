@@ -37,6 +37,7 @@ from .responses import (
     Signed,
 )
 from .signing import SignedCalls
+from .sweeps import Sweep, SweepSender
 from .transfers import SweepResult
 from .webhooks import verify_webhook
 
@@ -72,7 +73,9 @@ __all__ = [
     "Signed",
     "SignedCalls",
     "StillWaiting",
+    "Sweep",
     "SweepResult",
+    "SweepSender",
     "TotalBalances",
     "Transfer",
     "TransferNotPaid",

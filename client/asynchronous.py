@@ -31,6 +31,7 @@ from .responses import (
     TransferData,
 )
 from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
+from .sweeps import NewSweepParams, Sweep, get_sweep, start_sweep
 from .transfers import (
     BatchParams,
     EstimateParams,
@@ -85,6 +86,9 @@ class AsyncQuorate:
 
     async def transfer(self, id: str) -> "AsyncTransfer":
         return await self.run(self._transfers.get(id))
+
+    async def sweep(self, id: str, *, timeout: float = 0) -> Sweep:
+        return await self.run(get_sweep(id, timeout))
 
     async def deposit(self, id: str) -> Deposit:
         return await self.run(get_deposit(id))
@@ -142,6 +146,9 @@ class AsyncVault:
 
     async def transfer_batch(self, **params: Unpack[BatchParams]) -> list["AsyncTransfer"]:
         return await self._client.run(self._client._transfers.create_batch(self.id, params, self._xpub))
+
+    async def start_sweep(self, **params: Unpack[NewSweepParams]) -> Sweep:
+        return await self._client.run(start_sweep(self.id, params, self._groups))
 
     async def sweep(self, **params: Unpack[SweepParams]) -> list[SweepResult["AsyncTransfer"]]:
         return await self._client.run(self._client._transfers.sweep(self.id, params, self._groups))

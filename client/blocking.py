@@ -31,6 +31,7 @@ from .responses import (
     TransferData,
 )
 from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
+from .sweeps import NewSweepParams, Sweep, get_sweep, start_sweep
 from .transfers import (
     BatchParams,
     EstimateParams,
@@ -108,6 +109,10 @@ class Quorate:
         """Fetch the current state of the transfer with this id."""
         return self.run(self._transfers.get(id))
 
+    def sweep(self, id: str, *, timeout: float = 0) -> Sweep:
+        """Fetch the sweep with this id when it has finished, or after `timeout` seconds at the latest."""
+        return self.run(get_sweep(id, timeout))
+
     def deposit(self, id: str) -> Deposit:
         """Fetch the current state of the deposit with this id."""
         return self.run(get_deposit(id))
@@ -179,6 +184,10 @@ class Vault:
     def transfer_batch(self, **params: Unpack[BatchParams]) -> list["Transfer"]:
         """Create up to 64 transfers with one approval. Rules with `requesters` do not approve a batch."""
         return self._client.run(self._client._transfers.create_batch(self.id, params, self._xpub))
+
+    def start_sweep(self, **params: Unpack[NewSweepParams]) -> Sweep:
+        """Start to fund and empty many addresses. The same `external_id` returns the same sweep."""
+        return self._client.run(start_sweep(self.id, params, self._groups))
 
     def sweep(self, **params: Unpack[SweepParams]) -> list[SweepResult["Transfer"]]:
         """Send each sender's whole balance of one asset to `to`, and return without waiting.

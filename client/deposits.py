@@ -27,7 +27,8 @@ class Deposit:
 
     `external_id` is that of the receiving address. `internal` means that the vault paid itself. `resembles`
     is the known address that `sender` imitates. Times are in Unix milliseconds. `hold_reason` says why a
-    final deposit stays "Mined". Coordinators before 0.5.0 do not send the last four fields.
+    final deposit stays "Mined". `transfer_id` names the transfer of an internal deposit, and `is_gas` marks a
+    sweep's top-up. Coordinators before 0.5.0 do not send the last six fields.
     """
 
     deposit_id: str
@@ -56,6 +57,8 @@ class Deposit:
     decimals: int | None = None
     hold_reason: str | None = None
     settled_by: str | None = None
+    transfer_id: str | None = None
+    is_gas: bool = False
 
 
 @dataclass(frozen=True)

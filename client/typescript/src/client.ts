@@ -1,6 +1,6 @@
 /** The entry point of the client. */
 
-import { type ClientOptions, Connection, type Query, type SendOptions } from "./connection.js";
+import { type ClientOptions, Connection, poll, type Query, type SendOptions } from "./connection.js";
 import { EvmAddresses } from "./derivation.js";
 import { NotVerified, QuorateError } from "./errors.js";
 import { TssRequest } from "./requests.js";
@@ -49,6 +49,15 @@ export class Quorate {
 
   async request(id: string): Promise<TssRequest> {
     return new TssRequest(this.#connection, await this.get<api.TSSRequest>(`/requests/${pathId(id)}`));
+  }
+
+  /** Fetch a sweep when it has finished, or after `timeoutMs` at the latest. */
+  async sweep(id: string, timeoutMs = 0): Promise<api.Sweep> {
+    const fetchOne = async (waitSeconds: number) => {
+      const data = await this.#connection.send<api.Sweep>("GET", `/sweeps/${pathId(id)}`, { waitSeconds });
+      return { data, isFinal: data.state === "Finished" };
+    };
+    return (await poll(fetchOne, timeoutMs)).data;
   }
 
   transfer(id: string): Promise<Transfer> {

@@ -145,6 +145,12 @@ export class Vault {
     return body.transfers.map((row, at) => new Transfer(this.#connection, data[at]!, row.external_id));
   }
 
+  /** Start to fund and empty many addresses. The same `external_id` returns the same sweep. */
+  async startSweep(params: api.NewSweep): Promise<api.Sweep> {
+    const body = structuredClone(params);
+    return this.#post("/sweeps", body, await this.#groups.query(body));
+  }
+
   /**
    * Send each sender's whole balance of one asset to `to`, and return without waiting.
    *
