@@ -89,6 +89,7 @@ nav:
       - api/deposits-guide.md
       - api/transfers.md
       - api/deposits.md
+      - api/sweeps.md
       - api/ethereum.md
       - api/solana.md
       - api/bitcoin.md
