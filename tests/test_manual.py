@@ -176,7 +176,7 @@ def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
         version: sum(parse_version(step.since) > parse_version(version) for step in STEPS)
         for version in RELEASES
     }
-    assert f"{later['0.4.0']} step from 0.4.0" in page
+    assert f"{later['0.4.0']} steps from 0.4.0" in page
     assert f"{later['0.3.0']} steps from 0.3.0" in page
     assert f"{later['0.2.0']} steps from 0.2.0, and {later['0.1.0']} from 0.1.0" in page
     assert all(step.only_adds for step in STEPS)

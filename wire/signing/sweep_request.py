@@ -1,4 +1,4 @@
-"""The validator of sweeps, which the REST API, the web console and the nodes share."""
+"""The validator of sweeps, which the REST API, the web console and the nodes share (R35)."""
 
 from dataclasses import dataclass
 from hashlib import sha256

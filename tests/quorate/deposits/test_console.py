@@ -218,6 +218,7 @@ def test_deposits_are_followed_and_swept_in_a_browser(pipeline, vault, ada, monk
         at.page.get_by_role("button", name="Start the sweep").click()
         expect(at.page.get_by_text("The sweep is running")).to_be_visible()
         advance()
+        connection.close()
         follow("link", "Refresh", "0.0007 ETH", "sweep-progress")
         at.open(reverse("admin:vault_receive", args=[vault.pk]))
         follow("link", "+5 ETH", "Do not credit it", "held-deposit")
