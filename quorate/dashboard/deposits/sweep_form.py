@@ -38,7 +38,8 @@ class SweepForm(PaymentForm):
     """The terms of a sweep of one asset. The fields have the names of the API's."""
 
     min_amount = AmountField(
-        required=False, help_text="If you choose no address, all named addresses with this much are emptied."
+        required=False,
+        help_text="If you choose no address, every address from index 100 on with this much is emptied.",
     )
     senders = forms.MultipleChoiceField(
         label="Addresses to empty",
@@ -99,7 +100,9 @@ def _label(row: AddressBalance, asset: NamedToken, has_gas: bool) -> str:
     address = row.address
     name = neutral(address.label or address.external_id or f"Index {address.index}")
     amount = f"{format_decimal(row.balance, asset.decimals)} {asset.symbol}"
-    return format_html("{}{}: {}, {}", amount, "" if has_gas else " (lacks gas)", name, address.checksummed)
+    return format_html(
+        "<span>{}{}: {}, {}</span>", amount, "" if has_gas else " (lacks gas)", name, address.checksummed
+    )
 
 
 @form_view
