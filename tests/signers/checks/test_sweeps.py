@@ -19,6 +19,7 @@ from tests.wire.signed_requests import forwarded
 from wire.codec.fields import WireError
 from wire.intents.intent import ExpectedKey, Intent
 from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.signing.own_addresses import list_own_moves
 from wire.signing.signed_request import verify
 from wire.summaries.facts import Fact
 from wire.summaries.sign_facts import sign_sections
@@ -116,6 +117,8 @@ def test_r35_a_sweep_does_not_use_up_the_daily_limit_for_withdrawals(vault, way)
     assert vault.verdict(vault.withdraw()) == "auto"
     (payment,) = vault.world.store("a").payments.last_24_hours(VAULT, now_ms(), "")
     assert [amount for _, amount in payment.paid] == [21_000 * 40 * GWEI]
+    facts = vault.world.store("a").facts
+    assert (len(facts.of_kind("sweep")), facts.of_kind("gas")) == (way == "sweep", [])
     # Another customer has deposited the same amount.
     equal = vault.ask(vault.order(), vault.tokens(101))
     assert vault.verdict(equal) == "auto"
@@ -143,6 +146,7 @@ def test_r35_a_rule_for_sweeps_approves_nothing_else(vault):
         vault.tokens(100, gas_price=ETH // 100_000),
     ):
         assert vault.refusal(vault.ask(None, vault.tokens(101, amount=1), item))
+    assert vault.refusal(vault.ask(None, vault.coins(100, 2)))
     assert "gas_per_address" in vault.refusal(vault.fund(None, 0, value=ETH))
     assert "gas_per_address" in vault.refusal(vault.fund(None, 100, chain_id=987_654))
     vault.use(ANYBODY.replace('ETH = "2"', 'ETH = "0.001"'))
@@ -221,7 +225,7 @@ def test_r35_every_signed_term_of_a_sweep_is_compared(vault):
     bumped = vault.ask(order, item)
     bumped.signed_request = forwarded(order, vault.replace("cancel", external_id="sweep"))
     cases = [
-        (vault.ask(vault.order(age=DAY // 2), item), ""),
+        (vault.ask(vault.order(age=DAY // 2, description=""), item), ""),
         (vault.ask(named, vault.tokens(7)), ""),
         (vault.fund(named, 7), ""),
         (vault.ask(coin, vault.coins(100, 0)), ""),
@@ -263,6 +267,8 @@ def test_r35_a_node_derives_each_recipient_that_it_shows_as_the_vaults_own(vault
         False,
     )
     assert shown(vault.ask(None, vault.tokens(0, 100)))[1:] == ("", True)
+    intent = vault.fund(None, 100).intent
+    assert list_own_moves(replace(intent, expected=intent.expected[::-1]))
     vault.use(ASK)
     for item in (
         vault.coins(4, 102),
