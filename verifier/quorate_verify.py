@@ -1529,6 +1529,8 @@ def required_votes(
     if intent["type"] in (*FIRST_TYPES, "Refresh"):
         return [everyone]
     needed = max(intent["source"]["threshold"], policy["required_approvals"])
+    if "history" in intent and intent["source"]["role"] == "recovery":
+        needed = min(needed, intent["source"]["participants"])
     if intent["type"] == "Export":
         needed = max(needed, policy["export_approvals"])
     if intent["type"] == "PolicyChange":

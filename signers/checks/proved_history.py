@@ -32,7 +32,8 @@ from wire.history.state import (
     is_outside,
     list_chain,
 )
-from wire.intents.intent import GOVERNANCE_TYPES, REFRESH, ROLE_CHANGE, Intent, NamedSet
+from wire.intents.intent import GOVERNANCE_TYPES, POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent, NamedSet
+from wire.policy.required_approvals import find_counted_type
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -262,6 +263,11 @@ class ProvedHistory:
         if after is None or after.conflict:
             raise RefusalError(CONFLICT, "the request would not settle all of the vault's conflict")
         needed = state.approvals_to_settle(link.after, intent.source.role, intent.source.participants)
+        policy = state.entries[link.after].policy
+        if link.approvals < needed and policy and find_counted_type(intent, policy) == POLICY_CHANGE:
+            raise RefusalError(
+                CONFLICT, f"a settlement that changes a rule or lifts a freeze needs {needed} approvals"
+            )
         # A withheld side may demand holders who are gone by now. No entry can show that, but people can.
         if link.approvals < needed and not is_receiver and not is_accepted(self._store, intent):
             raise RefusalError(

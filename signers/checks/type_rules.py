@@ -18,6 +18,7 @@ from wire.intents.intent import (
     Intent,
     RetiredSets,
 )
+from wire.policy.required_approvals import is_capped
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -91,8 +92,9 @@ def check_eligible(intent: Intent, source: Manifest, policy: VaultPolicy) -> Non
             "bad_eligible",
             f"every holder in the source group must be eligible to vote on {intent.type} requests",
         )
-    # A Refresh needs every holder's vote, and a PolicyChange needs no more (wire.policy.required_approvals).
-    needed = 0 if intent.type in (REFRESH, POLICY_CHANGE) else policy.required_approvals
+    needed = policy.required_approvals
+    if intent.type == REFRESH or is_capped(intent.type, source.role, is_proved=intent.history is not None):
+        needed = min(needed, source.participants)
     if len(intent.eligible) < max(source.threshold, needed):
         raise RefusalError(
             "bad_eligible", f"the request has too few eligible holders ({len(intent.eligible)})"

@@ -107,6 +107,8 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
                     "not_a_change", f"request {record.request_id} changes no policy and no holders"
                 )
             click.echo(request_status.full_description(node.store, record))
+            if record.code:
+                click.echo(sanitize(f"WARNING: accepting can override this refusal: {record.message}", 1000))
         else:
             click.echo(
                 "This node has not stored a request with this digest, and cannot show what it changes."

@@ -344,6 +344,14 @@ def test_r39_only_a_mere_settlement_is_exempt_from_the_spending_tiers(changes, n
     assert found.needed == votes(asked, target, rules)[0].needed == needed
 
 
+@pytest.mark.parametrize("link", [None, HistoryLink(bytes(32))])
+def test_r39_a_proved_recovery_needs_no_more_approvals_than_its_group_has_holders(link):
+    asked, (target, _) = replace(intent("Recovery"), history=link), rosters("Recovery")
+    rules = policy(required_approvals=9)
+    found, _ = required_votes(asked.to_json(), target.node_ids, rules.to_json())
+    assert found.needed == votes(asked, target, rules)[0].needed == (asked.source.participants if link else 9)
+
+
 def test_r35_a_payment_above_a_spending_tier_requires_more_approvals(monkeypatch: pytest.MonkeyPatch) -> None:
     rules = policy(book=BOOK, spending=(SpendingTier({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
     target, _ = rosters("Sign")

@@ -65,7 +65,8 @@ def count_approvals_to_settle(params: RequestParams, source: ActiveShareSet) -> 
     """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
     state, tip = _load_conflict(params), bytes.fromhex(params.vault.history_tip)
     # If too few holders are left for a side's number, their nodes ask them to accept the lower one.
-    left = sum(each.status == HolderStatus.VALID for each in source.holders)
+    changes_rules = params.counted_type == RequestType.POLICY_CHANGE
+    left = sum(changes_rules or each.status == HolderStatus.VALID for each in source.holders)
     return state.approvals_to_settle(tip, source.manifest.role, left) if state else 0
 
 

@@ -12,9 +12,9 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupStatus, Holder, HolderStatus, Node, NodeKind
 from vaults.representation import is_online
-from wire.intents.intent import POLICY_CHANGE, ExpectedKey
+from wire.intents.intent import ExpectedKey
 from wire.intents.payloads import DecodedPayload
-from wire.policy.required_approvals import source_approvals_needed
+from wire.policy.required_approvals import is_capped, source_approvals_needed
 
 
 def require_active_set(group: Group, field: str) -> ActiveShareSet:
@@ -139,7 +139,7 @@ def _count_required_approvals(
     needed = source_approvals_needed(
         params.counted_type, roster.threshold, roster.participants, params.vault_policy, payloads, software
     )
-    if params.type == POLICY_CHANGE:
+    if is_capped(params.type, roster.role, is_proved=bool(params.vault.history_tip)):
         needed = min(needed, roster.participants)
     return max(needed, count_approvals_to_settle(params, active_set))
 

@@ -65,7 +65,7 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
         intent.decoded_payloads,
         intent.min_software,
     )
-    if intent.type == POLICY_CHANGE:
+    if is_capped(intent.type, intent.source.role, is_proved=intent.history is not None):
         needed = min(needed, intent.source.participants)
     needed = max(needed, intent.history.approvals) if intent.history else needed
     source = RequiredVote(SOURCE, intent.eligible, needed)
@@ -74,6 +74,14 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
     if intent.type == ROLE_CHANGE:
         return (source, RequiredVote(TARGET, manifest.node_ids, manifest.threshold))  # R16
     return (source, everyone)
+
+
+def is_capped(type: str, role: str, *, is_proved: bool) -> bool:
+    """Return whether all holders of a source group with this role are enough, whatever the policy says.
+
+    A withheld policy can meet a group that has shrunk since, and these requests are then the only way out.
+    """
+    return type == POLICY_CHANGE or (is_proved and role == "recovery")
 
 
 def keeps_policy(intent: Intent, policy: VaultPolicy) -> bool:

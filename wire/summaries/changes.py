@@ -151,7 +151,8 @@ def _list_recovery_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield ChangeRow(what, "yes", "not with the usual delay of one day", alarm=True)
     for group in documents.context.recovery:
         if old.required_approvals <= group.participants < new.required_approvals:
-            yield ChangeRow(what, "yes", f"no, because it has only {group.participants} holders", alarm=True)
+            outcome = "only with all of its" if documents.intent.history else "no, because it has only"
+            yield ChangeRow(what, "yes", f"{outcome} {group.participants} holders", alarm=True)
         elif old.required_approvals <= group.participants - group.services < new.required_approvals:
             yield ChangeRow(what, "yes", "only with its service signers", alarm=True)
 

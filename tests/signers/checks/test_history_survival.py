@@ -59,13 +59,37 @@ def test_a_settlement_below_the_number_of_another_side_needs_each_voters_accepta
         losing = complete(world, change_policy(world, **{number: 4}), "cd")
     complete(world, change_policy(world, erase_grace=2), "ab")
     withheld.release("ab")
-    settling = settlement(world, world.mailbox.tip, losing.intent.digest())
+    settling, changing = (
+        with_intent(
+            world, settlement(world, world.mailbox.tip, losing.intent.digest(), **rules), min_software="0.5.0"
+        )
+        for rules in ({}, {"erase_grace": 3})
+    )
+    world.nodes["a"].accept_change(changing.digest)
+    assert code_after_sync(world, changing) == "history_conflict"
     for name in "ab":
         assert code_after_sync(world, settling, name) == "history_conflict"
-        assert world.command(name, "changes", "accept", settling.digest, "--yes").exit_code == 0
+        assert (
+            "Call every holder" in world.command(name, "changes", "accept", settling.digest, "--yes").output
+        )
     complete(world, settling, "ab")
     announce(world, "s")
     assert (status(world, "s").tip, status(world, "s").conflict) == (settling.digest, "")
+
+
+def test_a_recovery_group_that_has_shrunk_below_a_withheld_number_recovers_with_all_its_holders(world):
+    world.run(world.ask.reshare("fgx", group_id=SPARE))
+    with Withholding(world, "cd") as withheld:
+        raised = complete(world, change_policy(world, required_approvals=3), "cd")
+    world.run(world.ask.reshare("fg", group_id=SPARE))
+    withheld.release("fgst")
+    world.mailbox.tip, world.ask.policy, world.names = (
+        raised.intent.digest(),
+        raised.new_policy,
+        list("fgst"),
+    )
+    assert world.run(world.ask.recovery_into(NEW, "stf", SPARE)).state == SUCCEEDED
+    assert main_group(world, "s") == NEW
 
 
 def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):

@@ -188,6 +188,15 @@ def test_a_settlement_does_not_wait_for_a_holder_who_is_being_replaced(keyed):
     assert (intent(request).history.approvals, request.approvals_needed) == (2, 2)
 
 
+def test_all_holders_of_a_recovery_group_are_enough_whatever_the_policy_says(keyed):
+    spare = keyed.new_group(signers=keyed.join("Gina", "Hugo"), type="RecoveryGroup")
+    keyed.succeeded(spare, **from_main(keyed))
+    with patch("tss.builders.governance_changes._check_recovery_stays_possible"):
+        change_policy(keyed, required_approvals=3)
+    new = keyed.new_group(signers=keyed.join("Ida", "Jo", "Kim"))
+    assert keyed.succeeded(new, type="Recovery", source_group_id=str(spare.pk)).state == "Succeeded"
+
+
 def test_a_mere_settlement_can_keep_a_number_that_exceeds_the_main_group(keyed):
     change_policy(keyed, **allow("Export", "Reshare", export_approvals=3))
     holders = [HolderChoice(each.node_id) for each in keyed.group.holders.all()[:2]]
