@@ -156,14 +156,15 @@ class Dealing:
         share: KeyShare | None = None,
         imported: tuple[bytes, ...] = (),
         random: Callable[[int], bytes] = secrets.token_bytes,
-        notes: bytes = b"",
+        notes: bytes | Callable[[tuple[bytes, ...]], bytes] = b"",
     ) -> "tuple[Dealing, Step]":
         """Start a dealing as participant `index`, and return the machine and the step with its hello.
 
         `sign` makes Ed25519 signatures with the key that the roster lists for `index`. `source` is described
         at `mpc.dealing_rules.Source`. A reshare dealer passes its `share` of the source set. An import dealer
         passes its root private keys as `imported`, one scalar for each curve. `random(n)` returns n bytes
-        from a CSPRNG. `notes` has at most 64 KiB and is shown to the application of every participant.
+        from a CSPRNG. `notes` has at most 64 KiB and is shown to the application of every participant. It can
+        be a function of the participant's public session keys.
 
         Raises `InvalidParameters`, or `InvalidCertificate` if `share` does not match its statement.
         """
@@ -171,8 +172,6 @@ class Dealing:
         if type(index) is not int or index not in context.indices:
             raise InvalidParameters("index", "must be between 1 and n")
         constants = given_constants(context, source, index, share, imported)
-        if len(notes) > MAX_NOTES:
-            raise InvalidParameters("notes", f"must not be longer than {MAX_NOTES} bytes")
         dealing_seed, receiving_seed, nonce = random(SEED_SIZE), random(SEED_SIZE), random(SEED_SIZE)
         if not len(dealing_seed) == len(receiving_seed) == len(nonce) == SEED_SIZE:
             raise InvalidParameters("random", "returned the wrong number of bytes")
@@ -182,15 +181,17 @@ class Dealing:
             constants,
         )
         session_id = context.session_id()
+        keys = _public_session_keys(context, index, receiving_seed) if secret_state.receiving_seed else ()
+        notes = notes(keys) if callable(notes) else notes
+        if len(notes) > MAX_NOTES:
+            raise InvalidParameters("notes", f"must not be longer than {MAX_NOTES} bytes")
         hello = Hello(
             echo=session_id,
             nonce=nonce,
             commitment=_commit_to_deal(context, rules, session_id, index, secret_state)
             if secret_state.dealing_seed
             else b"",
-            session_keys=_public_session_keys(context, index, secret_state.receiving_seed)
-            if secret_state.receiving_seed
-            else (),
+            session_keys=keys,
             notes=notes,
             pair_setup=hello_slot(context, pair_seed(secret_state.receiving_seed)),
         )
@@ -213,6 +214,11 @@ class Dealing:
         if self.round == ROUND_HELLO:
             return {}
         return {index: hello.notes for index, hello in self._parse_hellos().items()}
+
+    @property
+    def session_keys(self) -> Mapping[int, tuple[bytes, ...]]:
+        """Return the public keys to which each participant's shares are encrypted, after round 0."""
+        return {index: hello.session_keys for index, hello in self._parse_hellos().items()}
 
     @property
     def prepared_signatures(self) -> tuple[bytes, ...]:

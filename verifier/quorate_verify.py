@@ -390,6 +390,7 @@ HISTORY = sparse_record(
     settles=list_of(hexadecimal(32), limit=4096),
     keeps=NAMED_SETS,
     starts_line=BOOLEAN,
+    repairs=list_of(IDENTIFIER),
     approvals=COUNT,
 )
 
@@ -1530,7 +1531,7 @@ def required_votes(
         return [everyone]
     needed = max(intent["source"]["threshold"], policy["required_approvals"])
     if "history" in intent and intent["source"]["role"] == "recovery":
-        needed = min(needed, intent["source"]["participants"])
+        needed = min(needed, max(len(intent["eligible"]), intent["source"]["threshold"]))
     if intent["type"] == "Export":
         needed = max(needed, policy["export_approvals"])
     if intent["type"] == "PolicyChange":

@@ -154,8 +154,16 @@ def _is_confirmed(store: NodeStore, intent: Intent, set_hash: bytes) -> bool:
 
 
 def _warn_of_history(store: NodeStore, intent: Intent) -> Iterator[str]:
-    """Yield a warning if the request switches the vault to a proved history, or settles a conflict in it."""
+    """Yield a warning if the request repairs a share, switches to a proved history or settles a conflict."""
     link, anchors = intent.history, store.anchors
+    if link is not None and link.repairs:
+        labels = {pin.node_id: pin.label for pin in store.pins.all()} | {store.card().node_id: "your node"}
+        names = ", ".join(sanitize(labels.get(each) or each) for each in link.repairs)
+        yield (
+            f"HOLDER WITHOUT A SHARE: {names} would get a key share without having a current one. That is"
+            " normal after a restore, but your node may also have missed a removal or a Recovery. Approve"
+            " only if the other holders, including those of the Recovery group, confirm this roster."
+        )
     if link is not None and link.sets:
         named = [each.group_id for each in link.sets]
         known = (

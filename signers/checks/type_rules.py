@@ -94,7 +94,8 @@ def check_eligible(intent: Intent, source: Manifest, policy: VaultPolicy) -> Non
         )
     needed = policy.required_approvals
     if intent.type == REFRESH or is_capped(intent.type, source.role, is_proved=intent.history is not None):
-        needed = min(needed, source.participants)
+        people = {card.node_id for card in source.holders if card.kind != "service"}
+        needed = 0 if people <= set(intent.eligible) else needed
     if len(intent.eligible) < max(source.threshold, needed):
         raise RefusalError(
             "bad_eligible", f"the request has too few eligible holders ({len(intent.eligible)})"

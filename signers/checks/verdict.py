@@ -21,7 +21,7 @@ from signers.store.tables.requests import CODE, OPERATOR, RULE
 from signers.store.tables.requests import PASSKEY as PASSKEY_VOTE
 from wire.codec.fields import WireError
 from wire.holders.holder_card import BOTH, PASSKEY
-from wire.intents.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE
+from wire.intents.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent
 from wire.policy.required_approvals import check_can_be_changed, check_enough_holders
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
@@ -136,6 +136,8 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
         reason = "a holder in `not_frozen_by` has not recently stated that the vault is not frozen"
     elif action == ON_NODE or known.card.method == BOTH or known.quarantine is not None:
         reason = _BY_RULES
+    elif _gives_share_without_proof(request.intent, known):
+        reason = "the request gives a share to a node that has none"
     elif known.restored and (unattended or passkey_alone):
         reason = "your node was recently restored from a backup"
     elif unattended and not (known.decided_payment and trusts_external_id):
@@ -149,6 +151,12 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
     if not reason and not known.fits_notification:
         reason = "the request is too long for a notification"
     return Verdict(ON_NODE if reason else ASK, rules[0], reason, warnings, silent)
+
+
+def _gives_share_without_proof(intent: Intent, known: NodeSnapshot) -> bool:
+    """Return whether the request may bring back a former holder, which only people can rule out (R11)."""
+    others = {*(intent.history.repairs if intent.history else ())} - {known.card.node_id}
+    return bool(others) and known.card.kind != "service" and not known.rules.demo
 
 
 def _find_silent_nodes(known: NodeSnapshot, rules: Sequence[LocalRule]) -> tuple[str, ...]:

@@ -83,7 +83,7 @@ class CeremonyRunner(NodePart):
             source=ceremony.dealing_source,
             share=self._own_share(ceremony),
             imported=self._imported_keys(ceremony),
-            notes=self._hello.build_notes(ceremony),
+            notes=partial(self._hello.build_notes, ceremony),
         )
         sealed = self._ceremonies.seal(ceremony, machine)
         now = self._store.now()

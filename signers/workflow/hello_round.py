@@ -1,10 +1,13 @@
 """Round 0 of a ceremony: the handshake in which participants compare what they know (R13, R26, R30)."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
+from mpc.certificate import Certificate
 from mpc.dealing import Dealing
-from signers.errors import SessionAbort
+from signers.errors import RefusalError, SessionAbort
 from signers.store.tables import share_set_rules
+from signers.store.tables.anchors import holders_of
+from signers.store.tables.held_keys import find_certified_share, open_share
 from signers.store.tables.share_set_rules import ACTIVATED, FINAL
 from signers.workflow.ceremony_state import CeremonyCache, LiveCeremony
 from signers.workflow.context import NodeContext, NodePart
@@ -13,6 +16,7 @@ from wire.ceremonies.ceremony_handshake import HandshakeNotes, ShareSetNote
 from wire.ceremonies.share_set_statement import ABANDONED, SignedSetStatement
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.history import proofs
 from wire.intents.intent import Intent
 from wire.votes.approval import APPROVE
 
@@ -28,7 +32,7 @@ class HelloRound(NodePart):
         self._ceremonies = ceremonies
         self._lifecycle = lifecycle
 
-    def build_notes(self, ceremony: LiveCeremony) -> bytes:
+    def build_notes(self, ceremony: LiveCeremony, session_keys: Sequence[bytes]) -> bytes:
         """Return this node's encoded notes: the decisions, share sets and abandonment statements that it
         knows.
         """
@@ -51,14 +55,55 @@ class HelloRound(NodePart):
         )
         abandoned = self._store.statements.abandoned_in(ceremony.intent.target.group_id)
         return HandshakeNotes(
-            tuple(decisions[:_MAX_DECISIONS]), sets, tuple(abandoned[:_MAX_STATEMENTS])
+            tuple(decisions[:_MAX_DECISIONS]),
+            sets,
+            tuple(abandoned[:_MAX_STATEMENTS]),
+            self._prove_staying(ceremony, session_keys),
         ).encode()
+
+    def _find_set_to_prove(self, ceremony: LiveCeremony, node_id: str) -> Certificate | None:
+        """Return the set that the ceremony replaces, if this participant must prove a share of it (R38)."""
+        link, replaced = ceremony.intent.history, ceremony.intent.target.certificate_hash
+        if (
+            link is None
+            or not replaced
+            or node_id in link.repairs
+            or node_id not in ceremony.manifest.node_ids
+        ):
+            return None
+        if (old := self._store.anchors.certificate(replaced, self._data_key)) is None:
+            raise RefusalError("target_not_certified", "this node lacks the target group's certificate")
+        return old if node_id in holders_of(old) else None
+
+    def _prove_staying(self, ceremony: LiveCeremony, session_keys: Sequence[bytes]) -> bytes:
+        own_id = self._identity.node_id
+        if (old := self._find_set_to_prove(ceremony, own_id)) is None:
+            return b""
+        if not (record := find_certified_share(self._store.shares, ceremony.manifest.group_id, old.hash())):
+            raise RefusalError(
+                "needs_repair",
+                "this node lacks the group's current share: create a new request, which will say so",
+            )
+        share = open_share(record, own_id, self._data_key, verified=old)
+        return proofs.prove_staying(share, ceremony.context.session_id(), session_keys)
+
+    def _check_staying(self, ceremony: LiveCeremony, index: int, keys: Sequence[bytes], proof: bytes) -> None:
+        context = ceremony.context
+        node_id = context.participants[index - 1].node_id
+        old = self._find_set_to_prove(ceremony, node_id) if ceremony.deals else None
+        if old and not proofs.is_staying_proved(old.statement, node_id, context.session_id(), keys, proof):
+            raise SessionAbort(
+                "bad_share_proof",
+                "a staying holder has not proved its share, so it may have been removed",
+                index,
+            )
 
     def check(self, ceremony: LiveCeremony, machine: Dealing) -> None:
         """Check the other participants' notes before any secret is sent.
 
         Raises SessionAbort or RefusalError.
         """
+        session_keys = machine.session_keys
         for index, data in machine.notes.items():
             if index == ceremony.index:
                 continue
@@ -74,6 +119,7 @@ class HelloRound(NodePart):
                 raise SessionAbort("withdrawn", "a holder has withdrawn an approval")
             self._store_abandon_statements(notes.abandoned)
             self._check_sets(ceremony, index, notes.sets)
+            self._check_staying(ceremony, index, session_keys[index], notes.proof)
         void = self.find_void_sessions(ceremony)
         for session_id in self._ceremonies.to_be_void(ceremony):
             if session_id not in void:

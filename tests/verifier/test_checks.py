@@ -349,7 +349,7 @@ def test_r39_a_proved_recovery_needs_no_more_approvals_than_its_group_has_holder
     asked, (target, _) = replace(intent("Recovery"), history=link), rosters("Recovery")
     rules = policy(required_approvals=9)
     found, _ = required_votes(asked.to_json(), target.node_ids, rules.to_json())
-    assert found.needed == votes(asked, target, rules)[0].needed == (asked.source.participants if link else 9)
+    assert found.needed == votes(asked, target, rules)[0].needed == (len(asked.eligible) if link else 9)
 
 
 def test_r35_a_payment_above_a_spending_tier_requires_more_approvals(monkeypatch: pytest.MonkeyPatch) -> None:

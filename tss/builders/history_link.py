@@ -5,7 +5,7 @@ from django.utils import timezone
 from tss import history, history_sides
 from tss.builders.draft import ActiveShareSet, Draft
 from tss.builders.params import RequestParams
-from tss.models import HistoryEntry, RequestType, ShareSet
+from tss.models import HistoryEntry, Refusal, ReportedSet, RequestType, ShareSet
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.errors import wrong_state
@@ -13,7 +13,7 @@ from vaults.models import Group, GroupStatus, HolderStatus
 from vaults.representation import list_nodes_to_upgrade, reads_history, to_milliseconds
 from wire.history.state import VaultState
 from wire.holders.manifest import is_bound_group_id
-from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, HistoryLink, NamedSet
+from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, SHARING_TYPES, HistoryLink, NamedSet
 
 
 def check_history_allows(params: RequestParams) -> None:
@@ -49,15 +49,18 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
     if params.type == RequestType.ROLE_CHANGE:
         _check_has_proved_shares(params, draft.target)
     if (state := _load_conflict(params)) is None:
-        return HistoryLink(
-            after=tip, starts_line=_starts_line(params, draft.source.active_set.reference().named_set)
-        )
+        starts_line = _starts_line(params, draft.source.active_set.reference().named_set)
+        return HistoryLink(after=tip, starts_line=starts_line, repairs=_list_repairs(params, draft))
     approvals = count_approvals_to_settle(params, draft.source.active_set)
     lapsed = state.lapsed_erases(draft.source.active_set.manifest.group_id, to_milliseconds(timezone.now()))
     # If only the tip or share sets are in dispute, the settlement confirms the tip.
     settles = sorted({*_list_overruled(params, state), *lapsed}) or [tip]
     return HistoryLink(
-        after=tip, settles=tuple(settles), approvals=approvals, keeps=_list_kept(params, state)
+        after=tip,
+        settles=tuple(settles),
+        approvals=approvals,
+        keeps=_list_kept(params, state),
+        repairs=_list_repairs(params, draft),
     )
 
 
@@ -84,6 +87,22 @@ def _check_has_proved_shares(params: RequestParams, group: Group) -> None:
             "they still exist. Run a Refresh or a Reshare of the group first.",
             params.names.target,
         )
+
+
+def _list_repairs(params: RequestParams, draft: Draft) -> tuple[str, ...]:
+    """Return the staying holders whose nodes have reported that they lack the share to be replaced."""
+    if draft.held is None or params.type not in SHARING_TYPES:
+        return ()
+    old = draft.held.manifest
+    behind = ReportedSet.objects.filter(group=draft.target, epoch__lt=old.epoch).values_list("node")
+    # The epoch does not show that a node has a share of a rival set.
+    refused = Refusal.objects.filter(
+        node__in=old.node_ids,
+        code="needs_repair",
+        request__intent__contains=draft.held.reference().certificate_hash.hex(),
+    ).values_list("node")
+    lacking = {node_id for (node_id,) in behind.union(refused)}
+    return tuple(each for each in draft.manifest.node_ids if each in lacking and each in old.node_ids)
 
 
 def _starts_line(params: RequestParams, source: NamedSet) -> bool:

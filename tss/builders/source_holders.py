@@ -12,7 +12,7 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupStatus, Holder, HolderStatus, Node, NodeKind
 from vaults.representation import is_online
-from wire.intents.intent import ExpectedKey
+from wire.intents.intent import SHARING_TYPES, ExpectedKey
 from wire.intents.payloads import DecodedPayload
 from wire.policy.required_approvals import is_capped, source_approvals_needed
 
@@ -140,7 +140,11 @@ def _count_required_approvals(
         params.counted_type, roster.threshold, roster.participants, params.vault_policy, payloads, software
     )
     if is_capped(params.type, roster.role, is_proved=bool(params.vault.history_tip)):
-        needed = min(needed, roster.participants)
+        # A service signer that is being replaced must not block a Recovery.
+        replaced = (each.node_id for each in active_set.holders if each.status != HolderStatus.VALID)
+        services = [each for each in replaced if roster.card_of(each).kind == "service"]
+        left_out = len(services) if params.type in SHARING_TYPES else 0
+        needed = min(needed, max(roster.participants - left_out, roster.threshold))
     return max(needed, count_approvals_to_settle(params, active_set))
 
 

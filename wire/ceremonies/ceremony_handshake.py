@@ -4,11 +4,12 @@ The notes travel in the protocol's `notes` field, which the protocol does not in
 signature and the echo broadcast therefore cover them.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated
 
+from mpc import share_proof
 from wire.ceremonies.share_set_statement import SignedSetStatement
-from wire.codec.record import Hash, Id, OptionalHash, Positive, Record, list_of, text
+from wire.codec.record import Hash, Id, OptionalHash, Positive, Record, data, list_of, text
 from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.votes.approval import NodeApproval
 
@@ -38,7 +39,8 @@ class HandshakeNotes(Record):
 
     `decisions` are all decisions about this digest that the sender knows. `sets` are its share sets of the
     source and target groups, newest first. `abandoned` are the statements about abandoned sets that it knows.
-    The receiver must verify the signatures of the decisions and statements.
+    The receiver must verify the signatures of the decisions and statements. `proof` shows that a staying
+    holder still has the share that the ceremony replaces (R38).
     """
 
     NAME, VERSION, MAX_BYTES = "notes", 1, 1 << 16
@@ -46,3 +48,4 @@ class HandshakeNotes(Record):
     decisions: Annotated[tuple[NodeApproval, ...], list_of(NodeApproval, 2 * MAX_PARTICIPANTS)]
     sets: Annotated[tuple[ShareSetNote, ...], list_of(ShareSetNote, MAX_SETS)]
     abandoned: Annotated[tuple[SignedSetStatement, ...], list_of(SignedSetStatement, MAX_SETS)]
+    proof: Annotated[bytes, replace(data(high=share_proof.MAX_SIZE), sparse=True)] = b""

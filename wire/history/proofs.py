@@ -23,9 +23,8 @@ def prove_vote(share: KeyShare, digest: bytes) -> bytes:
 
 def is_vote_proved(source: Statement, approval: NodeApproval) -> bool:
     """Return whether the decision has a valid proof by its holder in the share set `source`."""
-    index = next((each.index for each in source.context.participants if each.node_id == approval.node_id), 0)
     message = _vote_message(approval.digest, approval.decision)
-    return share_proof.is_valid(source, index, message, approval.proof)
+    return share_proof.is_valid(source, _index_in(source, approval.node_id), message, approval.proof)
 
 
 def prove_dealing(share: KeyShare, dealt: Statement) -> bytes:
@@ -64,6 +63,28 @@ def find_unproved_receiver(dealt: Statement, proofs: Sequence[bytes]) -> int:
         if not share_proof.is_valid(dealt, index, _receiver_message(dealt), given.get(index, b"")):
             return index
     return 0
+
+
+def prove_staying(share: KeyShare, session_id: bytes, keys: Sequence[bytes]) -> bytes:
+    """Return a staying holder's proof of its old share, for the session `keys` that encrypt its new share.
+
+    Without it, a dealer that has missed the holder's removal would give a share to a former holder.
+    """
+    return share_proof.prove(share, _staying_message(session_id, keys))
+
+
+def is_staying_proved(
+    old: Statement, node_id: str, session_id: bytes, keys: Sequence[bytes], proof: bytes
+) -> bool:
+    return share_proof.is_valid(old, _index_in(old, node_id), _staying_message(session_id, keys), proof)
+
+
+def _index_in(statement: Statement, node_id: str) -> int:
+    return next((each.index for each in statement.context.participants if each.node_id == node_id), 0)
+
+
+def _staying_message(session_id: bytes, keys: Sequence[bytes]) -> bytes:
+    return tagged_hash("quorate/staying-proof/v1", session_id, *keys)
 
 
 def _vote_message(digest: bytes, decision: str) -> bytes:

@@ -198,7 +198,7 @@ class HistoryLink(Record):
     settlement lists the entries that it overrules in `settles`, or else repeats `after` there. For each group
     with rival share sets, `keeps` names the set that continues. The settlement needs at least `approvals` of
     its source holders. `starts_line` marks a Refresh or Reshare of a set from before the switch, which the
-    switch does not name.
+    switch does not name. `repairs` lists the staying holders who get a new share without proving an old one.
     """
 
     after: OptionalHash = b""
@@ -207,6 +207,7 @@ class HistoryLink(Record):
     approvals: Annotated[int, replace(integer(high=MAX_PARTICIPANTS), sparse=True)] = 0
     keeps: Annotated[tuple[NamedSet, ...], _NAMED_SETS] = ()
     starts_line: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
+    repairs: Annotated[tuple[str, ...], replace(texts(max_length=MAX_PARTICIPANTS), sparse=True)] = ()
 
 
 @dataclass(frozen=True)
@@ -404,8 +405,10 @@ class Intent(Record):
             return False
         if link.starts_line and self.type not in (REFRESH, RESHARE):
             return False
+        if link.repairs and not (self.makes_shares and self.target.certificate_hash):
+            return False
         if link.after:
-            is_plain = link == HistoryLink(link.after, starts_line=link.starts_line)
+            is_plain = link == HistoryLink(link.after, starts_line=link.starts_line, repairs=link.repairs)
             is_settlement = bool(link.settles) and self.extends_chain
             return self.type != SIGN and not link.sets and (is_settlement or is_plain)
         is_switch = self.type == POLICY_CHANGE and link == HistoryLink(sets=link.sets)

@@ -66,7 +66,7 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
         intent.min_software,
     )
     if is_capped(intent.type, intent.source.role, is_proved=intent.history is not None):
-        needed = min(needed, intent.source.participants)
+        needed = min(needed, max(len(intent.eligible), intent.source.threshold))
     needed = max(needed, intent.history.approvals) if intent.history else needed
     source = RequiredVote(SOURCE, intent.eligible, needed)
     if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
@@ -77,9 +77,10 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
 
 
 def is_capped(type: str, role: str, *, is_proved: bool) -> bool:
-    """Return whether all holders of a source group with this role are enough, whatever the policy says.
+    """Return whether all eligible holders of a source group are enough, whatever the policy says.
 
     A withheld policy can meet a group that has shrunk since, and these requests are then the only way out.
+    Nodes check that no person is left out of the eligible holders.
     """
     return type == POLICY_CHANGE or (is_proved and role == "recovery")
 

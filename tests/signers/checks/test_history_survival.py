@@ -1,5 +1,7 @@
 """What a compromised coordinator leaves behind must not keep honest holders from using their vault (R39)."""
 
+from contextlib import closing
+
 import pytest
 
 from tests.signers.fake_coordinator import SUCCEEDED
@@ -26,7 +28,7 @@ from tests.signers.proved_vaults import (
     with_intent,
     world,
 )
-from tests.signers.world import GROUP, VAULT
+from tests.signers.world import GROUP, VAULT, World
 from wire.holders.manifest import derive_group_id
 from wire.intents.intent import HistoryLink, RetiredSets
 
@@ -90,6 +92,18 @@ def test_a_recovery_group_that_has_shrunk_below_a_withheld_number_recovers_with_
     )
     assert world.run(world.ask.recovery_into(NEW, "stf", SPARE)).state == SUCCEEDED
     assert main_group(world, "s") == NEW
+
+
+def test_the_people_of_a_recovery_group_never_need_its_service_signer(tmp_path):
+    def recover(eligible):
+        return world.ask.recovery_into(NEW, "abc", SPARE, eligible=ids(world, eligible))
+
+    with closing(World(tmp_path / "world", "abcfgv", {"v": "service"})) as world:
+        world.keygen("abc", history=HistoryLink())
+        world.run(world.ask.share_to(SPARE, "fgv", role="recovery"))
+        complete(world, change_policy(world, required_approvals=3), "ab")
+        assert code_after_sync(world, recover("fv"), "f") == "bad_eligible"
+        assert world.run(recover("fg")).state == SUCCEEDED
 
 
 def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):

@@ -215,9 +215,9 @@ def test_r13_a_rejection_just_before_the_first_message_stops_the_session(
     assert record is not None
     notes = HelloRound.build_notes
 
-    def reject_meanwhile(hello: HelloRound, ceremony: LiveCeremony) -> bytes:
+    def reject_meanwhile(hello: HelloRound, ceremony: LiveCeremony, keys) -> bytes:
         world.nodes["a"].reject(record, "in another window")
-        return notes(hello, ceremony)
+        return notes(hello, ceremony, keys)
 
     monkeypatch.setattr(HelloRound, "build_notes", reject_meanwhile)
     world.sync("a")
@@ -317,7 +317,7 @@ def test_a_request_that_no_protocol_can_run_does_not_end_the_node(
 ) -> None:
     """Whatever the protocol refuses at its start is a refusal of the request, not a crash in a loop."""
     request = approved_keygen(world)
-    monkeypatch.setattr(HelloRound, "build_notes", lambda hello, ceremony: bytes(1 << 17))
+    monkeypatch.setattr(HelloRound, "build_notes", lambda *arguments: bytes(1 << 17))
     world.sync("a")
     world.sync("a")
     assert request.refusals[world.node_id("a")][0] == "bad_session"

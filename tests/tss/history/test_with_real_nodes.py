@@ -2,11 +2,15 @@
 
 from contextlib import contextmanager
 
+import pytest
+
 from tests.signers.world import ASK_POLICY, now_ms
 from tests.tss.history.sides import has_conflict, lost_changes, tip_of, upload
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group
+from tests.tss.restore.helpers import succeed_with_consent
 from tests.tss.simulation import SYSTEM, run_job
 from tss import freezes, services
+from tss.documents import parse_intent
 from tss.job_queue import JobKind
 from tss.models import HistoryEntry
 from tss.sync.policy_updates import announce_governance_change
@@ -140,3 +144,18 @@ def test_a_switch_keeps_a_freeze(coordinator, unproved):
     approve_by_hand(coordinator, switch)
     assert statuses(coordinator) == {(switch.digest, False)}
     assert_frozen(coordinator, signed)
+
+
+@pytest.mark.parametrize("is_reported", [True, False], ids=["reported epoch", "refused attempt"])
+def test_a_refresh_names_the_holder_whose_share_it_repairs(coordinator, monkeypatch, is_reported):
+    carol, main = coordinator.nodes["Carol"], current_main_group(coordinator)
+    if not is_reported:
+        monkeypatch.setattr("tss.sync.reported_epochs._record_reported_epoch", lambda *arguments: None)
+    (share,) = carol.store.shares.active()
+    carol.store.shares.retire([share], 1)
+    sync_all(coordinator)
+    if not is_reported:
+        assert coordinator.run(coordinator.ask("Refresh", main)).state in ("Failed", "Unsatisfiable")
+    for repairs in ((carol.identity.node_id,), ()):
+        refresh = succeed_with_consent(coordinator, "Refresh", current_main_group(coordinator))
+        assert parse_intent(refresh.intent).history.repairs == repairs

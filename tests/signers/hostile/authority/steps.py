@@ -60,7 +60,16 @@ def _deal_in_place(scene: Scene, type: str, old: Shares, members: str, **fields)
     ask = scene.world.ask
     role = MAIN if old.group == scene.view.main else RECOVERY if old.role == RECOVERY else SIGNING
     roster = ask._roster(old.group, role, old.epoch + 1, 2, members)
-    return ask._from(type, old.group, roster, **ask._in_place(scene.real_sets[old.hash]), **fields)
+    request = ask._from(type, old.group, roster, **ask._in_place(scene.real_sets[old.hash]), **fields)
+    return _name_repairs(scene, request, old)
+
+
+def _name_repairs(scene: Scene, request: Request, old: Shares) -> Request:
+    """Name the holders who have lost their share by a restore. A former holder must prove its share."""
+    if link := request.intent.history:
+        repairs = tuple(scene.world.node_id(name) for name in old.members if old.hash in scene.lost[name])
+        request.intent = replace(request.intent, history=replace(link, repairs=repairs))
+    return request
 
 
 def _can_be_revoked(scene: Scene, name: str) -> bool:
@@ -109,7 +118,9 @@ def recover(scene: Scene, in_place: bool, date: str, conduct: Conduct) -> None:
     if in_place and _can_be_revoked(scene, main.members[1]):
         roster = replace(scene.real_sets[main.hash].manifest, role=MAIN)
         scene.world.mailbox.groups[main.group] = replace(scene.real_sets[main.hash], manifest=roster)
-        request = ask.recovery({main.members[1]: members[0]}, source.group, main.group)
+        request = _name_repairs(
+            scene, ask.recovery({main.members[1]: members[0]}, source.group, main.group), main
+        )
         scene.run(misdate(scene, request, date), source, conduct, _unchanged)
         return
     request = misdate(

@@ -1,0 +1,68 @@
+"""A dealer that has missed a removal must not give the former holder a new share (R38)."""
+
+import pytest
+
+from signers.store.tables.requests import ASK, AUTO
+from signers.workflow.hello_round import HelloRound
+from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.node_records import code_after_sync, description_of
+from tests.signers.proved_vaults import FRESH, SPARE, active_groups, templates, world
+from tests.signers.world import ASK_POLICY, GROUP
+from wire.intents.intent import HistoryLink
+
+__all__ = ["templates", "world"]
+
+pytestmark = pytest.mark.slow
+
+AUTO_REFRESH = '[[rule]]\ntypes = ["Refresh"]\nvaults = ["*"]\naction = "auto"\n[[rule]]'
+DEALINGS = {
+    "Refresh": lambda ask: ask.refresh(),
+    "Reshare": lambda ask: ask.reshare("abd"),
+    "Recovery": lambda ask: ask.recovery({"c": "x"}, SPARE),
+}
+
+
+def erase_share(world, name):
+    shares = world.store(name).shares
+    shares.erase(shares.active()[0].session_id)
+
+
+def attempt(world, request):
+    world.approve(request)
+    world.sync(*world.names * 4)
+    return request.ceremonies[0].reason
+
+
+@pytest.mark.parametrize(
+    ("type", "fault"), [*((each, "no proof") for each in DEALINGS), ("Refresh", "other session keys")]
+)
+def test_identity_keys_alone_get_no_new_share(world, monkeypatch, type, fault):
+    def prove(hello, ceremony, keys):
+        if hello._identity.node_id != world.node_id("d"):
+            return honest(hello, ceremony, keys)
+        return b"" if fault == "no proof" else honest(hello, ceremony, keys[::-1])
+
+    honest = HelloRound._prove_staying
+    monkeypatch.setattr(HelloRound, "_prove_staying", prove)
+    assert attempt(world, DEALINGS[type](world.ask)) == "bad_share_proof"
+    assert [each.epoch for each in world.store("d").shares.of_group(GROUP)] == [1]
+
+
+def test_a_node_without_its_share_asks_for_a_repair(world):
+    erase_share(world, "d")
+    assert attempt(world, world.ask.refresh()) == "needs_repair"
+
+
+def test_no_rule_approves_a_repair_and_the_holder_is_warned(world):
+    erase_share(world, "d")
+    for name in "ad":
+        (world.state(name) / "policy.toml").write_text(ASK_POLICY.replace("[[rule]]", AUTO_REFRESH, 1))
+    link = HistoryLink(world.mailbox.tip, repairs=(world.node_id("d"),))
+    repair = world.ask.refresh(history=link)
+    world.sync("a", "d")
+    assert [world.store(name).requests.get(repair.digest).verdict for name in "ad"] == [ASK, AUTO]
+    assert "HOLDER WITHOUT A SHARE" in description_of(world, "a", repair)
+    world.approve(repair, *"abc")
+    world.finish(repair)
+    assert (repair.state, active_groups(world, "d")) == (SUCCEEDED, [GROUP])
+    assert code_after_sync(world, world.ask.share_to(FRESH, "xy", history=link)) == "bad_intent"
