@@ -51,10 +51,8 @@ def test_only_a_superuser_finds_the_deposits_of_other_organisations(vault):
 def test_a_request_between_deposits_is_on_its_page(pipeline, vault, ada, monkeypatch):
     monkeypatch.setattr(payment_history, "PAGE_SIZE", 2)
     transfer, older = pipeline.create(), deposit(pipeline.sender)
-    plain = [transfer.attempts.get().transaction]
-    create_sign_request(
-        transfer.account, plain, actor=pipeline.coordinator.actor, description="", target_group_id=""
-    )
+    plain = [(accounts.sender_of(transfer.account), transfer.attempts.get().transaction)]
+    create_sign_request(vault, plain, actor=pipeline.coordinator.actor, description="", target_group_id="")
     request, newer = pipeline.newest_request(), deposit(pipeline.sender)
     pages = (open_tab(ada, vault, after=after).context["history"] for after in ("", request.pk))
     assert [[row.source for row in rows] for rows in pages] == [[newer, request], [older, transfer]]
