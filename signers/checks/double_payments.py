@@ -30,8 +30,6 @@ def find_double_payments(store: NodeStore, intent: Intent, *, unintended_only: b
     now = clock()
     candidates = store.approved_payments.find_equal(intent, now, _MAX_CANDIDATES)
     if unintended_only and (own := load_requester(store, intent)).api_key:
-        if own.is_sweep and not intent.gas_for:
-            return []
         earlier = ((each, store.signed_requests.get(each.digest)) for each in candidates)
         candidates = [
             each

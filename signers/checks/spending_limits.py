@@ -199,7 +199,10 @@ class SpendingLimits(TomlTable):
         if self.to is not None:
             parts.append(f"to {', '.join(self.to).replace(ANYBODY, 'anybody')}")
         if self.collect_to:
-            parts.append(f"sweeps into the vault's address {' or '.join(map(str, self.collect_to))}")
+            into = " or ".join(map(str, self.collect_to))
+            parts.append(
+                f"sweeps into the vault's address {into}, of any amount because only their fees count"
+            )
         if self.gas_per_address:
             parts.append(f"gas of at most {format_amounts(self.gas_per_address)} per address in 24 hours")
         if self.most is not None:

@@ -98,7 +98,7 @@ class RequestDecisions(NodePart):
         with self._store.database.transaction():
             self._approve(checked, PASSKEY)
             # The coordinator's page does not show this node's warnings.
-            event_notices.notify_double_payment(self._store, checked.intent)
+            event_notices.notify_double_payment(self._store, checked)
         return True
 
     def approve_by_code(self, checked: CheckedRequest) -> None:
@@ -289,7 +289,7 @@ class RequestDecisions(NodePart):
                 self._introductions.sign_introductions(documents)
             if approves:
                 self._approve(checked, RULE)
-                event_notices.notify_double_payment(self._store, checked.intent)
+                event_notices.notify_double_payment(self._store, checked)
             if verdict == NOTICE:
                 self._notify(digest)
                 intent = checked.intent

@@ -4,6 +4,7 @@ The functions here queue the notices, and `signers/workflow/notifier.py` sends t
 """
 
 from signers.checks import double_payments, freeze_checks
+from signers.checks.checked_request import CheckedRequest
 from signers.checks.roster import UNPINNED
 from signers.checks.verdict import DELAYED
 from signers.errors import format_utc
@@ -47,9 +48,11 @@ def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
     store.notices.add(HolderNotice(f"{kind} {record.digest}", text, store.now()))
 
 
-def notify_double_payment(store: NodeStore, intent: Intent) -> None:
+def notify_double_payment(store: NodeStore, request: CheckedRequest) -> None:
     """Tell the holder if a rule has approved a possible double payment, at most once an hour for a vault."""
-    if not store.setting(CHANNEL_SETTING):
+    intent, rule = request.intent, request.verdict.rule
+    # Many customers deposit equal amounts. The rule decides what a sweep is, because any key can sign one.
+    if not store.setting(CHANNEL_SETTING) or (rule and rule.collect_to and not intent.gas_for):
         return
     key = f"{DUPLICATE} {intent.vault_id} {store.now() // _HOUR_MS}"
     if store.notices.has(key):

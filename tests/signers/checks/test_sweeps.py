@@ -14,6 +14,7 @@ from tests.chains.evm_builders import BOOK, ETH, GWEI, PAYEE, USDC, abi_call
 from tests.signers.builders import vault_policy
 from tests.signers.checks.client_requests import ASK, CLIENT, PAYMENT, RULE, Transfers, unsigned_request
 from tests.signers.node_records import no_rule_message
+from tests.signers.notifications import NotificationInbox
 from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
 from tests.wire.signed_requests import forwarded
 from wire.codec.fields import WireError
@@ -122,9 +123,21 @@ def test_r35_a_sweep_does_not_use_up_the_daily_limit_for_withdrawals(vault, way)
     # Another customer has deposited the same amount.
     equal = vault.ask(vault.order(), vault.tokens(101))
     assert vault.verdict(equal) == "auto"
-    assert not double_payments.find_double_payments(
-        vault.world.store("a"), equal.intent, unintended_only=True
-    )
+
+
+@pytest.mark.parametrize("case", ["older rules", "rule for sweeps", "gas"])
+def test_r35_only_a_rule_for_sweeps_silences_the_notice_of_a_repeated_move(vault, monkeypatch, case):
+    def request(order, nonce):
+        if case == "gas":
+            return vault.fund(order, 100, nonce=nonce)
+        return vault.ask(order, vault.tokens(100, amount=5, nonce=nonce))
+
+    vault.use(*((WITHDRAWALS.replace(CLIENT.key, "*"), 4) if case == "older rules" else (ANYBODY,)))
+    phone = NotificationInbox(vault.world, monkeypatch)
+    assert vault.sign_by("ab", request(None, 7))
+    # No rule lists the key that signs this sweep, so the key may be the coordinator's own.
+    assert vault.verdict(request(vault.order(), 8)) == "auto"
+    assert any("DOUBLE PAYMENT" in text for text in phone.news()) == (case != "rule for sweeps")
 
 
 @pytest.mark.parametrize(("recipient", "condition"), [(2, ""), (0, 'paths = ["m/0"]\n')])
@@ -313,4 +326,5 @@ def test_a_rule_for_sweeps_is_described_and_is_shadowed_only_by_a_rule_for_every
     ):
         policy = LocalPolicy.from_toml(f"version = 5\n{first}{second}", "policy.toml")
         assert list(policy.find_unreachable_rules("")) == unreachable
-    assert "address 0 or 1; gas of at most 0.02 ETH per address" in policy.rules[1].description
+    assert "address 0 or 1, of any amount because only their fees count" in policy.rules[1].description
+    assert "gas of at most 0.02 ETH per address" in policy.rules[1].description
