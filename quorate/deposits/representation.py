@@ -1,5 +1,7 @@
 """Serialization of deposits and recorded balances, for API responses and webhook payloads."""
 
+from collections.abc import Sequence
+
 from quorate.deposits import responses
 from quorate.deposits.models import AddressBalance, Deposit, VaultScan
 from quorate.payments.models import Attempt, Transfer
@@ -9,17 +11,29 @@ from wire.signing.transfer_request import format_amount
 
 def find_transfer(deposit: Deposit) -> Transfer | None:
     """Return the vault's transfer that made an internal deposit. Its hash is stored before it is sent."""
-    if not deposit.internal:
-        return None
-    attempts = Attempt.objects.filter(
-        transaction_hash=deposit.transaction_hash, transfer__vault=deposit.vault_id
+    return _find_transfers([deposit])[0]
+
+
+def _find_transfers(deposits: Sequence[Deposit]) -> list[Transfer | None]:
+    hashes = [each.transaction_hash for each in deposits if each.internal]
+    attempts = (
+        Attempt.objects.filter(transaction_hash__in=hashes).select_related("transfer") if hashes else ()
     )
-    return next((each.transfer for each in attempts.select_related("transfer")), None)
+    found = {(each.transfer.vault_id, each.transaction_hash): each.transfer for each in [*attempts][::-1]}
+    return [found.get((each.vault_id, each.transaction_hash)) if each.internal else None for each in deposits]
+
+
+def serialize_deposits(deposits: Sequence[Deposit]) -> list[responses.Deposit]:
+    """Serialize deposits with at most one query. Load `address` with them."""
+    return list(map(_serialize_deposit, deposits, _find_transfers(deposits)))
 
 
 def serialize_deposit(deposit: Deposit) -> responses.Deposit:
     """Serialize a deposit. Load `address` with it."""
-    transfer = find_transfer(deposit)
+    return _serialize_deposit(deposit, find_transfer(deposit))
+
+
+def _serialize_deposit(deposit: Deposit, transfer: Transfer | None) -> responses.Deposit:
     return {
         "deposit_id": str(deposit.pk),
         "vault_id": str(deposit.vault_id),

@@ -1,9 +1,11 @@
 """The supported JSON-RPC methods: those that are handled here, and those that are proxied to the provider."""
 
 import json
+import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from chains.addresses import evm_checksum_address
 from chains.decoders.effects import DecodeError
 from chains.decoders.eip712 import TypedData
 from chains.schemes import ECDSA
@@ -31,6 +33,7 @@ _PROXIED_METHODS = frozenset({
     "eth_getTransactionByHash", "eth_getTransactionReceipt",
     "eth_maxPriorityFeePerGas",
 })  # fmt: skip
+_ADDRESS = re.compile("0[xX]([0-9a-fA-F]{40})")
 Parameters = list[Any]
 
 
@@ -59,9 +62,10 @@ def _transaction_count(context: RpcContext, parameters: Parameters) -> str:
     Clients take their next nonce from it, and the provider knows nothing of transfers that await approval.
     """
     count = RpcProvider(context.chain_id).forward(parse_quantity, "eth_getTransactionCount", parameters)
-    if parameters[1:] == ["pending"]:
+    if parameters[1:] == ["pending"] and (digits := _ADDRESS.fullmatch(str(parameters[0]))):
+        address = evm_checksum_address(bytes.fromhex(digits[1]))
         rows = context.key.vault.evm_accounts.filter(chain_id=context.chain_id)
-        count = queue.next_free_nonce(rows.filter(address__iexact=str(parameters[0])).first(), count)
+        count = queue.next_free_nonce(rows.filter(address=address).first(), count)
     return hex(count)
 
 

@@ -17,9 +17,9 @@ from quorate.dashboard.templatetags.quorate import neutral
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.deposits.models import AddressBalance
 from quorate.deposits.selectors import followed_chains
-from quorate.deposits.sweep_senders import find_senders, select_holdings
+from quorate.deposits.sweep_senders import find_senders, load_holdings, select_holdings, sort_holdings
 from quorate.payments import queue
-from quorate.payments.models import Sweep
+from quorate.payments.models import Sweep, WatchedAddress
 from quorate.payments.representation import serialize_sweep
 from quorate.payments.sweeps.creation import create_sweep, plan_sweep
 from vaults import policies
@@ -59,11 +59,9 @@ class SweepForm(PaymentForm):
         super().__init__(post_data)
         self._book, self._chain_id, self._asset = policies.current_policy(vault).book, chain_id, asset
         self.coin = coin_symbol(self._book, chain_id)
-        self.rows = list(select_holdings(vault, chain_id, asset.contract)[:_OFFERED])
-        coins = select_holdings(vault, chain_id, queue.COIN).filter(
-            address__in=[row.address for row in self.rows]
-        )
-        with_gas = set(coins.values_list("address", flat=True))
+        self.rows = sort_holdings(select_holdings(vault, chain_id, asset.contract)[:_OFFERED])
+        coins = load_holdings((row.address_id for row in self.rows), chain_id, queue.COIN)
+        with_gas = {row.address_id for row in coins}
         own = [(each.address, f"Index {each.path[-1]}: {each.address}") for each in first_senders(vault)]
         fields: Any = self.fields
         fields["min_amount"].label = f"Minimum in {asset.symbol}"
@@ -129,8 +127,9 @@ def sweep(request: HttpRequest, vault_id: str) -> HttpResponse:
             if action == "send" or plan.exists:
                 started = create_sweep(plan, ctx.actor)
                 return HttpResponseRedirect(reverse("desk:sweep_progress", args=[vault.pk, started.pk]))
-            held = select_holdings(vault, chain_id, asset.contract, max(1, plan.order.min_amount))
-            held = held.filter(address__index__in=[each.path[-1] for each in plan.senders])
+            indexes = [each.path[-1] for each in plan.senders]
+            ids = WatchedAddress.objects.filter(vault=vault, index__in=indexes).values_list("pk", flat=True)
+            held = load_holdings(ids, chain_id, asset.contract, max(1, plan.order.min_amount))
             return ctx.render(
                 "sweep_review",
                 title=title,

@@ -5,7 +5,12 @@ from django.db.models import Q, QuerySet
 from quorate.deposits import rescans, responses, selectors
 from quorate.deposits.api.schemas import BALANCE_PARAMETERS, DEPOSIT_PARAMETERS, FLAGS
 from quorate.deposits.models import Deposit, DepositState
-from quorate.deposits.representation import serialize_balance, serialize_deposit, serialize_rescan
+from quorate.deposits.representation import (
+    serialize_balance,
+    serialize_deposit,
+    serialize_deposits,
+    serialize_rescan,
+)
 from quorate.deposits.totals import load_totals
 from quorate.payments.api import query
 from quorate.payments.api.schemas import CHAIN_ID
@@ -129,7 +134,8 @@ def _list_deposits(request: ApiRequest, rows: "QuerySet[Deposit]") -> responses.
         query.parse_times(request, "min_created_timestamp", "max_created_timestamp", "min_updated_timestamp"),
         **{f"{column}__in": values for column, values in wanted.items() if values},
     )
-    return paginate_without_total(rows, request, shape=serialize_deposit)
+    page = paginate_without_total(rows, request, shape=lambda row: row)
+    return {"data": serialize_deposits(page["data"]), "pagination": page["pagination"]}
 
 
 def _parse_followed_chain(request: ApiRequest) -> int:

@@ -1,15 +1,18 @@
 """Pages, searches and lists read at most twice as many rows in a vault of ten times the size."""
 
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 from django.db import connection, transaction
 from django.test import AsyncRequestFactory
 from django.urls import resolve, reverse
 
-from quorate.deposits.models import Deposit
-from tests.foundation.db.query_plans import count_rows_read
+from quorate.deposits.models import AddressBalance, Deposit
+from quorate.rpc.methods import dispatch
+from tests.foundation.db.query_plans import analyse, count_queries_and_scans, count_rows_read
 from tests.quorate.deposits.large_vault import LargeVault
+from tests.quorate.deposits.recorded import allocate, deposit
 from tests.quorate.payments.fake_chain import TOKEN
 
 pytestmark = pytest.mark.paired
@@ -47,8 +50,28 @@ OTHER_CASES = (
 )
 
 
+def call_view(pipeline, url):
+    # The whole application would run the view in a thread, whose queries cannot be captured here.
+    path, _, query = url.partition("?")
+    call = pipeline.api.sign("GET", path, query=query)
+    view, _, ids = resolve(call.path)
+    request = AsyncRequestFactory().get(f"/v2{url}", headers=call.headers)
+    request.scope["query_string"] = query.encode()
+    return view(request, **ids)
+
+
 @pytest.fixture
-def find_growth(pipeline, vault, ada, settings):
+def large(pipeline, vault, ada):
+    large = LargeVault(pipeline)
+    with transaction.atomic():
+        yield large
+        transaction.set_rollback(True)
+    # Later tests must not get their plans from the dead rows.
+    connection.cursor().execute("VACUUM ANALYZE")
+
+
+@pytest.fixture
+def find_growth(pipeline, vault, ada, settings, large):
     """Return a function that maps each case whose rows more than double to its most expensive query."""
     settings.QUORATE = settings.QUORATE | {"PAGE_RATE": 0}
     tabs = {"overview": "vault", "refresh": "balances", "tab": "transfers", "receive": "vault_receive"}
@@ -61,16 +84,7 @@ def find_growth(pipeline, vault, ada, settings):
     }
 
     def fetch(url):
-        if url.startswith("/admin/"):
-            response = ada.get(url)
-        else:
-            # The whole application would run the view in a thread, whose queries cannot be captured here.
-            path, _, query = url.partition("?")
-            call = pipeline.api.sign("GET", path, query=query)
-            view, _, ids = resolve(call.path)
-            request = AsyncRequestFactory().get(f"/v2{url}", headers=call.headers)
-            request.scope["query_string"] = query.encode()
-            response = view(request, **ids)
+        response = ada.get(url) if url.startswith("/admin/") else call_view(pipeline, url)
         assert (response.status_code, bool(response.getvalue())) == (200, True), url
 
     def measure(cases, customers):
@@ -88,18 +102,46 @@ def find_growth(pipeline, vault, ada, settings):
             if rows.total() > 2 * before[case].total()
         }
 
-    large = LargeVault(pipeline)
-    with transaction.atomic():
-        yield compare
-        transaction.set_rollback(True)
-    # Later tests must not get their plans from the dead rows.
-    connection.cursor().execute("VACUUM ANALYZE")
+    return compare
 
 
 def test_rows_read_do_not_grow_up_to_4_500_deposits(find_growth):
     # Postgres rightly prefers to read such small tables whole.
     connection.cursor().execute("SET LOCAL enable_seqscan = off; SET LOCAL random_page_cost = 0.1")
     assert find_growth(MAIN_CASES, 1_500) == {}
+
+
+def test_the_sweep_form_and_a_pending_nonce_read_few_rows_of_a_large_vault(pipeline, vault, ada, large):
+    def review(**fields):
+        page = ada.post(url, {"to": pipeline.sender, "token": "a" * 32} | fields)
+        assert "Start the sweep" in page.text
+
+    large.grow_to(4_000)
+    # Many customers deposit equal amounts.
+    AddressBalance.objects.exclude(balance=0).update(balance=25 * 10**6)
+    AddressBalance.objects.filter(address__address=ADDRESS).update(balance=90 * 10**6)
+    analyse()
+    connection.cursor().execute("SET LOCAL enable_seqscan = off; SET LOCAL random_page_cost = 0.1")
+    url = f"{reverse('desk:sweep', args=[vault.pk])}?asset=1-{TOKEN}"
+    context = SimpleNamespace(chain_id=1, key=SimpleNamespace(vault=vault))
+    cases = {
+        "form": partial(ada.get, url),
+        "minimum": partial(review, min_amount="50"),
+        "chosen": partial(review, senders=[ADDRESS]),
+        "nonce": partial(dispatch, context, "eth_getTransactionCount", [pipeline.sender, "pending"]),
+    }
+    worst = {name: count_rows_read(act).most_common(1)[0] for name, act in cases.items()}
+    assert {name: (rows, sql[-300:]) for name, (sql, rows) in worst.items() if rows > 500} == {}
+
+
+def test_a_list_makes_no_query_for_each_internal_deposit(pipeline, vault):
+    address = allocate(vault, "customer")
+    for _ in range(5):
+        deposit(address)
+    Deposit.objects.update(internal=True)
+    calls = (partial(call_view, pipeline, f"/deposits?limit={limit}") for limit in (2, 1, 5))
+    _, one, five = (count_queries_and_scans(call)[0] for call in calls)
+    assert one == five
 
 
 @pytest.mark.campaign

@@ -389,7 +389,8 @@ def test_a_hidden_mempool_does_not_cause_a_nonce_to_be_reused(rpc_client, pipeli
     pipeline.sign()
     pipeline.track()
     pipeline.chain.mempool.clear()
-    assert rpc_client.ask("eth_getTransactionCount", pipeline.sender, "pending") == "0x1"
+    for address in (pipeline.sender, pipeline.sender.lower(), pipeline.sender.swapcase()):
+        assert rpc_client.ask("eth_getTransactionCount", address, "pending") == "0x1"
     send(OTHER)
     assert sorted(Transfer.objects.values_list("nonce", flat=True)) == [0, 1]
 
