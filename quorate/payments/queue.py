@@ -16,7 +16,7 @@ from tss.models import State
 COIN = ""
 _LIVE = (AttemptState.PENDING, AttemptState.SIGNED)
 # A request in one of these states will never be signed. A failed request may still be retried.
-_ENDED_UNSIGNED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
+ENDED_UNSIGNED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
 # These are the columns of a `_QueueRow`.
 _COLUMNS = (
     *(f"transfer__{name}" for name in ("nonce", "state", "outcome", "fills_gap", "token", "amount")),
@@ -76,7 +76,7 @@ class _QueueRow(NamedTuple):
     @property
     def is_live(self) -> bool:
         # The request's own state counts too, because a worker may not have recorded its end yet.
-        return self.state in _LIVE and not self.withheld and self.request_state not in _ENDED_UNSIGNED
+        return self.state in _LIVE and not self.withheld and self.request_state not in ENDED_UNSIGNED
 
     @property
     def gives_way(self) -> bool:

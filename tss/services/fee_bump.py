@@ -44,9 +44,10 @@ def replace_request(
                 "replaces_hash",
                 f"must be the SHA-256 of PATH|BODY of the HTTP request that created request {request.pk}",
             )
+    intent = parse_intent(request.intent)
     try:
         with as_api_errors():
-            batch = build_replacement_batch(parse_intent(request.intent), rise, call_off=call_off)
+            batch = build_replacement_batch(intent, rise, call_off=call_off)
     except NotReplaceableError as error:
         raise wrong_state(f"The payment cannot be replaced: {error}.") from None
     group = request.target_group
@@ -59,6 +60,7 @@ def replace_request(
             target_group_id=str(group.id) if in_use else "",
             description=description,
             batch=batch,
+            gas_for=() if call_off else intent.gas_for,
             replaces=request,
             external_id=request.external_id,
             signed_call=signed_call,

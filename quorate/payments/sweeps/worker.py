@@ -3,20 +3,26 @@
 from contextlib import suppress
 from datetime import timedelta
 
+from django.db import transaction
 from django.db.models import Q, QuerySet
+from django.utils import timezone
 
 from foundation.runtime import db_clock, pubsub
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, LeaseLost, unleased
 from quorate.payments.errors import NoProvider, ProviderUnavailable
-from quorate.payments.models import OPEN_STATES, Sweep, SweepSender
+from quorate.payments.models import OPEN_STATES, Attempt, Sweep, SweepSender
 from quorate.payments.preparation import MAX_ROWS
 from quorate.payments.provider import has_provider
+from quorate.payments.queue import ENDED_UNSIGNED
 from quorate.payments.sweeps.batches import Batch
+from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
+from tss.models import TssRequest
 
 _PAUSE, _PAUSE_AFTER_FAILURE = timedelta(seconds=1), timedelta(seconds=30)
 # The lease cannot be renewed while the provider simulates up to 64 top-ups.
 _LEASE_S = 60
+_MAX_IDLE_HOURS = 24
 
 
 def due_sweeps() -> "QuerySet[Sweep]":
@@ -49,6 +55,7 @@ pool = KeyedPool("sweeps", advance_next_sweep)
 def _advance(lease: Lease[Sweep]) -> str:
     """Take one step, and return what the sweep waits for, or "" if it has finished."""
     sweep = lease.row
+    _stop_if_refused_or_stuck(lease)
     pending = list(sweep.senders.filter(SweepSender.IS_PENDING).select_related("top_up")[:MAX_ROWS])
     if not pending:
         is_open = Q(transfer__state__in=OPEN_STATES) | Q(top_up__state__in=OPEN_STATES)
@@ -64,3 +71,26 @@ def _advance(lease: Lease[Sweep]) -> str:
     else:
         Batch(lease, funded).empty()
     return "The transfers are being requested."
+
+
+@transaction.atomic
+def _stop_if_refused_or_stuck(lease: Lease[Sweep]) -> None:
+    """Skip the senders that the sweep should no longer wait for, so that another sweep can take them."""
+    sweep = lease.row
+    pending = sweep.senders.filter(SweepSender.IS_PENDING)
+    if not pending.exists():
+        return
+    lease.renew()
+    transfers = sweep.senders.order_by().values("top_up").union(sweep.senders.order_by().values("transfer"))
+    ids = Attempt.objects.filter(transfer__in=transfers).values("request")
+    requests = list(TssRequest.objects.filter(pk__in=ids).only("state", "replaces", "updated_at"))
+    for request in requests:
+        if request.state in ENDED_UNSIGNED and request.replaces_id is None:
+            reason = f"The sweep stopped, because request {request.pk} ended unsigned ({request.state})."
+            # A batch that has begun continues, because its gas may be paid already.
+            pending.filter(is_gas_decided=False).update(skip_reason=reason)
+    if all(each.state not in OPEN_REQUEST_STATES for each in requests):
+        last_change = max((each.updated_at for each in requests), default=sweep.created_at)
+        if timezone.now() - last_change > timedelta(hours=_MAX_IDLE_HOURS):
+            reason = f"The sweep stopped after {_MAX_IDLE_HOURS} hours without progress. {sweep.state_reason}"
+            pending.update(skip_reason=reason.strip())

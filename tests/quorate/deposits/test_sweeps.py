@@ -1,13 +1,16 @@
 """Sweeps through the API. tests/live/clients/test_sweeps.py has real nodes and a real chain."""
 
+from datetime import timedelta
+
 import httpx2
 import pytest
 from django.db.models import F, QuerySet
 from django.utils import timezone
 
 from quorate.deposits import sweep_senders
+from quorate.deposits.models import AddressBalance
 from quorate.deposits.reading.blocks import Movement
-from quorate.payments.models import Attempt, Sweep, Transfer
+from quorate.payments.models import Attempt, Sweep, Transfer, WatchedAddress
 from quorate.payments.sweeps import batches, creation, planning, worker
 from tests.quorate.deposits.recorded import allocate, deposit, record_block
 from tests.quorate.deposits.sweeping import Customers, advance
@@ -16,6 +19,7 @@ from tests.quorate.payments.fake_chain import GWEI
 from tests.tss.simulation import SYSTEM
 from tss.documents import parse_intent
 from tss.models import TssRequest
+from tss.services import replace_request
 from vaults import upgrades
 from vaults.errors import ServiceError
 from vaults.models import ApiKey, Node, Vault
@@ -146,6 +150,54 @@ def test_a_failing_or_lagging_provider_only_delays_a_sweep(customers, pipeline):
     assert states(customers.finish(started)) == ["Confirmed"] * 3
 
 
+@pytest.mark.embedded
+@pytest.mark.parametrize("ended", ["gas", "transfers"])
+def test_a_request_that_ends_unsigned_stops_the_later_batches(customers, pipeline, monkeypatch, ended):
+    monkeypatch.setattr(worker, "MAX_ROWS", 1)
+    started = customers.post(senders=customers.addresses[1:])
+    if ended == "transfers":
+        customers.step()
+    advance()
+    request = pipeline.reject()
+    sweep = customers.finish(started)
+    assert sign_requests().last() == request
+    assert f"request {request.pk} ended unsigned" in sweep["senders"][1]["state_reason"]
+
+
+@pytest.mark.parametrize("cause", ["unmined gas", "failed signing", "no provider"])
+def test_a_sweep_that_is_stuck_for_a_day_releases_its_addresses(customers, pipeline, monkeypatch, cause):
+    def wait(hours):
+        Sweep.objects.update(created_at=F("created_at") - timedelta(hours=hours))
+        sign_requests().update(updated_at=F("updated_at") - timedelta(hours=hours))
+        advance()
+        return set(states(customers.post().json))
+
+    customers.post()
+    if cause == "no provider":
+        monkeypatch.setattr(worker, "has_provider", lambda _: False)
+    else:
+        advance()
+        assert wait(48) == {"Pending"}, "the holders may take their time"
+        pipeline.sign() if cause == "unmined gas" else pipeline.fail(final=True)
+        pipeline.track()
+    assert (wait(23), wait(2)) == ({"Pending"}, {"Skipped"})
+    assert states(customers.post(external_id="next").json) == ["Pending"] * 3
+
+
+def test_a_fee_bump_of_all_top_ups_keeps_their_mark_and_its_rejection_stops_nothing(
+    customers, pipeline, monkeypatch
+):
+    monkeypatch.setattr(worker, "MAX_ROWS", 2)
+    started = customers.post()
+    advance()
+    request = pipeline.sign()
+    for call_off, mark in ((False, (101,)), (True, ())):
+        replace_request(actor=SYSTEM, request=request, call_off=call_off)
+        pipeline.track()
+        assert parse_intent(pipeline.reject().intent).gas_for == mark
+    assert states(customers.finish(started)) == ["Confirmed"] * 3
+
+
 def test_a_coin_is_swept_with_one_request(customers, pipeline):
     started = customers.post(asset="ETH", senders=customers.addresses[:2], gas_from=None, max_gas=None)
     assert (states(customers.finish(started)), sign_requests().count()) == (["Confirmed", "Skipped"], 1)
@@ -229,3 +281,14 @@ def test_a_sweep_waits_for_the_upgrade_and_then_prevents_a_rollback(customers):
         with pytest.raises(ServiceError, match=reason):
             upgrades.reopen(SYSTEM, "0.4.0")
         advance()
+
+
+@pytest.mark.embedded
+def test_a_minimum_selects_a_full_sweep_of_equal_balances(customers, vault):
+    rows = WatchedAddress.objects.bulk_create(
+        WatchedAddress(vault=vault, index=index, address=f"0x{index:040x}") for index in range(200, 1400)
+    )
+    values = AddressBalance.objects.values("vault_id", "chain_id", "token", "decimals", "balance").first()
+    AddressBalance.objects.bulk_create(AddressBalance(address=row, **values) for row in rows)
+    sweep = customers.post().json
+    assert (len(sweep["senders"]), sweep["has_more"]) == (1024, True)
