@@ -85,6 +85,8 @@ def _continue(scene: Scene, site: CoordinatorWithRealNodes) -> str:
         failure = _recover(scene, site) and failure
     if not failure and (failure := _sign(scene, site)) and _end_quarantines(scene, site):
         failure = _sign(scene, site)
+    if failure.startswith("Sign") and _accept_unproved_erases(scene, site):
+        failure = _sign(scene, site)
     return failure and f"{failure}; refused uploads: {errors}"
 
 
@@ -111,6 +113,20 @@ def _accept_switches(site: CoordinatorWithRealNodes) -> bool:
     digests = {each.digest for each in waiting if (link := parse_intent(each.intent).history) and link.sets}
     for digest in digests:
         accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
+    return bool(digests)
+
+
+def _accept_unproved_erases(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
+    """Accept the true Erases of a former Main group as the operator, and return whether there were any.
+
+    See "Uploaded requests that wait for a confirmation" in docs/operators/failures.md.
+    """
+    true = [each.digest for each in scene.oracle.completed if each.type == "Erase"]
+    digests = {each.digest for each in UnconfirmedUpload.objects.filter(digest__in=true)}
+    for digest in digests:
+        accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
+    scene.counts["unproved Erases accepted by the operator"] += len(digests)
+    upload_history(site)
     return bool(digests)
 
 

@@ -89,6 +89,17 @@ def test_the_refresh_that_ends_a_quarantine_may_erase_the_earlier_shares(vaults)
         assert scene.view.main_shares.hash not in scene.observe("h").held
 
 
+@pytest.mark.story
+def test_a_vault_continues_once_the_operator_accepts_the_erase_of_a_former_main_group(vaults) -> None:
+    with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
+        steps.erase(scene, SIGNING, Conduct(told="abcdij"))
+        steps.replace_holder(scene, 0, False, "now", Conduct(quorum=1))
+        steps.recover(scene, False, "now", Conduct(told="abcd"))
+        check_replacement(scene)
+        assert scene.counts["unproved Erases accepted by the operator"] == 1
+        assert scene.counts["vaults continued by the real coordinator"] == 1
+
+
 @pytest.mark.parametrize("name", ["c", "i"], ids=["older share", "no share"])
 def test_r30_a_refresh_ends_a_quarantine_after_the_group_has_changed_its_role(
     scene: Scene, name: str
