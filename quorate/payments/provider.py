@@ -6,6 +6,7 @@ could steal a key share (docs/development/payments.md).
 
 import json
 import logging
+import math
 import re
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -38,6 +39,8 @@ _MAX_MESSAGE = 300
 _MIN_TRIES = 2
 # A client with a pacer makes a request this often before it gives way to a rate limit.
 _PACED_TRIES = 4
+# A URL that has been over its limit for this long has used up its quota, and counts as down.
+_EXHAUSTED_S = 600.0
 # A URL is skipped for a while after this many failures in a row, so that callers do not wait for a dead host.
 _FAILURES_BEFORE_PAUSE, _PAUSE_S = 4, 3.0
 # After a time-out, a URL is not asked for evidence with the same method for this long. Otherwise each
@@ -92,6 +95,12 @@ class _Endpoint:
     verified_until: float = 0.0
     method_paused_until: dict[str, float] = field(default_factory=dict)
     method_missing_until: dict[str, float] = field(default_factory=dict)
+    limited_since: float = math.inf
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Return whether waiting for this URL's rate limit is futile, also if it has never answered."""
+        return not self.verified_until or time.monotonic() - self.limited_since >= _EXHAUSTED_S
 
 
 class _BadResponse(Exception):
@@ -164,7 +173,13 @@ class RpcProvider:
         """Call a method that a provider need not have. Return None if the URLs respond only with errors."""
 
         def request(url: str) -> T:
-            return _parse_result(parse, _post(url, method, parameters))
+            try:
+                return _parse_result(parse, _post(url, method, parameters))
+            except _OverLimit as error:
+                # A client without a pacer cannot wait, and a plan may exclude the method in these words.
+                if self.pacer is None and isinstance(error.__cause__, ProviderRefusal):
+                    raise error.__cause__ from None
+                raise
 
         try:
             return self._ask(self._ranked(), method, request, is_optional=True)
@@ -189,10 +204,7 @@ class RpcProvider:
 
         try:
             return self._ask(offering(), method, request, is_optional=True)
-        except ProviderUnavailable as error:
-            if isinstance(error, RateLimited) and len(offering()) < len(self._endpoints):
-                # The other URLs may be within their limits, and need the caller's other method.
-                raise ProviderUnavailable(self.chain_id, f"no available URL has {method}") from None
+        except ProviderUnavailable:
             if offering():
                 raise
         return None
@@ -300,19 +312,21 @@ class RpcProvider:
                 problem = str(error)
                 if self.pacer is not None and isinstance(error, _OverLimit):
                     limited.add(endpoint.url)
+                    endpoint.limited_since = min(endpoint.limited_since, time.monotonic())
                     endpoint.failures = max(1, endpoint.failures)
                 elif not is_optional:
                     self._record_failure(endpoint, method, problem)
                 elif isinstance(error, _TimedOut):
                     endpoint.method_paused_until[method] = time.monotonic() + _TIMED_OUT_PAUSE_S
             else:
-                endpoint.failures = 0
+                endpoint.failures, endpoint.limited_since = 0, math.inf
                 self._used_urls.add(endpoint.url)
                 if self.pacer is not None:
                     self.pacer.speed_up()
                 return value
-        # Another URL's error is an answer. One exhausted quota must not stop what that URL can serve.
-        if limited and not refusals:
+        # One exhausted quota must not stop what another URL can serve, even with another method.
+        is_brief = any(each.url in limited and not each.is_exhausted for each in ranked)
+        if is_brief or all(each.url in limited for each in self._endpoints):
             raise RateLimited(self.chain_id, "its rate limit is reached")
         raise next(iter(refusals.values()), ProviderUnavailable(self.chain_id, problem))
 
@@ -479,7 +493,7 @@ def _post(url: str, method: str, parameters: Sequence[Any], scale: int = 1) -> A
             refusal = ProviderRefusal(code, message, error.get("data"))
             is_limit = _RATE_LIMIT_TEXT.search(message) or (code == 429 and not _VERDICT_TEXT.search(message))
             if is_limit and not refusal.is_revert and code not in _NO_METHOD_CODES:
-                raise _OverLimit(f"JSON-RPC error {code}")
+                raise _OverLimit(f"JSON-RPC error {code}") from refusal
             raise refusal
         case {"result": result} if status == httpx2.codes.OK and body.get("error") is None:
             return result

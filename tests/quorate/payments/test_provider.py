@@ -8,8 +8,8 @@ from django.conf import settings
 
 from config.environment import InvalidSetting, read_confirmations, read_rpc_providers
 from foundation.runtime.keyed_pool import KeyedPool
-from quorate.payments import provider
-from quorate.payments.errors import ProviderRefusal, ProviderUnavailable
+from quorate.payments import pacing, provider
+from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RateLimited
 from quorate.payments.provider import RpcProvider, parse_quantity
 from quorate.payments.receipts import read_receipt
 from tests.quorate.payments.fake_chain import FakeChain, RpcFailure
@@ -65,6 +65,24 @@ def test_dead_urls_are_skipped_for_a_while(hosts, monkeypatch):
             RpcProvider(1).latest_block()
         assert "hunter2" not in raised.value.message
     assert [chain.calls.total() for chain in hosts] == [4, 4]
+
+
+def test_a_transfer_does_without_an_optional_method_that_is_over_its_quota(hosts):
+    for chain in hosts:
+        chain.intercept = fail_with("daily quota exceeded for this method", -32005)
+    assert RpcProvider(1).read_optional(parse_quantity, "eth_maxPriorityFeePerGas") is None
+
+
+@pytest.mark.parametrize(("patience_s", "error"), [(3600, RateLimited), (0, ProviderUnavailable)])
+def test_the_scan_waits_for_the_only_url_with_a_method_until_its_quota_is_used_up(
+    hosts, monkeypatch, patience_s, error
+):
+    monkeypatch.setattr(pacing, "_MAX_INTERVAL_S", 0.001)
+    monkeypatch.setattr(provider, "_EXHAUSTED_S", patience_s)
+    hosts[0].intercept, hosts[1].intercept = fail_with("rate limit", 429), fail_with("no method", -32601)
+    with pytest.raises(ProviderUnavailable) as raised:
+        RpcProvider(1, "deposits", pacing.Pacer(0)).read_if_offered(list, "eth_getBlockReceipts")
+    assert raised.type is error
 
 
 # These are errors of Cloudflare, geth, Besu, proxyd and Infura, and two that would be verdicts elsewhere.
