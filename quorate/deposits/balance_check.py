@@ -11,10 +11,10 @@ from django.db.models import Exists, OuterRef
 
 from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
-from quorate.deposits.evidence import read_pinned_balance
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.ledger import Ledger, emit_balance_event
 from quorate.deposits.models import AddressBalance, BalanceReading, VaultScan
+from quorate.deposits.reading.balances import read_pinned_balance
 from quorate.payments.balances import list_balance_assets, try_read_balance
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import WatchedAddress

@@ -98,16 +98,17 @@ def _wait_for_reading(deposit: Deposit, changes: DepositChanges) -> None:
 
 
 def _judge_interval(deposits: Sequence[Deposit], blocks: range, growth: int, changes: DepositChanges) -> None:
-    """Confirm all of an interval's deposits or none, because a shortfall does not say which is false."""
+    """Judge an interval's deposits. A shortfall holds them all, because it does not say which is false."""
     within = Holding.of(deposits[0]).select() & Q(block_number__range=(blocks[0], blocks[-1]))
     confirmed = Deposit.objects.filter(within, state=DepositState.CONFIRMED).values_list("amount", flat=True)
     amounts = [*confirmed, *(each.amount for each in deposits)]
     outflows = Outflow.objects.filter(within).values_list("signed_amount", "amount")
     surplus = growth + sum(amount if signed is None else signed for signed, amount in outflows) - sum(amounts)
     rounding = sum(min(_ROUNDING_UNITS, each // _ROUNDING_DIVISOR) for each in amounts if deposits[0].token)
-    if surplus < -rounding:
-        for deposit in deposits:
+    for deposit in deposits:
+        if surplus < -rounding:
             changes.hold(deposit, HoldReason.BALANCE_TOO_LOW)
-    elif surplus <= rounding or all(each.sightings >= SIGHTINGS_WITH_SURPLUS for each in deposits):
-        for deposit in deposits:
+        elif surplus <= rounding or deposit.sightings >= SIGHTINGS_WITH_SURPLUS:
             changes.set_state(deposit, DepositState.CONFIRMED)
+        elif deposit.rereads >= _REREADS_BEFORE_HOLD:
+            changes.hold(deposit, HoldReason.UNREADABLE)

@@ -9,26 +9,12 @@ from quorate.deposits.holding import Holding
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.matching import QUERY_SIZE
 from quorate.deposits.models import Adjustment, BalanceReading, Deposit, DepositState, HoldReason
+from quorate.deposits.reading.balances import read_pinned_balance
 from quorate.payments.errors import ProviderUnavailable, RateLimited
-from quorate.payments.preparation import build_balance_call
-from quorate.payments.provider import Block, RpcProvider, parse_quantity
+from quorate.payments.provider import Block, RpcProvider
 from quorate.payments.queue import COIN
 from quorate.payments.token_decimals import read_decimals
 from wire.policy.address_book import NamedToken
-
-
-def read_pinned_balance(provider: RpcProvider, address: str, token: str, block_hash: str) -> int | None:
-    """Return a balance after this very block (EIP-1898), or None if no URL gives it. Raises `RateLimited`."""
-    block = {"blockHash": block_hash}
-    try:
-        if token == COIN:
-            return provider.read_optional(parse_quantity, "eth_getBalance", address, block)
-        call = build_balance_call(address, token)
-        return provider.read_optional(lambda result: parse_quantity(result[:66]), "eth_call", call, block)
-    except RateLimited:
-        raise
-    except ProviderUnavailable:
-        return None
 
 
 def read_balances_around(

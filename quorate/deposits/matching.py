@@ -50,6 +50,8 @@ class Matcher:
             row.vault = vaults[row.vault_id]
             self._watched[row.address].append(row)
         self._assets: dict[uuid.UUID, dict[str, NamedToken]] = {}
+        # These deposits of `list_deposits` stand only because the reading lacks their trace.
+        self.assumed: set[uuid.UUID] = set()
         mined = Deposit.objects.filter(self.select_rows(), state=DepositState.MINED)
         self._mined = {each.pk: each for each in mined.prefetch_related("address__vault")}
 
@@ -111,6 +113,7 @@ class Matcher:
                         mined_at=block.header.time,
                         **self._columns(block, address, asset),
                     )
+            self.assumed |= unseen.keys()
             yield from unseen.values()
 
     def _find_untraced(self, block: BlockContents) -> dict[uuid.UUID, Deposit]:
@@ -137,7 +140,7 @@ class Matcher:
     def list_outflows(self) -> Iterator[Outflow]:
         for block in self.blocks:
             reported = self._sum_by_sender(block.list_movements())
-            signed = self._sum_by_sender(block.list_signed_movements() if reported else ())
+            signed = self._sum_by_sender(block.list_signed_movements(self.chain_id, self._watched))
             for (address, asset), amount in reported.items():
                 columns = self._columns(block, address, asset)
                 yield Outflow(amount=amount, signed_amount=min(amount, signed[address, asset]), **columns)

@@ -99,7 +99,7 @@ class Recorder:
             self._undo(deposit)
         for name in _READ_COLUMNS:
             setattr(deposit, name, getattr(new, name))
-        deposit.sightings += 1
+        deposit.sightings += new.pk not in self._matcher.assumed
         if deposit.state != DepositState.MINED:
             self._ledger.add(deposit, deposit.amount)
             self._changes.set_state(deposit, DepositState.MINED)

@@ -59,7 +59,7 @@ def parse_receipt(transaction_hash: str, receipt: Any) -> Receipt | None:
     if parse_hash(receipt["transactionHash"]) != transaction_hash or status > 1:
         raise ValueError
     # Chains of the OP Stack charge for publishing the transaction on Ethereum, in addition to its gas.
-    data_fee = parse_quantity(receipt.get("l1Fee") or "0x0")
+    data_fee = parse_quantity(receipt.get("l1Fee") or "0x0") + _parse_operator_fee(receipt)
     return Receipt(
         transaction_hash,
         parse_quantity(receipt["blockNumber"]),
@@ -69,6 +69,15 @@ def parse_receipt(transaction_hash: str, receipt: Any) -> Receipt | None:
         events=tuple(filter(None, map(parse_event, receipt.get("logs") or ()))),
         data_fee=data_fee,
     )
+
+
+def _parse_operator_fee(receipt: Any) -> int:
+    """Return the operator fee of the OP Stack, which a receipt states only by its parameters."""
+    scalar = parse_quantity(receipt.get("operatorFeeScalar") or "0x0")
+    scaled = scalar and scalar * parse_quantity(receipt["gasUsed"])
+    # The Jovian upgrade changed the formula of Isthmus, and added this field.
+    fee = scaled * 100 if receipt.get("daFootprintGasScalar") else scaled // 10**6
+    return fee + parse_quantity(receipt.get("operatorFeeConstant") or "0x0")
 
 
 def parse_event(log: Any) -> TransferEvent | None:

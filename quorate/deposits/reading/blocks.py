@@ -1,18 +1,20 @@
 """A block's transactions, and the movements of coins and tokens in it. Addresses are in lower case."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
 from quorate.deposits.reading.networks import ReadingRules, get_rules
+from quorate.deposits.reading.signatures import verify_terms
 from quorate.payments.provider import Block, RpcProvider, parse_block, parse_hash, parse_quantity
 from quorate.payments.queue import COIN
 from quorate.payments.receipts import Receipt
 
 _ADDRESS = re.compile(r"0x[0-9a-fA-F]{40}")
-_TRANSFER_CALL = re.compile(r"0xa9059cbb[0-9a-f]{64}([0-9a-f]{64})", re.IGNORECASE)
+# No signature limits a rollup's fees, so they count only up to this many wei, or up to the signed gas fee.
+_MAX_DATA_FEE = 10**16
 
 
 class Movement(NamedTuple):
@@ -26,20 +28,13 @@ class Movement(NamedTuple):
     is_transaction_value: bool = False
 
 
-class SignedTerms(NamedTuple):
-    """The highest gas fee that a transaction allows, and its amount if it is an ERC-20 `transfer`."""
-
-    max_fee: int
-    token_amount: int
-
-
 @dataclass
 class BlockContents:
     """What is known about a block. `receipts` may lack the transactions that touch no watched address.
 
     `transactions` has the value of each transaction, even if it failed. `inner` has the Transfer events and
     the internal calls. The calls of the `untraced` transactions are unknown. `has_trace_error` means that the
-    provider may give them later.
+    provider may give them later. `fields` has each transaction as the provider gave it, by its hash.
     """
 
     header: Block
@@ -47,7 +42,7 @@ class BlockContents:
     transactions: list[Movement]
     receipts: dict[str, Receipt] = field(default_factory=dict)
     inner: list[Movement] = field(default_factory=list)
-    terms: dict[str, SignedTerms] = field(default_factory=dict)
+    fields: dict[str, Any] = field(default_factory=dict)
     rules: ReadingRules = field(default_factory=ReadingRules)
     untraced: set[str] = field(default_factory=set)
     has_trace_error: bool = False
@@ -71,11 +66,11 @@ class BlockContents:
             if each.transaction_hash not in failed and not is_fee:
                 yield unpaid.pop(each, each)
 
-    def list_signed_movements(self) -> Iterator[Movement]:
-        """Yield what each transaction's own fields let leave its sender. No log or trace adds to that."""
-        for transaction in self.transactions:
-            if receipt := self.receipts.get(transaction.transaction_hash):
-                terms = self.terms[transaction.transaction_hash]
+    def list_signed_movements(self, chain_id: int, senders: Container[str]) -> Iterator[Movement]:
+        """Yield what the signatures of these senders have let leave. No log or trace adds to that."""
+        for transaction in (each for each in self.transactions if each.sender in senders):
+            receipt = self.receipts.get(transaction.transaction_hash)
+            if receipt and (terms := verify_terms(self.fields[transaction.transaction_hash], chain_id)):
                 yield transaction._replace(amount=self._compute_fee(receipt, terms.max_fee))
                 if receipt.succeeded:
                     yield transaction
@@ -84,8 +79,10 @@ class BlockContents:
 
     def _compute_fee(self, receipt: Receipt, max_gas_fee: int | None = None) -> int:
         gas_fee = 0 if receipt.fee is None else receipt.fee - receipt.data_fee
-        gas_fee = gas_fee if max_gas_fee is None else min(gas_fee, max_gas_fee)
-        return gas_fee + (receipt.data_fee if self.rules.has_data_fee else 0)
+        data_fee = receipt.data_fee if self.rules.has_data_fee else 0
+        if max_gas_fee is None:
+            return gas_fee + data_fee
+        return min(gas_fee, max_gas_fee) + min(data_fee, max(max_gas_fee, _MAX_DATA_FEE))
 
 
 def read_transactions(provider: RpcProvider, number: int) -> BlockContents:
@@ -115,16 +112,9 @@ def _parse_block(number: int, rules: ReadingRules, block: Any) -> BlockContents:
         )
         for each in block["transactions"]
     ]
-    terms = {parse_hash(each["hash"]): _parse_terms(each) for each in block["transactions"]}
-    if len(terms) != len(transactions):
+    fields = {parse_hash(each["hash"]): each for each in block["transactions"]}
+    if len(fields) != len(transactions):
         raise ValueError
     bloom = block.get("logsBloom") if rules.has_block_bloom else None
-    return BlockContents(header, bloom, transactions, terms=terms, rules=rules)
-
-
-def _parse_terms(transaction: Any) -> SignedTerms:
-    price = parse_quantity(transaction.get("maxFeePerGas") or transaction.get("gasPrice") or "0x0")
-    call = _TRANSFER_CALL.match(transaction.get("input") or "")
-    return SignedTerms(
-        parse_quantity(transaction.get("gas") or "0x0") * price, int(call[1], 16) if call else 0
-    )
+    untraced = set() if rules.logs_every_payment else set(fields)
+    return BlockContents(header, bloom, transactions, fields=fields, rules=rules, untraced=untraced)

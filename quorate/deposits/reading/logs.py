@@ -55,7 +55,7 @@ class LogReader:
             return
         if listed := self._try(self._parse_receipts, "eth_getBlockReceipts", block.header.hash):
             block.receipts, bloom = listed
-            missing = [each for each in block.terms if each not in block.receipts]
+            missing = [each for each in block.fields if each not in block.receipts]
             self._require_all(bloom | _union(map(self.add_receipt, missing)), block.bloom)
         elif self._saw_missing_logs:
             # A list of logs shows less of what it lacks than receipts do, so it is no way out.
@@ -95,7 +95,7 @@ class LogReader:
     def _parse_receipts(self, results: Any) -> tuple[dict[str, Receipt], int]:
         parsed = [self._parse_receipt(parse_hash(each["transactionHash"]), each) for each in results or ()]
         receipts = {receipt.transaction_hash: receipt for receipt, _ in parsed}
-        missing, bloom = self._block.terms.keys() - receipts.keys(), _union(bloom for _, bloom in parsed)
+        missing, bloom = self._block.fields.keys() - receipts.keys(), _union(bloom for _, bloom in parsed)
         if results is None or len(missing) > _MAX_SINGLE_RECEIPTS:
             self._refuse()
         if not missing:

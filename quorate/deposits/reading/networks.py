@@ -15,7 +15,7 @@ class ReadingRules:
     * That contract's events from and to `fee_account` are the fee and its refund.
     * `has_block_bloom` means that a header's bloom filter is that of the receipts of the block's own
       transactions, and `has_receipt_blooms` that each receipt has the filter of its own logs.
-    * `has_data_fee` means that senders also pay the `l1Fee` of their receipts.
+    * `has_data_fee` means that senders also pay the `l1Fee` and the operator fee of their receipts.
     """
 
     coin_contract: str = ""

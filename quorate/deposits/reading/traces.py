@@ -22,9 +22,6 @@ _Traces = dict[str, list[Movement]]
 
 def add_internal_calls(provider: RpcProvider, block: BlockContents) -> None:
     """Add the internal calls, and note which are unknown. A provider that has no traces causes no error."""
-    if block.rules.logs_every_payment:
-        return
-    block.untraced = {each.transaction_hash for each in block.transactions}
     for parse, method, parameters in (
         (_parse_call_trees, "debug_traceBlockByHash", (block.header.hash, {"tracer": "callTracer"})),
         (_parse_flat_traces, "trace_block", (hex(block.header.number),)),

@@ -10,6 +10,7 @@ from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
 from quorate.deposits import worker
 from quorate.deposits.models import ChainCursor, Deposit, TraceGap, VaultScan
+from quorate.payments.models import WatchedAddress
 from tests.chains.evm_builders import abi_call
 from tests.quorate.payments.fake_chain import TOKEN, RpcFailure
 
@@ -38,6 +39,8 @@ class Exchange:
         self.distortions, self.calls = {}, Counter()
         self._http = urllib3.PoolManager(maxsize=8)
         self.address = self.allocate("customer-1")
+        self.signer = chain.ask("eth_accounts")[1].lower()
+        chain.ask("anvil_setBalance", self.signer, "0x0")
 
     def respond(self, request):
         body = json.loads(request.content)
@@ -56,10 +59,21 @@ class Exchange:
     def allocate(self, external_id):
         return self.api.post(f"{self.path}/addresses", {"external_id": external_id}).json["address"]
 
+    def use_signing_address(self):
+        """Make the customer's address an empty one whose key anvil has. Others are only impersonated."""
+        rows = WatchedAddress.objects.filter(external_id="customer-1")
+        rows.update(address=self.signer)
+        self.address = rows.get().checksummed
+
     def send(self, to=None, value=0, sender=CUSTOMER, **fields):
         """Put a transaction into the mempool. The same arguments and nonce give the same hash."""
         fields |= {"from": sender, "to": to or self.address, "value": hex(value)}
-        return self.chain.ask("eth_sendTransaction", {"gas": hex(200_000), "gasPrice": hex(10**10), **fields})
+        price = {} if "maxFeePerGas" in fields else {"gasPrice": hex(10**10)}
+        if sender.lower() == self.signer:
+            fields["nonce"] = self.chain.ask("eth_getTransactionCount", sender, "pending")
+            raw = self.chain.ask("eth_signTransaction", {"gas": hex(200_000), **price, **fields})
+            return self.chain.ask("eth_sendRawTransaction", raw)
+        return self.chain.ask("eth_sendTransaction", {"gas": hex(200_000), **price, **fields})
 
     def call(self, function, *numbers, to=None, contract=TOKEN, **options):
         """Call a function of Payer.sol, whose first argument is the receiving address."""

@@ -6,10 +6,8 @@ from django.conf import settings
 
 from quorate.deposits.reading import networks
 from quorate.payments import pacing, provider
-from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN
+from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN, fail
 from tests.quorate.payments.fake_chain import ETHER, TOKEN, transfer_log
-
-pytestmark = pytest.mark.story
 
 RECEIPTS, HELD, CONFIRMED = "eth_getBlockReceipts", ("Mined", "balance_too_low"), ("Confirmed", None)
 
@@ -28,10 +26,14 @@ def report_amount(exchange, amount):
     ]
 
 
-def test_a_payment_that_a_trace_repeats_is_held_and_holds_up_nothing_else(exchange):
+def double_calls(exchange):
     exchange.distortions[TRACE_METHODS[0]] = lambda rows, _: [
         {"result": row["result"] | {"calls": row["result"].get("calls", []) * 2}} for row in rows
     ]
+
+
+def test_a_payment_that_a_trace_repeats_is_held_and_holds_up_nothing_else(exchange):
+    double_calls(exchange)
     exchange.call("forward", value=ETHER)
     exchange.send(exchange.allocate("customer-2"), ETHER)
     exchange.mine()
@@ -130,6 +132,7 @@ def test_an_exhausted_url_does_not_stop_what_another_can_serve(exchange, monkeyp
 
 
 def test_after_downtime_a_spent_deposit_is_confirmed_when_a_later_reading_is_final(exchange):
+    exchange.use_signing_address()
     exchange.prune_state()
     exchange.send(value=ETHER)
     exchange.call("issue", 7)
@@ -140,6 +143,63 @@ def test_after_downtime_a_spent_deposit_is_confirmed_when_a_later_reading_is_fin
     assert states(exchange) == [("Mined", None)] * 2
     exchange.confirm()
     assert states(exchange) == [CONFIRMED] * 2
+
+
+def receive_and_pay(exchange, **fields):
+    """Confirm a deposit, and then mine another in the same block as a payment from its address."""
+    exchange.send(value=ETHER)
+    exchange.confirm()
+    exchange.call("forward", value=ETHER)
+    exchange.send(CUSTOMER, ETHER // 2, sender=exchange.address, **fields)
+
+
+@pytest.mark.parametrize(("is_signed", "state"), [(True, CONFIRMED), (False, HELD)])
+def test_an_outflow_counts_only_with_the_signature_of_its_address(exchange, is_signed, state):
+    if is_signed:
+        exchange.use_signing_address()
+    receive_and_pay(exchange, maxFeePerGas=hex(10**10), maxPriorityFeePerGas="0x1")
+    exchange.confirm()
+    assert states(exchange) == [CONFIRMED, state]
+
+
+@pytest.mark.parametrize("field", ["l1Fee", "effectiveGasPrice"])
+def test_an_invented_fee_does_not_cover_an_invented_deposit(exchange, monkeypatch, field):
+    monkeypatch.setitem(networks.RULES, 1, networks.RULES[8453])
+    exchange.use_signing_address()
+    receive_and_pay(exchange)
+    double_calls(exchange)
+    exchange.distortions[RECEIPTS] = lambda rows, _: [row | {field: hex(ETHER)} for row in rows]
+    exchange.confirm()
+    assert states(exchange) == [CONFIRMED, HELD, HELD]
+
+
+def test_with_a_surplus_a_reading_without_the_trace_does_not_vouch_for_an_internal_call(exchange):
+    def understate_once(rows, _):
+        exchange.distortions = dict.fromkeys(TRACE_METHODS, fail())
+        rows[0]["result"]["calls"][0]["value"] = "0x1"
+        return rows
+
+    exchange.distortions[TRACE_METHODS[0]] = understate_once
+    exchange.call("forward", value=ETHER)
+    exchange.scan(1)
+    exchange.confirm()
+    exchange.retry(3)
+    assert states(exchange) == [("Mined", "unreadable")]
+    exchange.distortions = {}
+    exchange.retry()
+    assert exchange.deposits("state", "amount") == [("Confirmed", "1")]
+
+
+def test_a_balance_that_times_out_is_read_again_instead_of_counting_as_pruned(exchange):
+    def time_out(*_):
+        raise httpx2.ReadTimeout("")
+
+    exchange.distortions["eth_getBalance"] = time_out
+    exchange.send(value=ETHER)
+    assert "ReadTimeout" in exchange.scan(3)
+    exchange.distortions = {}
+    exchange.scan()
+    assert exchange.events() == [("confirmed",)]
 
 
 def test_a_reading_of_a_replaced_block_confirms_nothing(exchange):

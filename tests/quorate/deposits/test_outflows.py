@@ -1,0 +1,75 @@
+"""The signatures and the fees that account for what has left an address."""
+
+from dataclasses import replace
+
+import pytest
+from coincurve import PrivateKey
+
+from chains.addresses import evm_account
+from chains.decoders.ethereum import EvmTransaction
+from mpc.message_hash import hash_message
+from mpc.signing import Signature
+from quorate.deposits.reading.signatures import verify_terms
+from quorate.payments.receipts import parse_receipt
+from tests.chains.evm_builders import abi_call
+
+KEY, ACCOUNT, WORD = PrivateKey(b"\1" * 32), b"\2" * 20, b"\3" * 32
+ADDRESS, HASH = f"0x{ACCOUNT.hex()}", f"0x{WORD.hex()}"
+TRANSACTION = EvmTransaction(
+    *(2, 1, 10, 50_000, ACCOUNT, 0, abi_call("transfer(address,uint256)", 1, 7)),
+    chain_id=1,
+    access_list=((ACCOUNT, (WORD,)),),
+    blobs=(WORD,),
+    authorizations=((b"\1", ACCOUNT, *[b"\1"] * 4),),
+)
+
+
+def sign(**changes):
+    transaction = replace(TRANSACTION, **changes)
+    signature = KEY.sign_recoverable(hash_message("keccak256", transaction.encode()), hasher=None)
+    raw = transaction.signed(Signature(signature[:64], b"", signature[64]))
+    authorization = dict.fromkeys(("chainId", "nonce", "yParity", "r", "s"), "0x1") | {"address": ADDRESS}
+    return {
+        "type": hex(transaction.type),
+        "chainId": "0x1",
+        "nonce": "0x1",
+        "gasPrice" if transaction.type < 2 else "maxFeePerGas": "0xa",
+        "gas": hex(50_000),
+        "to": ADDRESS,
+        "input": f"0x{transaction.data.hex()}",
+        "accessList": [{"address": ADDRESS, "storageKeys": [HASH]}],
+        "blobVersionedHashes": [HASH],
+        "authorizationList": [authorization],
+        "r": f"0x{signature[:32].hex()}",
+        "s": f"0x{signature[32:64].hex()}",
+        "v": hex(signature[64] + (0 if transaction.type else 37 if transaction.chain_id else 27)),
+        "from": f"0x{evm_account(KEY.public_key.format()).hex()}",
+        "hash": f"0x{hash_message('keccak256', raw).hex()}",
+    }
+
+
+@pytest.mark.parametrize("changes", [*({"type": each} for each in range(5)), {"type": 0, "chain_id": None}])
+def test_each_type_of_transaction_states_its_fee_and_its_token_amount(changes):
+    assert verify_terms(sign(**changes), 1) == (500_000, 7)
+
+
+@pytest.mark.parametrize(
+    "changes", [{"from": ADDRESS}, {"hash": HASH}, {"value": "0x1"}, {"type": "0x7e"}, {"r": None}, {"v": 1}]
+)
+def test_an_altered_transaction_accounts_for_nothing(changes):
+    assert verify_terms(sign() | changes, 1) is None
+
+
+def test_a_transaction_of_another_chain_accounts_for_nothing():
+    assert verify_terms(sign(), 10) is None
+
+
+@pytest.mark.parametrize(("fields", "scaled"), [({}, 6), ({"daFootprintGasScalar": "0x190"}, 600_000_000)])
+def test_a_fee_includes_the_operator_fee_of_isthmus_or_jovian(fields, scaled):
+    numbers = {"status": 1, "blockNumber": 1, "gasUsed": 30_000, "effectiveGasPrice": 1, "l1Fee": 50}
+    numbers |= {"operatorFeeScalar": 200, "operatorFeeConstant": 700}
+    receipt = {name: hex(each) for name, each in numbers.items()} | {
+        "blockHash": HASH,
+        "transactionHash": HASH,
+    }
+    assert parse_receipt(HASH, receipt | fields).fee == 30_750 + scaled
