@@ -146,16 +146,26 @@ def read_confirmations(name: str) -> dict[int, int]:
 
 def read_chain_numbers(name: str, unit: str) -> dict[int, int]:
     """Return a positive number for each chain id. `unit` names the numbers in an error message."""
-    numbers = {}
+    pairs = _read_chain_pairs(name, unit, "[1-9][0-9]{0,5}", "137=128")
+    return {chain_id: int(value) for chain_id, value in pairs.items()}
+
+
+def read_scan_modes(name: str) -> dict[int, str]:
+    """Return "selective" or "full" for each chain id."""
+    return _read_chain_pairs(name, "MODE", "selective|full", "1=full,8453=selective")
+
+
+def _read_chain_pairs(name: str, unit: str, pattern: str, example: str) -> dict[int, str]:
+    values = {}
     for item in read_list(name):
-        match = re.fullmatch(r"([1-9][0-9]{0,15})=([1-9][0-9]{0,5})", item)
-        if match is None or int(match[1]) in numbers:
+        match = re.fullmatch(rf"([1-9][0-9]{{0,15}})=({pattern})", item)
+        if match is None or int(match[1]) in values:
             raise InvalidSetting(
                 f"{name} must be a comma-separated list with one CHAIN_ID={unit} pair for each chain,"
-                " such as 137=128."
+                f" such as {example}."
             )
-        numbers[int(match[1])] = int(match[2])
-    return numbers
+        values[int(match[1])] = match[2]
+    return values
 
 
 def read_chain_ids(name: str) -> tuple[int, ...]:

@@ -119,6 +119,10 @@ class AppSettings:
     CHAINS_WITHOUT_BLOOMS: Collection[int] = ()
     # The most requests a second that the scan for deposits sends, by chain id.
     DEPOSIT_SCAN_RATES: Mapping[int, int] = {}
+    # The reading of each chain, "selective" or "full". Other chains keep the one that they began with.
+    DEPOSIT_SCAN_MODES: Mapping[int, str] = {}
+    # The time from one pass of the selective reading to the next.
+    DEPOSIT_SCAN_INTERVAL_S: int = 20
     # The pause between two comparisons of all of a vault's recorded balances with the chain.
     BALANCE_CHECK_S: int = 60 * 60
     # A signed transfer that is not mined after this long counts as stuck in the metrics.

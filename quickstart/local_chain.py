@@ -39,6 +39,8 @@ class LocalChain:
         return {
             "ETHEREUM_NODES": f"{CHAIN_ID}={self.url}",
             "ETHEREUM_CONFIRMATIONS": ",".join(filter(None, depths)),
+            # Requests to this chain cost nothing.
+            "DEPOSIT_SCAN_INTERVAL_S": os.environ.get("DEPOSIT_SCAN_INTERVAL_S", "1"),
         }
 
     def is_ready(self) -> bool:

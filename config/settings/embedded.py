@@ -9,7 +9,14 @@ from pathlib import Path
 
 import product
 from config.database import sqlite_settings
-from config.environment import read_chain_ids, read_chain_numbers, read_confirmations, read_rpc_providers
+from config.environment import (
+    read_chain_ids,
+    read_chain_numbers,
+    read_confirmations,
+    read_positive_int,
+    read_rpc_providers,
+    read_scan_modes,
+)
 from config.secret_files import load_or_create_secret
 from config.settings.base import *  # noqa: F403
 from config.settings.base import QUORATE
@@ -43,6 +50,10 @@ QUORATE = QUORATE | {
     "WEBHOOK_NETWORKS": ("127.0.0.0/8",),
     "ETHEREUM_NODES": read_rpc_providers("ETHEREUM_NODES"),
     "ETHEREUM_CONFIRMATIONS": read_confirmations("ETHEREUM_CONFIRMATIONS"),
+    "DEPOSIT_SCAN_MODES": read_scan_modes("DEPOSIT_SCAN_MODES"),
+    "DEPOSIT_SCAN_INTERVAL_S": read_positive_int(
+        "DEPOSIT_SCAN_INTERVAL_S", QUORATE["DEPOSIT_SCAN_INTERVAL_S"]
+    ),
     "DEPOSIT_SCAN_RATES": read_chain_numbers("DEPOSIT_SCAN_RATES", "REQUESTS_PER_SECOND"),
     "CHAINS_WITHOUT_DEPOSITS": read_chain_ids("CHAINS_WITHOUT_DEPOSITS"),
     "CHAINS_WITHOUT_TRACES": read_chain_ids("CHAINS_WITHOUT_TRACES"),

@@ -13,6 +13,7 @@ These are optional:
 * WEBHOOK_PORTS: comma-separated ports that webhooks may be sent to.
 * ETHEREUM_NODES: comma-separated RPC providers, as 1=https://... Repeat a chain id for failover.
 * ETHEREUM_CONFIRMATIONS: comma-separated confirmation depths, as 137=128.
+* DEPOSIT_SCAN_MODES: the reading of the scan for deposits, as 1=full,8453=selective.
 * DEPOSIT_SCAN_RATES: the most requests a second of the scan for deposits, as 8453=20.
 * CHAINS_WITHOUT_DEPOSITS, CHAINS_WITHOUT_TRACES and CHAINS_WITHOUT_BLOOMS: comma-separated chain ids.
 * WEBAUTHN_RP_ID: by default the first host name in ALLOWED_HOSTS.
@@ -43,6 +44,7 @@ from config.environment import (
     read_positive_int,
     read_rate,
     read_rpc_providers,
+    read_scan_modes,
     read_secret,
     read_text,
     read_token,
@@ -165,6 +167,7 @@ QUORATE = (QUORATE | _limits | _tokens) | {
     "WEBHOOK_PORTS": read_ports("WEBHOOK_PORTS") or QUORATE["WEBHOOK_PORTS"],
     "ETHEREUM_NODES": read_rpc_providers("ETHEREUM_NODES"),
     "ETHEREUM_CONFIRMATIONS": read_confirmations("ETHEREUM_CONFIRMATIONS"),
+    "DEPOSIT_SCAN_MODES": read_scan_modes("DEPOSIT_SCAN_MODES"),
     "DEPOSIT_SCAN_RATES": read_chain_numbers("DEPOSIT_SCAN_RATES", "REQUESTS_PER_SECOND"),
     "CHAINS_WITHOUT_DEPOSITS": read_chain_ids("CHAINS_WITHOUT_DEPOSITS"),
     "CHAINS_WITHOUT_TRACES": read_chain_ids("CHAINS_WITHOUT_TRACES"),

@@ -1,6 +1,7 @@
 """The comparison of the ledger with the chain, which finds the money that no scan has seen.
 
-A pass reads a limited number of balances: those that have changed, and the next addresses of one vault.
+A pass reads a limited number of balances: those that have changed, and the next addresses of some vaults.
+The selective reading also reads all balances of the coin, because a payment from a contract has no log.
 """
 
 from collections.abc import Sequence
@@ -11,17 +12,60 @@ from django.db.models import Exists, OuterRef
 
 from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
+from quorate.deposits import differences, retries
+from quorate.deposits.holding import Holding
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.ledger import Ledger, emit_balance_event
+from quorate.deposits.matching import QUERY_SIZE
 from quorate.deposits.models import AddressBalance, BalanceReading, VaultScan
-from quorate.deposits.reading.balances import read_pinned_balance
-from quorate.payments.balances import list_balance_assets, try_read_balance
-from quorate.payments.errors import ProviderUnavailable
+from quorate.deposits.tip_balances import read_tip_balances
+from quorate.payments.balances import list_balance_assets
 from quorate.payments.models import WatchedAddress
+from quorate.payments.queue import COIN
 from vaults import policies
-from vaults.errors import ServiceError
 
-STEP_BALANCES = 64
+# A step reads this many balances singly, or this many in batches.
+STEP_BALANCES, BATCHED_STEP_BALANCES = 64, 2000
+_STEP_VAULTS = 10
+
+
+def compare_coins(chain: LeasedChain) -> None:
+    """Store the balances of the coin that the blocks without traces do not explain, to be searched.
+
+    `check_changed_balances` then reports what the search has left, so a found deposit is never unexplained.
+    """
+    first, number = chain.cursor.uncompared_from, chain.cursor.tip[0]
+    if first is None or first > number:
+        return
+    readings = _read_changed_coins(chain) if chain.is_selective else []
+    ledger = Ledger(chain.chain_id)
+    changed = [(ledger.add(row, 0), actual) for row, actual in readings]
+    with chain.writing():
+        ledger.save()
+        _store_readings(chain, changed)
+        if not chain.is_selective:
+            retries.add_gap(chain.chain_id, range(first, number + 1))
+        chain.update_cursor(uncompared_from=None)
+
+
+def _read_changed_coins(chain: LeasedChain) -> list[tuple[AddressBalance, int]]:
+    watched = dict(WatchedAddress.objects.values_list("pk", "address"))
+    _, balances = read_tip_balances(chain, ((address, COIN) for address in watched.values()))
+    actual = {pk: balances[address, COIN] for pk, address in watched.items()}
+    stored = AddressBalance.objects.filter(chain_id=chain.chain_id, token=COIN)
+    # A balance that is due may be too high by just as much as has arrived.
+    expected = {
+        pk: None if is_due else n for pk, n, is_due in stored.values_list("address", "balance", "is_due")
+    }
+    ids, readings = [pk for pk in watched if actual[pk] != expected.get(pk, 0)], []
+    for start in range(0, len(ids), QUERY_SIZE):
+        for address in WatchedAddress.objects.filter(pk__in=ids[start : start + QUERY_SIZE]).prefetch_related(
+            "vault"
+        ):
+            coin = list_balance_assets(policies.current_policy(address.vault).book, chain.chain_id)[0]
+            row = AddressBalance(address=address, token=COIN, asset=coin.symbol, decimals=coin.decimals)
+            readings.append((row, actual[address.pk]))
+    return readings
 
 
 def check_changed_balances(chain: LeasedChain) -> bool:
@@ -34,15 +78,21 @@ def check_changed_balances(chain: LeasedChain) -> bool:
 
 
 def check_next_addresses(chain: LeasedChain) -> None:
-    """Compare all assets of the next addresses of the vault that has waited longest."""
+    """Compare all assets of the next addresses of the vaults that have waited longest."""
+    due = VaultScan.objects.filter(chain_id=chain.chain_id, check_at__lte=db_clock.now_for_write())
+    left = BATCHED_STEP_BALANCES if chain.batch_size else STEP_BALANCES
+    for scan in due.select_related("vault").order_by("check_at")[:_STEP_VAULTS]:
+        if left > 0:
+            left -= _check_vault(chain, scan, left)
+
+
+def _check_vault(chain: LeasedChain, scan: VaultScan, step: int) -> int:
+    """Compare about `step` of the vault's balances, and return their number."""
     now = db_clock.now_for_write()
-    due = VaultScan.objects.filter(chain_id=chain.chain_id, check_at__lte=now).order_by("check_at")
-    if (scan := due.select_related("vault").first()) is None:
-        return
     assets = list_balance_assets(policies.current_policy(scan.vault).book, chain.chain_id)
     tokens = [asset.contract for asset in assets]
     has_new_token = not set(tokens) <= set(scan.tokens)
-    first, count = 0 if has_new_token else scan.check_index, max(1, STEP_BALANCES // len(assets))
+    first, count = 0 if has_new_token else scan.check_index, max(1, step // len(assets))
     watched = WatchedAddress.objects.filter(vault=scan.vault, index__gte=first).order_by("index")
     addresses = list(watched.prefetch_related("vault")[:count])
     stored = AddressBalance.objects.filter(chain_id=chain.chain_id, address__in=addresses)
@@ -55,30 +105,27 @@ def check_next_addresses(chain: LeasedChain) -> None:
             rows.append(row)
     unread = _compare(chain, rows) | set(scan.unread_tokens if first else ())
     changes: dict[str, Any] = {"checked_at": None} if has_new_token else {}
+    began = changes["check_block"] = scan.check_block if first else chain.cursor.final_number or 0
     if len(addresses) == count:
         changes |= {"check_index": addresses[-1].index + 1, "check_at": now}
     else:
         pause = timedelta(seconds=app_settings.BALANCE_CHECK_S)
         changes |= {"check_index": 0, "check_at": now + pause, "checked_at": now}
+        changes["compared"] = {
+            token: max(scan.compared.get(token, chain.cursor.tip[0]), 0 if token in unread else began)
+            for token in tokens
+        }
     # If the comparison was restarted in the meantime, that wins.
     unchanged = VaultScan.objects.filter(pk=scan.pk, check_at=scan.check_at)
     unchanged.update(tokens=tokens, unread_tokens=sorted(unread), **changes)
+    return len(rows)
 
 
 def _compare(chain: LeasedChain, rows: Sequence[AddressBalance]) -> set[str]:
     """Record the differences at the newest scanned block. Return the tokens that could not be read."""
     number, block_hash = chain.cursor.tip
-
-    def read(row: AddressBalance) -> int | ServiceError:
-        asked = chain.provider, row.address.address, row.token
-        pinned = read_pinned_balance(*asked, block_hash) if block_hash else None
-        # A provider without EIP-1898 gets the block's number, whose hash is checked afterwards.
-        return try_read_balance(*asked, number) if pinned is None else pinned
-
-    readings = list(zip(rows, chain.map(read, rows), strict=True))
-    block = chain.provider.block(number)
-    if block is None or block_hash not in ("", block.hash):
-        raise ProviderUnavailable(chain.chain_id, f"block {number} changed while balances were read")
+    block, balances = read_tip_balances(chain, ((row.address.address, row.token) for row in rows))
+    readings = [(row, balances.get((row.address.address, row.token))) for row in rows]
     ledger = Ledger(chain.chain_id)
     changed = [
         ledger.add(row, actual - row.balance, is_unexplained=True)
@@ -120,4 +167,7 @@ def _store_readings(chain: LeasedChain, readings: Sequence[tuple[AddressBalance,
         for row, actual in readings
         if row.is_due or actual != row.balance or row.pk in first_time
     ]
-    BalanceReading.objects.bulk_create(rows, ignore_conflicts=True)
+    differences.store_readings(chain, rows)
+    for row in rows:
+        if row.search_from is not None:
+            differences.update_differences(Holding.of(row), number, number)

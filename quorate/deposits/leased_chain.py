@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
-from functools import cache
+from functools import cache, cached_property
 from typing import Any, TypeVar
 
 from django.db import transaction
@@ -13,14 +13,18 @@ from foundation.app_settings import app_settings
 from foundation.runtime.leases import Lease
 from foundation.runtime.thread_pool import release_connection
 from quorate.deposits.models import ChainCursor
+from quorate.deposits.reading.balances import find_batch_size
 from quorate.payments.pacing import Pacer
 from quorate.payments.provider import RpcProvider
+from vaults import upgrades
 
 T = TypeVar("T")
 R = TypeVar("R")
 
 # Fewer requests are sent at once after a failure, because the provider may be overloaded.
 _MAX_REQUESTS = 8
+# A worker of an older release would never trace the blocks that the selective reading has passed.
+_SELECTIVE_SINCE = "0.5.0"
 
 
 class LeasedChain:
@@ -29,8 +33,31 @@ class LeasedChain:
     def __init__(self, lease: Lease[ChainCursor]) -> None:
         self._lease, self._renewed = lease, time.monotonic()
         self.cursor, self.chain_id = lease.row, lease.row.chain_id
-        pacer = _get_pacer(self.chain_id, app_settings.DEPOSIT_SCAN_RATES.get(self.chain_id, 0))
-        self.provider = RpcProvider(self.chain_id, "deposits", pacer)
+        self.pacer = _get_pacer(self.chain_id, app_settings.DEPOSIT_SCAN_RATES.get(self.chain_id, 0))
+        self.provider = RpcProvider(self.chain_id, "deposits", self.pacer)
+
+    @cached_property
+    def batch_size(self) -> int:
+        """Return how many balances of the coin one request can read. Raises `ProviderUnavailable`."""
+        return self.run(lambda: find_batch_size(self.provider))
+
+    @cached_property
+    def is_selective(self) -> bool:
+        """Return whether this pass uses the selective reading. Raises `ProviderUnavailable`."""
+        mode = app_settings.DEPOSIT_SCAN_MODES.get(self.chain_id)
+        is_chosen = self.cursor.is_selective if mode is None else mode == "selective"
+        # Reading each balance singly in every pass would cost more than the traces that it replaces.
+        return is_chosen and upgrades.is_finished(_SELECTIVE_SINCE) and self.batch_size > 0
+
+    def note_uncompared(self, first: int) -> None:
+        """Require a comparison of the coin's balances that covers the blocks from `first` on."""
+        if self.cursor.uncompared_from is None or first < self.cursor.uncompared_from:
+            self.update_cursor(uncompared_from=first)
+
+    def run(self, requests: Callable[[], R]) -> R:
+        """Return the result of a function that makes requests, and keep the lease meanwhile."""
+        (result,) = self.map(lambda each: each(), [requests])
+        return result
 
     def map(self, request: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
         """Yield the results of parallel requests in order, up to the first error. That is then raised."""

@@ -4,6 +4,7 @@ from collections import defaultdict
 from uuid import UUID
 
 from foundation.events import outbox
+from quorate.deposits.holding import Holding
 from quorate.deposits.matching import QUERY_SIZE
 from quorate.deposits.models import AddressBalance, AssetAtAddress, VaultScan
 from quorate.deposits.representation import serialize_balance
@@ -40,6 +41,9 @@ class Ledger:
         row = self.add(source, 0)
         row.unexplained -= amount
         return row
+
+    def list_holdings(self) -> set[Holding]:
+        return {Holding.of(each) for each in self._changes.values()}
 
     def save(self) -> None:
         self._add_to_totals()

@@ -31,19 +31,21 @@ def deposit_id(vault_id: uuid.UUID, chain_id: int, movement: Movement, position:
     return uuid.uuid5(vault_id, "/".join(map(str, parts)))
 
 
+def find_watched(addresses: Iterable[str]) -> Iterator[WatchedAddress]:
+    """Yield the rows of all vaults that have one of these addresses."""
+    listed = list(addresses)
+    for start in range(0, len(listed), QUERY_SIZE):
+        yield from WatchedAddress.objects.filter(address__in=listed[start : start + QUERY_SIZE])
+
+
 class Matcher:
     """The watched addresses that occur in some blocks, of all vaults or of the one with `vault_id`."""
 
     def __init__(self, chain_id: int, blocks: Sequence[BlockContents], vault_id: uuid.UUID | None) -> None:
         self.chain_id, self.blocks, self._vault_id = chain_id, blocks, vault_id
         movements = (each for block in blocks for each in (*block.transactions, *block.inner))
-        seen = list({address for each in movements for address in (each.sender, each.recipient)})
-        rows = [
-            row
-            for start in range(0, len(seen), QUERY_SIZE)
-            for row in WatchedAddress.objects.filter(address__in=seen[start : start + QUERY_SIZE])
-            if vault_id in (None, row.vault_id)
-        ]
+        seen = {address for each in movements for address in (each.sender, each.recipient)}
+        rows = [row for row in find_watched(seen) if vault_id in (None, row.vault_id)]
         vaults = Vault.objects.in_bulk({row.vault_id for row in rows})
         self._watched: dict[str, list[WatchedAddress]] = defaultdict(list)
         for row in rows:

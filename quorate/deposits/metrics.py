@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from django.db.models import Count
-from prometheus_client.core import GaugeMetricFamily, Metric
+from django.db.models import Count, OuterRef, Subquery
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from foundation.runtime import db_clock
-from quorate.deposits.models import AddressBalance
+from quorate.deposits.models import AddressBalance, BalanceReading
 from quorate.deposits.selectors import followed_chains, select_cursors
 from quorate.payments import addresses, restore_guard
 from quorate.payments.models import AddressCounter
@@ -14,7 +14,11 @@ from quorate.payments.models import AddressCounter
 
 def collect() -> Iterator[Metric]:
     """Yield how far the scan of each chain is behind, and what needs an administrator."""
-    cursors, now = list(select_cursors().filter(chain_id__in=followed_chains())), db_clock.now()
+    differing = (
+        BalanceReading.objects.filter(chain_id=OuterRef("pk")).exclude(difference=0).values("chain_id")
+    )
+    rows = select_cursors().annotate(unattributed=Subquery(differing.annotate(n=Count("pk")).values("n")))
+    cursors, now = list(rows.filter(chain_id__in=followed_chains())), db_clock.now()
     yield _by_chain(
         "quorate_deposit_scan_delay_seconds",
         "The age of the newest block with which the scan for deposits has caught up without an error.",
@@ -41,6 +45,20 @@ def collect() -> Iterator[Metric]:
         "Scanned blocks whose traces have failed so far, so that payments from contracts may be missing.",
         {each.chain_id: each.untraced for each in cursors},
     )
+    yield _by_chain(
+        "quorate_balance_changes_unattributed",
+        "Changes of watched balances for which the scan has found no deposit or payment.",
+        {each.chain_id: each.unattributed or 0 for each in cursors},
+    )
+    requests = CounterMetricFamily(
+        "quorate_deposit_scan_requests",
+        "Requests that the scan for deposits has sent to RPC providers.",
+        labels=["chain_id", "method"],
+    )
+    for cursor in cursors:
+        for method, count in sorted(cursor.requests.items()):
+            requests.add_metric([str(cursor.chain_id), method], count)
+    yield requests
     used = AddressCounter.objects.filter(next_index__gt=addresses.FIRST_INDEX)
     yield GaugeMetricFamily(
         "quorate_vaults_allocation_stopped",

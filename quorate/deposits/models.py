@@ -33,6 +33,13 @@ class ChainCursor(Leased):
     # Only workers of 0.4.0 use this column.
     trace_failures = models.PositiveIntegerField(default=0)
     error = models.CharField(max_length=500, blank=True)
+    # This is the reading unless DEPOSIT_SCAN_MODES names one. It is false in the rows of release 0.4.0.
+    is_selective = models.BooleanField(default=False, db_default=False)
+    # The blocks from this one on were read without traces, and the coin's balances were not compared since.
+    uncompared_from = models.BigIntegerField(null=True, blank=True)
+    # These count the scan's requests by method, and those of the last day by the hour since 1970.
+    requests = models.JSONField(default=dict, db_default={})
+    hourly_requests = models.JSONField(default=dict, db_default={})
 
     def __str__(self) -> str:
         return evm_chain(self.chain_id)
@@ -63,6 +70,10 @@ class VaultScan(models.Model):
     tokens = models.JSONField(default=list)
     unread_tokens = models.JSONField(default=list)
     checked_at = models.DateTimeField(null=True, blank=True)
+    # This maps each token to the last block in which no difference is searched, because all balances were
+    # compared since, or the token was not scanned yet. `check_block` was final when this comparison began.
+    compared = models.JSONField(default=dict, db_default={})
+    check_block = models.BigIntegerField(default=0, db_default=0)
 
     class Meta:
         constraints: ClassVar = [
@@ -78,7 +89,7 @@ class VaultScan(models.Model):
 
 
 class TraceGap(models.Model):
-    """Consecutive blocks whose traces have failed, in the scan for all vaults or in one vault's rescan."""
+    """Consecutive blocks whose traces are missing, in the scan for all vaults or in one vault's rescan."""
 
     chain_id = models.BigIntegerField()
     vault = models.ForeignKey(
@@ -225,6 +236,14 @@ class BalanceReading(models.Model):
     block_number = models.BigIntegerField()
     block_hash = models.CharField(max_length=66)
     is_final = models.BooleanField(default=False)
+    # No record explains this part of the change since the previous reading. Its cause is searched from the
+    # block `search_from` on. That is null, and the difference stays 0, for money from before the scan.
+    difference = Uint256Field(default=0, db_default="0")
+    search_from = models.BigIntegerField(null=True, blank=True)
+    searches = models.PositiveIntegerField(default=0, db_default=0)
+    search_at = models.DateTimeField(null=True, blank=True)
+    # This lists the blocks that the last search has found, for the time when their state is gone.
+    suspects = models.JSONField(null=True, blank=True)
 
     class Meta:
         constraints: ClassVar = [
@@ -232,7 +251,13 @@ class BalanceReading(models.Model):
                 fields=["address", "chain_id", "token", "block_number"], name="one_reading_per_block"
             )
         ]
-        indexes: ClassVar = [models.Index(fields=["chain_id", "block_number"], name="reading_by_block")]
+        indexes: ClassVar = [
+            models.Index(fields=["chain_id", "block_number"], name="reading_by_block"),
+            models.Index(fields=["chain_id", "token"], condition=~Q(difference=0), name="open_difference"),
+            models.Index(
+                fields=["chain_id", "search_at"], condition=Q(search_at__isnull=False), name="due_search"
+            ),
+        ]
 
     def __str__(self) -> str:
         return f"{self.address_id} after block {self.block_number}"

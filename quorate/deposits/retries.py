@@ -8,12 +8,15 @@ from uuid import UUID
 from django.db.models import F
 
 from foundation.runtime import db_clock
-from quorate.deposits.models import ChainCursor, Deposit, TraceGap
+from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, TraceGap
 from quorate.deposits.reading.blocks import BlockContents
+from quorate.payments.queue import COIN
 
 # The delay doubles from one second to about four and a half hours.
 _FIRST_DELAY, _MAX_DOUBLINGS = timedelta(seconds=1), 14
 _REREADS_PER_PASS = 8
+# This many attempts do not wait for the selective reading's pause, because the state may soon be gone.
+_URGENT_ATTEMPTS = 3
 
 
 class Retry(NamedTuple):
@@ -22,6 +25,9 @@ class Retry(NamedTuple):
     first: int
     last: int
     vault_id: UUID | None
+    needs_traces: bool = True
+    # A failed trace then becomes a gap.
+    is_first_trace: bool = False
 
 
 def retry_delay(attempts: int) -> timedelta:
@@ -47,6 +53,24 @@ def take_due_retries(cursor: ChainCursor, step: int) -> Iterator[Retry]:
             rereads=F("rereads") + 1, reread_at=now + retry_delay(deposit.rereads + 1)
         )
         yield Retry(deposit.block_number, deposit.block_number, deposit.vault_id)
+
+
+def has_urgent_retries(chain_id: int) -> bool:
+    """Return whether a trace or a difference of the coin is still in its first attempts."""
+    gaps = TraceGap.objects.filter(chain_id=chain_id, attempts__lt=_URGENT_ATTEMPTS)
+    searched = BalanceReading.objects.filter(chain_id=chain_id, token=COIN, search_at__isnull=False)
+    return gaps.exists() or searched.filter(searches__lt=_URGENT_ATTEMPTS).exists()
+
+
+def add_gap(chain_id: int, blocks: range) -> None:
+    """Have these blocks traced for all vaults. Call it in a transaction that has locked the cursor."""
+    first, last = blocks[0], blocks[-1]
+    for gap in TraceGap.objects.filter(
+        chain_id=chain_id, vault=None, last__gte=first - 1, first__lte=last + 1
+    ):
+        first, last = min(first, gap.first), max(last, gap.last)
+        gap.delete()
+    TraceGap.objects.create(chain_id=chain_id, first=first, last=last, retry_at=db_clock.now_for_write())
 
 
 def record_gaps(chain_id: int, blocks: Sequence[BlockContents], vault_id: UUID | None, seen: int) -> None:

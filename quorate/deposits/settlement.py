@@ -6,12 +6,14 @@ from django.db import transaction
 
 from quorate.deposits.changes import DepositChanges
 from quorate.deposits.confirmation import HOLDS_SINCE, judge_deposits
+from quorate.deposits.differences import update_differences
 from quorate.deposits.holding import Holding
 from quorate.deposits.ledger import Ledger, emit_balance_event
 from quorate.deposits.models import (
     AddressBalance,
     Adjustment,
     AssetAtAddress,
+    BalanceReading,
     ChainCursor,
     Deposit,
     DepositState,
@@ -47,6 +49,7 @@ def settle_deposit(*, actor: Actor, deposit: Deposit, version: int, arrived: boo
     changes.save()
     if not arrived:
         _explain(cursor, deposit, -deposit.amount)
+    update_differences(Holding.of(deposit), deposit.block_number, deposit.block_number)
     # Without this deposit, the balance may bear out the others of its interval.
     judge_deposits(Holding.of(deposit), deposit.block_number, deposit.block_number, changes)
     changes.save()
@@ -84,6 +87,8 @@ def book_adjustment(*, actor: Actor, balance: AddressBalance, amount: int, note:
         block_number=number,
         note=note,
     )
+    booked = BalanceReading.objects.filter(Holding.of(balance).select(), block_number__lte=number)
+    booked.exclude(difference=0).update(difference=0, search_at=None)
     detail, row = _describe(balance, amount), _explain(cursor, balance, amount)
     emit_balance_event("adjusted", row, number, amount=detail["amount"], adjustment_id=str(adjustment.pk))
     actor.record_audit_event(

@@ -10,10 +10,11 @@ from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, LeaseLost, unleased
-from quorate.deposits import balance_check
+from quorate.deposits import balance_check, retries, usage
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.models import ChainCursor, VaultScan
 from quorate.deposits.scanner import Scanner
+from quorate.deposits.search import search_differences
 from quorate.deposits.selectors import followed_chains
 from quorate.payments import addresses
 from quorate.payments.errors import ProviderUnavailable
@@ -26,14 +27,18 @@ _MAX_LATE_START = timedelta(days=1)
 
 def create_cursors() -> None:
     """Give each followed chain a cursor. This needs no provider, so an outage cannot delay the start."""
-    known = set(ChainCursor.objects.values_list("chain_id", flat=True))
-    if missing := set(followed_chains()) - known:
+    known = dict(ChainCursor.objects.values_list("chain_id", "is_selective"))
+    if missing := set(followed_chains()) - known.keys():
         start = now = db_clock.now()
         if not known:
             # The API may have allocated addresses before the first worker ran.
             first = WatchedAddress.objects.aggregate(time=Min("created_at", default=now))["time"]
             start = max(first, now - _MAX_LATE_START)
-        rows = [ChainCursor(chain_id=chain_id, look_at=now, starts_at=start) for chain_id in sorted(missing)]
+        # An installation that has scanned with release 0.4.0 keeps the full reading, also on a new chain.
+        rows = [
+            ChainCursor(chain_id=chain_id, look_at=now, starts_at=start, is_selective=all(known.values()))
+            for chain_id in sorted(missing)
+        ]
         ChainCursor.objects.bulk_create(rows, ignore_conflicts=True)
 
 
@@ -65,19 +70,27 @@ class _Pass:
         self._errors: list[ProviderUnavailable] = []
 
     def run(self) -> bool:
+        chain, began = self._chain, db_clock.now()
         has_more = self._try(self._run_steps)
-        failures = self._chain.cursor.failures + 1 if self._errors else 0
-        pause = timedelta(0) if has_more else min(_PAUSE * max(1, failures), _MAX_PAUSE)
-        self._chain.update_cursor(
-            look_at=db_clock.now_for_write() + pause,
+        failures, now = chain.cursor.failures + 1 if self._errors else 0, db_clock.now()
+        look_at = now if has_more else now + min(_PAUSE * max(1, failures), _MAX_PAUSE)
+        if (
+            not (has_more or failures)
+            and chain.is_selective
+            and not retries.has_urgent_retries(chain.chain_id)
+        ):
+            look_at = max(look_at, began + timedelta(seconds=app_settings.DEPOSIT_SCAN_INTERVAL_S))
+        chain.update_cursor(
+            look_at=look_at,
             failures=failures,
             error=self._errors[0].message if self._errors else "",
+            **usage.add_requests(chain.cursor, chain.pacer.take_counts(), now),
         )
         return has_more
 
-    def _try(self, step: Callable[[], bool]) -> bool:
+    def _try(self, step: Callable[[], bool | None]) -> bool:
         try:
-            return step()
+            return bool(step())
         except ProviderUnavailable as error:
             self._errors.append(error)
             return False
@@ -93,13 +106,17 @@ class _Pass:
         # After downtime, blocks that are final already are read only once.
         if chain.cursor.recent or not has_more:
             has_more |= self._try(scanner.scan_new_blocks)
+        # Providers soon prune the state of older blocks.
+        is_current = chain.cursor.tip[0] == head.number
+        if is_current:
+            self._try(lambda: balance_check.compare_coins(chain))
+        if is_current or not has_more:
+            search_differences(chain, scanner.reread)
         if has_more:
             return True
         if not self._errors:
             chain.update_cursor(caught_up_at=head.time)
         has_more = scanner.rescan()
-        # Providers soon prune the state of older blocks.
-        is_current = chain.cursor.tip[0] == head.number
         if is_current:
             has_more |= self._try(lambda: balance_check.check_changed_balances(chain))
         scanner.retry()
@@ -116,5 +133,8 @@ class _Pass:
             rows = [VaultScan(vault_id=vault_id, chain_id=chain_id, check_at=now) for vault_id in new]
             VaultScan.objects.bulk_create(rows, batch_size=500, ignore_conflicts=True)
         while vault_id := addresses.watch_next_addresses():
-            VaultScan.objects.filter(vault=vault_id).update(check_at=now, check_index=0, checked_at=None)
+            # Only a rescan may report what these addresses have received before.
+            VaultScan.objects.filter(vault=vault_id).update(
+                check_at=now, check_index=0, checked_at=None, compared={}
+            )
             self._chain.keep_lease()

@@ -2,6 +2,7 @@
 
 import threading
 import time
+from collections import Counter
 
 # The longest interval lets a worker make several requests before its lease runs out.
 _FIRST_INTERVAL_S, _MAX_INTERVAL_S = 0.05, 1.0
@@ -17,15 +18,23 @@ class Pacer:
         self._interval = self._min_interval = 1 / rate if rate else 0.0
         self._next = self._slowed_at = 0.0
         self._postponed_until: dict[str, float] = {}
+        self._sent = Counter[str]()
         self._lock = threading.Lock()
 
-    def wait(self) -> None:
-        """Wait until the next request may be sent."""
+    def wait(self, method: str) -> None:
+        """Count a request, and wait until it may be sent."""
         with self._lock:
+            self._sent[method] += 1
             now = time.monotonic()
             start = max(now, self._next)
             self._next = start + self._interval
         time.sleep(start - now)
+
+    def take_counts(self) -> Counter[str]:
+        """Return the requests since the last call, by method."""
+        with self._lock:
+            sent, self._sent = self._sent, Counter()
+        return sent
 
     def slow_down(self, scheduled_at: float) -> None:
         """Record a rate limit. Requests that were scheduled at the same pace slow it down only once."""

@@ -236,7 +236,9 @@ class RpcProvider:
             except ProviderRefusal as refusal:
                 if refusal.is_revert:
                     raise
+            self._pace(method)
             _read(url, str, method, (_HARMLESS_CALL, *block))
+            self._pace(method)
             return _request_verdict(url, parse, method, (call, *block))
 
         return self._ask(self._ranked(), method, request)
@@ -299,10 +301,9 @@ class RpcProvider:
         for endpoint in ranked if is_optional else (ranked * _MIN_TRIES)[: max(_MIN_TRIES, len(ranked))]:
             if endpoint.paused_until > time.monotonic() or endpoint.url in {*refusals, *limited}:
                 continue
-            if self.pacer is not None:
-                self.pacer.wait()
             try:
                 self._verify_chain_id(endpoint)
+                self._pace(method)
                 value = request(endpoint.url)
             except ProviderRefusal as refusal:
                 if is_conclusive(refusal):
@@ -330,10 +331,15 @@ class RpcProvider:
             raise RateLimited(self.chain_id, "its rate limit is reached")
         raise next(iter(refusals.values()), ProviderUnavailable(self.chain_id, problem))
 
+    def _pace(self, method: str) -> None:
+        if self.pacer is not None:
+            self.pacer.wait(method)
+
     def _verify_chain_id(self, endpoint: _Endpoint) -> None:
         """Raise `_BadResponse` if the URL serves another chain, whose nonces and receipts would mislead."""
         if endpoint.verified_until > time.monotonic():
             return
+        self._pace("eth_chainId")
         actual = _read(endpoint.url, parse_quantity, "eth_chainId", ())
         if actual != self.chain_id:
             raise _BadResponse(f"it serves chain {actual}")

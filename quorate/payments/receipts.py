@@ -9,7 +9,7 @@ from mpc.message_hash import hash_message
 from quorate.payments.provider import RpcProvider, parse_hash, parse_quantity
 
 _METHOD = "eth_getTransactionReceipt"
-_TRANSFER_TOPIC = hash_message("keccak256", b"Transfer(address,address,uint256)")
+TRANSFER_TOPIC = hash_message("keccak256", b"Transfer(address,address,uint256)")
 _WORD = 32
 
 
@@ -96,6 +96,6 @@ def parse_event(log: Any) -> TransferEvent | None:
     if log.get("removed") or len(log["topics"]) not in (1, 2, 3) or len(content) != 4 * _WORD:
         return None
     topic, sender, recipient, amount = words
-    if topic != _TRANSFER_TOPIC or any(sender[:12] + recipient[:12]):
+    if topic != TRANSFER_TOPIC or any(sender[:12] + recipient[:12]):
         return None
     return TransferEvent(token, f"0x{sender[12:].hex()}", f"0x{recipient[12:].hex()}", int.from_bytes(amount))

@@ -95,6 +95,7 @@ class Stack:
             "RESPONSE_SIGNING_KEY": RESPONSE_KEY_SEED,
             "WEBHOOK_NETWORKS": "127.0.0.0/8",
             "ETHEREUM_NODES": f"1=http://127.0.0.1:{self.ethereum_port}",
+            "DEPOSIT_SCAN_INTERVAL_S": "1",
             "DATABASE_URL": pooler.url(self.database_name) if pooler else self.database_url,
             "REDIS_URL": self.redis_url,
             **settings,

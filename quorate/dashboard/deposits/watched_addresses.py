@@ -15,6 +15,7 @@ from chains.evm_networks import display_name, evm_chain
 from chains.schemes import ECDSA
 from mpc.xpub import HARDENED
 from quorate.dashboard.actions import ActionLink
+from quorate.dashboard.deposits.scan_usage import describe_usage
 from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search.query import parse_identifier
@@ -64,6 +65,7 @@ def context(viewer: Viewer, vault: Vault, query: QueryDict) -> dict[str, Any]:
         "held": [describe_deposit(each) for each in held[:PAGE_SIZE]] if has_held else [],
         "may_adjust": vault.organisation_id in viewer.administers,
         "kind": f"eth/{ECDSA}",
+        "usage": describe_usage(),
         "problem": state.problem,
         "acts": list(_list_actions(viewer, vault, is_stopped=bool(state.problem))),
         "chains": [(display_name(evm_chain(each["chain_id"])), each) for each in totals],

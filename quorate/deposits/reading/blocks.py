@@ -38,7 +38,7 @@ class BlockContents:
     """
 
     header: Block
-    bloom: str | None
+    bloom: int
     transactions: list[Movement]
     receipts: dict[str, Receipt] = field(default_factory=dict)
     inner: list[Movement] = field(default_factory=list)
@@ -115,6 +115,6 @@ def _parse_block(number: int, rules: ReadingRules, block: Any) -> BlockContents:
     fields = {parse_hash(each["hash"]): each for each in block["transactions"]}
     if len(fields) != len(transactions):
         raise ValueError
-    bloom = block.get("logsBloom") if rules.has_block_bloom else None
+    bloom = int(block.get("logsBloom") or "0", 16) if rules.has_block_bloom else 0
     untraced = set() if rules.logs_every_payment else set(fields)
     return BlockContents(header, bloom, transactions, fields=fields, rules=rules, untraced=untraced)

@@ -13,7 +13,7 @@ from mpc.message_hash import hash_message
 from quorate.deposits.reading.blocks import BlockContents, Movement
 from quorate.payments.errors import ProviderUnavailable, RateLimited
 from quorate.payments.provider import RpcProvider, parse_hash, parse_quantity
-from quorate.payments.receipts import Receipt, TransferEvent, parse_event, parse_receipt
+from quorate.payments.receipts import TRANSFER_TOPIC, Receipt, TransferEvent, parse_event, parse_receipt
 
 T = TypeVar("T")
 
@@ -22,6 +22,14 @@ _MAX_SINGLE_RECEIPTS = 2
 _BLOOM_BITS = 2048
 # Chains that compute no bloom filter set all its bits, or none.
 _FULL_BLOOM = (1 << _BLOOM_BITS) - 1
+# A bloom filter with at most this many bits matches a contract by chance in one block of 500.
+_SPARSE_BITS = _BLOOM_BITS // 8
+
+
+def suggests_transfer(block: BlockContents, tokens: Iterable[str]) -> bool:
+    """Return whether the block's bloom filter makes a Transfer event of one of these tokens likely."""
+    bits, topic = block.bloom, _bloom_of(f"0x{TRANSFER_TOPIC.hex()}")
+    return bits.bit_count() <= _SPARSE_BITS and any(not (_bloom_of(each) | topic) & ~bits for each in tokens)
 
 
 class LogReader:
@@ -40,6 +48,12 @@ class LogReader:
                 raise
             problem = f"it does not have all logs of block {self._block.header.number}"
             raise ProviderUnavailable(self._provider.chain_id, problem) from None
+
+    def add_events_of(self, transaction_hashes: Iterable[str]) -> None:
+        """Add the receipts and the events of only these transactions."""
+        for each in transaction_hashes:
+            self.add_receipt(each)
+            self._block.inner += (_movement(each, event) for event in self._block.receipts[each].events)
 
     def add_receipt(self, transaction_hash: str) -> int:
         """Add one receipt, and return the bloom filter of its logs."""
@@ -109,7 +123,7 @@ class LogReader:
             self._refuse()
         bloom = self._compute_bloom(logs)
         if self._block.rules.has_receipt_blooms:
-            self._require_all(bloom, result.get("logsBloom"))
+            self._require_all(bloom, int(result.get("logsBloom") or "0", 16))
         return receipt, bloom
 
     def _parse_logs(self, logs: Any) -> list[Movement]:
@@ -132,9 +146,9 @@ class LogReader:
             self._refuse()
         return _union(_bloom_of(item) for log in logs for item in (log["address"], *log["topics"]))
 
-    def _require_all(self, computed: int, stated: str | None) -> None:
+    def _require_all(self, computed: int, stated: int) -> None:
         """Raise ValueError if the stated bloom filter has a bit that none of the logs explains."""
-        if stated and (bits := int(stated, 16)) != _FULL_BLOOM and bits & ~computed:
+        if stated != _FULL_BLOOM and stated & ~computed:
             self._refuse()
 
     def _refuse(self) -> NoReturn:

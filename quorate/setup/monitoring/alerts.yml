@@ -178,6 +178,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The RPC provider gave no traces of some blocks, so payments from contracts may be missing.
+      - alert: QuorateBalanceUnattributed
+        expr: quorate_balance_changes_unattributed > min_over_time(quorate_balance_changes_unattributed[1d])
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A balance changed, and no deposit or payment was found. See the vault's Receive tab.
       - alert: QuorateAllocationStopped
         expr: quorate_vaults_allocation_stopped > 0
         for: 5m

@@ -8,6 +8,7 @@ import pytest
 from django.conf import settings
 
 from quorate.deposits import leased_chain, retries
+from quorate.deposits.reading import balances
 from quorate.payments import provider
 from quorate.payments.models import AddressCounter
 from tests.live.deposits.exchange import CONFIRMATIONS, CUSTOMER, UNLISTED_TOKEN, Exchange
@@ -26,7 +27,12 @@ def payer_code(tmp_path_factory):
 
 
 @pytest.fixture
-def exchange(pipeline, payer_code, monkeypatch, tmp_path):
+def mode():
+    return "full"
+
+
+@pytest.fixture
+def exchange(pipeline, mode, payer_code, monkeypatch, tmp_path):
     with anvil(tmp_path / "anvil.log", "--no-mining", "--auto-impersonate", "--order", "fifo") as chain:
         for address in (TOKEN, UNLISTED_TOKEN):
             chain.ask("anvil_setCode", address, payer_code)
@@ -37,6 +43,8 @@ def exchange(pipeline, payer_code, monkeypatch, tmp_path):
         monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {1: "https://one.example"})
         monkeypatch.setitem(settings.QUORATE, "ETHEREUM_CONFIRMATIONS", {1: CONFIRMATIONS})
         monkeypatch.setattr(retries, "_FIRST_DELAY", timedelta(days=1))
+        monkeypatch.setitem(settings.QUORATE, "DEPOSIT_SCAN_MODES", {1: mode} if mode else {})
+        monkeypatch.setattr(balances, "_known_sizes", {})
         leased_chain._get_pacer.cache_clear()
         # Reading the balances of all of the first 100 addresses would take most of each test's time.
         AddressCounter.objects.update(unwatched=[[0, 2]])

@@ -1,6 +1,7 @@
 """A vault on anvil, whose worker runs only on demand, behind a provider that the test distorts."""
 
 import json
+import threading
 from collections import Counter
 
 import httpx2
@@ -8,8 +9,8 @@ import urllib3
 
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
-from quorate.deposits import worker
-from quorate.deposits.models import ChainCursor, Deposit, TraceGap, VaultScan
+from quorate.deposits import metrics, worker
+from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, TraceGap, VaultScan
 from quorate.payments.models import WatchedAddress
 from tests.chains.evm_builders import abi_call
 from tests.quorate.payments.fake_chain import TOKEN, RpcFailure
@@ -37,6 +38,7 @@ class Exchange:
         self.vault = pipeline.coordinator.vault
         self.path = f"/vaults/{self.vault.pk}"
         self.distortions, self.calls = {}, Counter()
+        self._lock = threading.Lock()
         self._http = urllib3.PoolManager(maxsize=8)
         self.address = self.allocate("customer-1")
         self.signer = chain.ask("eth_accounts")[1].lower()
@@ -44,7 +46,8 @@ class Exchange:
 
     def respond(self, request):
         body = json.loads(request.content)
-        self.calls[body["method"]] += 1
+        with self._lock:
+            self.calls[body["method"]] += 1
         answer = self._http.request("POST", self.chain.url, json=body).json()
         if distort := self.distortions.get(body["method"]):
             try:
@@ -103,6 +106,7 @@ class Exchange:
         """Run the retries now. Otherwise they never run, so that no test depends on how long it takes."""
         for _ in range(times):
             Deposit.objects.exclude(reread_at=None).update(reread_at=db_clock.now_for_write())
+            BalanceReading.objects.exclude(search_at=None).update(search_at=db_clock.now_for_write())
             TraceGap.objects.update(retry_at=db_clock.now_for_write())
             assert self.scan() == ""
 
@@ -139,6 +143,11 @@ class Exchange:
     def events(self, *names):
         rows = OutboxEvent.objects.filter(type__regex="deposit|balance").order_by("sequence")
         return [(row.type.rpartition(".")[2], *(row.data[name] for name in names)) for row in rows]
+
+    def metric(self, name):
+        """Return a metric's values by their last label."""
+        family = next(each for each in metrics.collect() if each.name == name)
+        return {[*each.labels.values()][-1]: each.value for each in family.samples}
 
     def rescan(self, **body):
         reply = self.api.post(f"{self.path}/deposits/rescan", {"chain_id": 1, "from_block": 0} | body)

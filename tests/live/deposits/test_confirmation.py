@@ -20,9 +20,14 @@ def invent_logs(exchange, *logs):
     exchange.distortions[RECEIPTS] = lambda rows, _: [row | {"logs": [*row["logs"], *logs]} for row in rows]
 
 
-def report_amount(exchange, amount):
+def report_amount(exchange, amount, since=0):
+    """Let every event state this amount, or nothing in the blocks before `since`."""
+
+    def alter(log):
+        return log | {"data": f"0x{amount * (int(log['blockNumber'], 16) >= since):064x}"}
+
     exchange.distortions[RECEIPTS] = lambda rows, _: [
-        row | {"logs": [log | {"data": f"0x{amount:064x}"} for log in row["logs"]]} for row in rows
+        row | {"logs": list(map(alter, row["logs"]))} for row in rows
     ]
 
 
@@ -74,7 +79,7 @@ def test_an_earlier_surplus_does_not_cover_an_invented_deposit(exchange, is_prun
         exchange.prune_state()
         exchange.check_all_balances()
     exchange.call("issue", 0)
-    report_amount(exchange, 5)
+    report_amount(exchange, 5, since=5)
     for _ in range(2):
         exchange.confirm()
     assert states(exchange) == [HELD]
@@ -87,7 +92,7 @@ def test_in_a_rescan_old_money_does_not_cover_an_invented_deposit(exchange):
         exchange.mine()
     exchange.check_all_balances()
     exchange.confirm()
-    report_amount(exchange, 5)
+    report_amount(exchange, 5, since=5)
     exchange.rescan(from_block=5)
     assert states(exchange) == [HELD]
 
@@ -143,6 +148,23 @@ def test_after_downtime_a_spent_deposit_is_confirmed_when_a_later_reading_is_fin
     assert states(exchange) == [("Mined", None)] * 2
     exchange.confirm()
     assert states(exchange) == [CONFIRMED] * 2
+
+
+def test_a_held_deposit_is_confirmed_when_a_misread_payment_in_another_block_is_corrected(exchange):
+    exchange.use_signing_address()
+    exchange.prune_state()
+    exchange.send(value=ETHER)
+    exchange.mine()
+    paid = exchange.send(CUSTOMER, ETHER // 2, sender=exchange.address)
+    exchange.distortions[RECEIPTS] = lambda rows, _: [
+        row | {"status": hex(row["transactionHash"] != paid)} for row in rows
+    ]
+    for _ in range(2):
+        exchange.confirm()
+    assert states(exchange) == [HELD]
+    del exchange.distortions[RECEIPTS]
+    exchange.retry()
+    assert states(exchange) == [CONFIRMED]
 
 
 def receive_and_pay(exchange, **fields):

@@ -8,9 +8,9 @@ from django.core.management import CommandError, call_command
 from django.db.models import F
 from django.utils import timezone
 
-from quorate.deposits import rescans, scanner
+from quorate.deposits import balance_check, rescans, scanner
 from quorate.deposits.leased_chain import LeasedChain
-from quorate.deposits.models import ChainCursor, Deposit
+from quorate.deposits.models import ChainCursor, Deposit, VaultScan
 from quorate.payments import accounts, addresses
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN
 from tests.quorate.payments.conftest import BOOK
@@ -18,7 +18,7 @@ from tests.quorate.payments.fake_chain import ETHER, TOKEN
 from tests.tss.request_helpers import overwrite_policy
 from tests.tss.simulation import SYSTEM
 
-pytestmark = pytest.mark.story
+pytestmark = pytest.mark.parametrize("mode", ["selective", pytest.param("full", marks=pytest.mark.story)])
 
 
 @pytest.mark.parametrize("missing", [(), ("eth_getBlockReceipts",), ("eth_getBlockReceipts", "eth_getLogs")])
@@ -147,7 +147,8 @@ def test_sending_the_whole_balance_leaves_neither_tokens_nor_coins(exchange):
     assert exchange.totals() == {"ETH": ("0", "0"), "USDC": ("0", "0")}
 
 
-def test_a_rescan_finds_what_an_address_received_before_it_was_watched(exchange):
+def test_a_rescan_finds_what_an_address_received_before_it_was_watched(exchange, monkeypatch):
+    monkeypatch.setattr(balance_check, "BATCHED_STEP_BALANCES", 64)
     exchange.call("issue", 10**6, to=accounts.sender_at(exchange.vault, 140).address)
     exchange.confirm()
     addresses.state_first_free_index(actor=SYSTEM, vault=exchange.vault, index=141)
@@ -159,6 +160,26 @@ def test_a_rescan_finds_what_an_address_received_before_it_was_watched(exchange)
     assert exchange.deposits() == []
     exchange.rescan(from_block=4, to_block=4)
     assert exchange.deposits("address_index", "external_id") == [(140, None)]
+
+
+def test_a_rescan_also_covers_the_blocks_that_are_not_final_yet(exchange):
+    exchange.send(accounts.sender_at(exchange.vault, 102).address, ETHER)
+    exchange.scan(1)
+    addresses.state_first_free_index(actor=SYSTEM, vault=exchange.vault, index=103)
+    exchange.rescan()
+    assert ("Confirmed",) not in exchange.deposits("state")
+    exchange.confirm()
+    assert exchange.deposits("state") == [("Confirmed",)]
+
+
+def test_blocks_that_the_operator_skips_are_not_searched(exchange):
+    exchange.call("issue", 10**6)
+    exchange.mine(2)
+    call_command("move_deposit_cursor", "--chain-id=1", "--block=5", "--skip")
+    exchange.confirm()
+    exchange.check_all_balances()
+    exchange.retry()
+    assert exchange.events() == [("unexplained",)]
 
 
 def test_a_reorg_of_a_final_block_stops_the_scan_until_the_operator_moves_the_cursor(exchange):
@@ -209,6 +230,7 @@ def test_a_delayed_first_scan_still_starts_from_the_time_the_chain_was_configure
     exchange.chain.ask("evm_increaseTime", 86_400)
     starts_at = timezone.now() + timedelta(hours=12)
     ChainCursor.objects.update(final_number=None, final_hash="", recent=[], starts_at=starts_at)
+    VaultScan.objects.all().delete()
     exchange.confirm()
     assert exchange.deposits("amount") == [("1",)]
 

@@ -209,6 +209,17 @@ tests:
               summary: No deposit address is allocated since a restore or failover. See `quorate manage address_allocation`.
   - interval: 1m
     input_series:
+      - {series: 'quorate_balance_changes_unattributed{instance="stuck"}', values: "5 6x70"}
+      - {series: 'quorate_balance_changes_unattributed{instance="healthy"}', values: "5 6 5x70"}
+    alert_rule_test:
+      - alertname: QuorateBalanceUnattributed
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: warning}
+            exp_annotations:
+              summary: A balance changed, and no deposit or payment was found. See the vault's Receive tab.
+  - interval: 1m
+    input_series:
       - {series: 'quorate_deposits_held{instance="stuck"}', values: "1x70"}
       - {series: 'quorate_deposits_held{instance="healthy"}', values: "0x70"}
     alert_rule_test:

@@ -7,7 +7,7 @@ from django.db import transaction
 from django.db.models import F
 
 from quorate.deposits import rescans, worker
-from quorate.deposits.models import BalanceReading, ChainCursor
+from quorate.deposits.models import BalanceReading, ChainCursor, VaultScan
 from quorate.payments.provider import RpcProvider
 from vaults.management.command_helpers import as_command_errors, int_in_range, print_json
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
@@ -36,6 +36,9 @@ class Command(BaseCommand):
         # The new fence ends the pass of a worker that has the lease.
         changes = {"final_number": block - 1, "final_hash": "", "recent": [], "leased_until": None}
         with transaction.atomic():
+            # The search for differences must not report the deposits that are left out.
+            if cursor.filter(final_number__lt=block - 1).update(uncompared_from=None):
+                VaultScan.objects.filter(chain_id=chain_id).update(compared={})
             if not cursor.update(fence=F("fence") + 1, **changes):
                 raise CommandError(
                     f"The scan has not reached block {block}. Add --skip to leave out deposits."

@@ -1,0 +1,16 @@
+"""The daily requests of the scan for deposits, for a vault's "Receive" tab."""
+
+from django.utils import timezone
+
+from chains.evm_networks import display_name, evm_chain
+from quorate.deposits.models import ChainCursor
+from quorate.deposits.selectors import followed_chains
+from quorate.deposits.usage import count_daily_requests
+
+
+def describe_usage() -> str:
+    """Return the total of each chain, or "" if none is scanned."""
+    return "; ".join(
+        f"{count_daily_requests(each, timezone.now()):,} on {display_name(evm_chain(each.chain_id))}"
+        for each in ChainCursor.objects.filter(chain_id__in=followed_chains()).order_by("pk")
+    )

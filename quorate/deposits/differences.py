@@ -1,0 +1,104 @@
+"""The record of differences: changes between two balance readings that no deposit or outflow explains.
+
+A difference is stored in the later reading, so a reorg removes both. Call the functions that write in a
+transaction that has locked the chain's cursor.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from datetime import timedelta
+
+from django.db.models import Q, QuerySet
+
+from foundation.runtime import db_clock
+from quorate.deposits.changes import ROWS_PER_WRITE
+from quorate.deposits.holding import Holding
+from quorate.deposits.leased_chain import LeasedChain
+from quorate.deposits.models import (
+    Adjustment,
+    BalanceReading,
+    Deposit,
+    DepositState,
+    HoldReason,
+    Outflow,
+    VaultScan,
+)
+from quorate.deposits.retries import retry_delay
+from quorate.payments.queue import COIN
+
+
+def search_delay(searches: int) -> timedelta:
+    return retry_delay(2 * searches - 1) if searches else timedelta(0)
+
+
+def store_readings(chain: LeasedChain, readings: Sequence[BalanceReading]) -> None:
+    """Store new readings, each with the first block since its balance was last compared with the ledger."""
+    vaults = {each.address.vault_id for each in readings}
+    scans = VaultScan.objects.filter(chain_id=chain.chain_id, vault__in=vaults)
+    compared = dict(scans.values_list("vault", "compared"))
+    for reading in readings:
+        last = compared.get(reading.address.vault_id, {}).get(reading.token)
+        starts = [None if last is None else last + 1]
+        if reading.token == COIN and chain.is_selective:
+            starts = [chain.cursor.uncompared_from]
+        if reading.block_number < chain.cursor.tip[0]:
+            # The reading may split an interval, whose difference can be in either part.
+            later = _select_readings(Holding.of(reading)).filter(block_number__gt=reading.block_number)
+            starts += later.values_list("search_from", flat=True)[:1]
+        valid = (each for each in starts if each is not None and each <= reading.block_number)
+        reading.search_from = min(valid, default=None)
+    BalanceReading.objects.bulk_create(readings, batch_size=ROWS_PER_WRITE, ignore_conflicts=True)
+
+
+def delete_orphan(chain: LeasedChain, reading: BalanceReading) -> None:
+    """Delete the reading of a replaced block. The next reading takes over the search of earlier blocks."""
+    if reading.search_at and (first := reading.search_from) is not None:
+        if reading.token == COIN and chain.is_selective:
+            chain.note_uncompared(first)
+        else:
+            scan = VaultScan.objects.get(chain_id=chain.chain_id, vault=reading.address.vault_id)
+            scan.compared[reading.token] = min(first - 1, scan.compared.get(reading.token, first))
+            scan.save(update_fields=["compared"])
+    reading.delete()
+
+
+def update_differences(holding: Holding, first: int, last: int) -> None:
+    """Compute the differences of the readings of these blocks and of the next, and schedule their search."""
+    rows = _select_readings(holding)
+    for reading in (*rows.filter(block_number__range=(first, last)), *rows.filter(block_number__gt=last)[:1]):
+        if reading.search_from is None:
+            continue
+        opening = find_opening(reading)
+        difference = reading.balance - opening.balance - sum_by_block(opening, reading).total()
+        booked = Adjustment.objects.filter(holding.select(), block_number__gte=reading.block_number)
+        difference = 0 if difference and booked.exists() else difference
+        if difference != reading.difference:
+            due = reading.search_at or db_clock.now_for_write() + search_delay(reading.searches)
+            rows.filter(pk=reading.pk).update(difference=difference, search_at=due if difference else None)
+
+
+def find_opening(reading: BalanceReading) -> BalanceReading:
+    """Return the previous reading. Before the first block, every balance is zero."""
+    earlier = _select_readings(Holding.of(reading)).filter(block_number__lt=reading.block_number)
+    return earlier.last() or BalanceReading(block_number=-1, balance=0)
+
+
+def select_between(opening: BalanceReading, closing: BalanceReading) -> Q:
+    return Holding.of(closing).select() & Q(
+        block_number__range=(opening.block_number + 1, closing.block_number)
+    )
+
+
+def sum_by_block(opening: BalanceReading, closing: BalanceReading) -> Counter[int]:
+    """Return the recorded change of the balance in each block between two readings that has a record."""
+    within, sums = select_between(opening, closing), Counter[int]()
+    is_reported = Q(state=DepositState.MINED) & ~Q(doubt=HoldReason.NOT_IN_FINAL_BLOCK)
+    deposits = Deposit.objects.filter(within, is_reported | Q(state=DepositState.CONFIRMED))
+    for sign, rows in ((1, deposits), (-1, Outflow.objects.filter(within))):
+        for number, amount in rows.values_list("block_number", "amount"):
+            sums[number] += sign * amount
+    return sums
+
+
+def _select_readings(holding: Holding) -> "QuerySet[BalanceReading]":
+    return BalanceReading.objects.filter(holding.select()).order_by("block_number")
