@@ -34,9 +34,9 @@ class AnvilChain:
         assert "error" not in answer, answer["error"]
         return answer["result"]
 
-    def fund(self, address: str) -> None:
-        """Set the address's balance to 100 ETH."""
-        self.ask("anvil_setBalance", address, hex(100 * 10**18))
+    def fund(self, address: str, ether: int = 100) -> None:
+        """Set the address's balance."""
+        self.ask("anvil_setBalance", address, hex(ether * 10**18))
 
     def balance(self, address: str) -> int:
         return int(self.ask("eth_getBalance", address, "latest"), 16)

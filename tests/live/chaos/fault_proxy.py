@@ -53,6 +53,8 @@ _MAX_SILENCE_S = 60
 class FaultProxy:
     """A proxy on a loopback port. Each fault happens at its first opportunity, and then at its rate."""
 
+    rates = RATES
+
     def __init__(self, miner: Miner, seed: str, counts: Counter) -> None:
         self._miner, self._random, self._counts = miner, Random(f"{seed}:proxy"), counts
         self._outage = []
@@ -103,7 +105,7 @@ class FaultProxy:
             return 200, json.dumps(response).encode()
 
     def _strikes(self, fault: str) -> bool:
-        strikes = self.is_faulty and (not self._counts[fault] or self._random.random() < RATES[fault])
+        strikes = self.is_faulty and (not self._counts[fault] or self._random.random() < self.rates[fault])
         self._counts[fault] += strikes
         return strikes
 
@@ -129,7 +131,7 @@ class FaultProxy:
                     return _NO_RESPONSE
                 if self._strikes("HTTP 5xx after acceptance"):
                     return 502, b"Bad gateway."
-                if self._strikes("dropped transaction"):
+                if self._miner.is_anvil and self._strikes("dropped transaction"):
                     ask("anvil_dropTransaction", result)
             case "eth_getTransactionCount", [address, block]:
                 mined = ask("eth_getTransactionCount", address, "latest") if block == "pending" else result

@@ -5,6 +5,8 @@ from collections import Counter
 from contextlib import contextmanager, suppress
 from random import Random
 
+from tests.live.geth.node import GethChain
+
 BLOCK_S = 0.5
 # Reorgs are always shallower than the confirmation depth, because no software can survive deeper ones.
 CONFIRMATIONS, MAX_REORG = 4, 3
@@ -20,6 +22,7 @@ class Miner:
         self._random, self._counts = Random(f"{seed}:miner"), counts
         self._stops, self._reverting = set(), []
         self._is_paused = False
+        self.is_anvil = not isinstance(chain, GethChain)
 
     @contextmanager
     def running(self):

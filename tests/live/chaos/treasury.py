@@ -1,4 +1,4 @@
-"""A vault with funded accounts on anvil, whose nodes approve small payments by rule and ask about others."""
+"""A vault with funded accounts, whose nodes approve small payments by rule and ask about others."""
 
 from dataclasses import dataclass
 from fractions import Fraction
@@ -53,7 +53,7 @@ class Treasury:
         }
         entries = [
             {
-                "chain": "chain 1",
+                "chain": f"chain {int(chain.ask('eth_chainId'), 16)}",
                 "contract": evm_checksum_address(token),
                 "symbol": name,
                 "decimals": DECIMALS[name],
@@ -69,7 +69,7 @@ class Treasury:
         found = stack.api.get(f"/vaults/{vault_id}/addresses", chain="eth", count=accounts)["addresses"]
         addresses = [each["address"] for each in found]
         for address in addresses:
-            chain.ask("anvil_setBalance", address, hex(base_units(FUNDS, COIN)))
+            chain.fund(address, FUNDS)
             for name, token in tokens.items():
                 chain.run(token, "mint(address,uint256)", int(address, 16), base_units(FUNDS, name))
         return cls(stack, chain, vault_id, tokens, addresses)

@@ -34,9 +34,10 @@ def deploy_source(chain, source):
 
 def deploy_six_decimal_token(chain, name, symbol):
     """Deploy OpenZeppelin's mintable token with 6 decimals instead of its 18, and return its address."""
-    token = chain.deploy(PRESETS / "ERC20PresetMinterPauser.json", name, symbol)
-    code = chain.ask("eth_getCode", f"0x{token.hex()}", "latest")
-    chain.ask("anvil_setCode", f"0x{token.hex()}", code.replace(_RETURN_18_DECIMALS, _RETURN_6_DECIMALS))
+    original = (PRESETS / "ERC20PresetMinterPauser.json").read_text()
+    with tempfile.NamedTemporaryFile("w") as artifact:
+        print(original.replace(_RETURN_18_DECIMALS, _RETURN_6_DECIMALS), file=artifact, flush=True)
+        token = chain.deploy(artifact.name, name, symbol)
     assert chain.read(token, "decimals()") == 6
     return token
 

@@ -40,19 +40,20 @@ class GethChain(AnvilChain):
     """A JSON-RPC client for geth, which mines a block every second and finalises every 32nd block."""
 
     @classmethod
-    def start(cls, stack: Stack) -> "GethChain":
+    def start(cls, stack: Stack, port: int = 0) -> "GethChain":
         """Start geth as one of the stack's processes. Its chain is only in memory."""
+        port = port or stack.ethereum_port
         stack.processes.start(
             "geth",
             (
                 *(str(install_geth()), "--dev", "--dev.period=1", "--dev.gaslimit=60000000"),
                 *("--nodiscover", "--maxpeers=0", "--nat=none", "--ipcdisable"),
-                *("--http", "--http.addr=127.0.0.1", f"--http.port={stack.ethereum_port}"),
+                *("--http", "--http.addr=127.0.0.1", f"--http.port={port}"),
                 *("--http.api=eth,net,txpool,debug", f"--rpc.txfeecap={FEE_CAP}"),
                 *("--txpool.pricelimit=1", f"--miner.gasprice={MINED_TIP}"),
             ),
         )
-        chain = cls(f"http://127.0.0.1:{stack.ethereum_port}")
+        chain = cls(f"http://127.0.0.1:{port}")
         stack.wait_for(chain.is_ready, "geth")
         return chain
 
@@ -63,9 +64,9 @@ class GethChain(AnvilChain):
         except (AssertionError, urllib3.exceptions.HTTPError):
             return False
 
-    def fund(self, address: str) -> None:
-        """Send 100 ether from the developer account."""
-        self._from_anybody({"to": address, "value": hex(100 * ETHER)})
+    def fund(self, address: str, ether: int = 100) -> None:
+        """Send ether from the developer account."""
+        self._from_anybody({"to": address, "value": hex(ether * ETHER)})
 
     def pending_hashes(self, address: str) -> list[str]:
         """Return the hashes of the account's transactions in the mempool."""

@@ -1,0 +1,16 @@
+"""The chaos campaign for deposits on geth, which prunes its state and cannot be made to reorganise."""
+
+import os
+import secrets
+
+import pytest
+
+from tests.live.chaos.deposits import MODES, run_deposit_campaign
+
+pytestmark = [pytest.mark.campaign, pytest.mark.timeout(0)]
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_each_deposit_is_confirmed_once_despite_a_lying_provider(tmp_path, mode):
+    seed = os.environ.get("QUORATE_CHAOS_SEED") or secrets.token_hex(4)
+    run_deposit_campaign(tmp_path, seed, mode, addresses=200, deposits=200, on_geth=True)
