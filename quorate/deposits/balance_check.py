@@ -13,6 +13,7 @@ from django.db.models import Exists, OuterRef
 from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from quorate.deposits import differences, retries
+from quorate.deposits.changes import ROWS_PER_WRITE
 from quorate.deposits.holding import Holding
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.ledger import Ledger, emit_balance_event
@@ -167,7 +168,8 @@ def _store_readings(chain: LeasedChain, readings: Sequence[tuple[AddressBalance,
         for row, actual in readings
         if row.is_due or actual != row.balance or row.pk in first_time
     ]
-    differences.store_readings(chain, rows)
+    differences.set_search_starts(chain, rows)
+    BalanceReading.objects.bulk_create(rows, batch_size=ROWS_PER_WRITE, ignore_conflicts=True)
     for row in rows:
         if row.search_from is not None:
             differences.update_differences(Holding.of(row), number, number)

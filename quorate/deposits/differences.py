@@ -11,7 +11,6 @@ from datetime import timedelta
 from django.db.models import Q, QuerySet
 
 from foundation.runtime import db_clock
-from quorate.deposits.changes import ROWS_PER_WRITE
 from quorate.deposits.holding import Holding
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.models import (
@@ -31,8 +30,8 @@ def search_delay(searches: int) -> timedelta:
     return retry_delay(2 * searches - 1) if searches else timedelta(0)
 
 
-def store_readings(chain: LeasedChain, readings: Sequence[BalanceReading]) -> None:
-    """Store new readings, each with the first block since its balance was last compared with the ledger."""
+def set_search_starts(chain: LeasedChain, readings: Sequence[BalanceReading]) -> None:
+    """Give each new reading the first block since its balance was last compared with the ledger."""
     vaults = {each.address.vault_id for each in readings}
     scans = VaultScan.objects.filter(chain_id=chain.chain_id, vault__in=vaults)
     compared = dict(scans.values_list("vault", "compared"))
@@ -47,19 +46,21 @@ def store_readings(chain: LeasedChain, readings: Sequence[BalanceReading]) -> No
             starts += later.values_list("search_from", flat=True)[:1]
         valid = (each for each in starts if each is not None and each <= reading.block_number)
         reading.search_from = min(valid, default=None)
-    BalanceReading.objects.bulk_create(readings, batch_size=ROWS_PER_WRITE, ignore_conflicts=True)
 
 
-def delete_orphan(chain: LeasedChain, reading: BalanceReading) -> None:
-    """Delete the reading of a replaced block. The next reading takes over the search of earlier blocks."""
-    if reading.search_at and (first := reading.search_from) is not None:
+def keep_orphaned_searches(chain: LeasedChain, hashes: dict[int, str]) -> None:
+    """Let the next readings take over the searches of those whose blocks these hashes replace."""
+    rows = BalanceReading.objects.filter(
+        chain_id=chain.chain_id, block_number__in=hashes, search_at__isnull=False
+    )
+    for reading in rows.exclude(block_hash__in=hashes.values()):
+        first = reading.search_from or 0
         if reading.token == COIN and chain.is_selective:
             chain.note_uncompared(first)
         else:
             scan = VaultScan.objects.get(chain_id=chain.chain_id, vault=reading.address.vault_id)
             scan.compared[reading.token] = min(first - 1, scan.compared.get(reading.token, first))
             scan.save(update_fields=["compared"])
-    reading.delete()
 
 
 def update_differences(holding: Holding, first: int, last: int) -> None:

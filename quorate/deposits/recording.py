@@ -12,7 +12,6 @@ from quorate.deposits.changes import ROWS_PER_WRITE, DepositChanges
 from quorate.deposits.confirmation import HOLDS_SINCE, judge_deposits
 from quorate.deposits.evidence import map_block_hashes
 from quorate.deposits.holding import Holding
-from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.ledger import Ledger
 from quorate.deposits.matching import QUERY_SIZE, Matcher
 from quorate.deposits.models import (
@@ -44,8 +43,8 @@ _READ_COLUMNS = (
 class Recorder:
     """The recorder of a matcher's blocks. Use it in a transaction that has renewed the chain's lease."""
 
-    def __init__(self, chain: LeasedChain, matcher: Matcher, *, is_final: bool) -> None:
-        self._chain, self._matcher, self._is_final = chain, matcher, is_final
+    def __init__(self, matcher: Matcher, *, is_final: bool) -> None:
+        self._matcher, self._is_final = matcher, is_final
         self._blocks = {each.header.number: each for each in matcher.blocks}
         self._hashes = map_block_hashes([each.header for each in matcher.blocks])
         self._in_blocks = matcher.select_rows()
@@ -139,8 +138,8 @@ class Recorder:
         rows = BalanceReading.objects.filter(self._matcher.select_rows(first=min(self._hashes)))
         for orphan in rows.exclude(block_hash__in=self._hashes.values()):
             AddressBalance.objects.filter(Holding.of(orphan).select()).update(is_due=True)
-            differences.delete_orphan(self._chain, orphan)
-        differences.store_readings(self._chain, new)
+            orphan.delete()
+        BalanceReading.objects.bulk_create(new, batch_size=ROWS_PER_WRITE, ignore_conflicts=True)
         pending = rows.filter(is_final=False)
         holdings = {Holding.of(each) for each in pending} if self._is_final else set()
         if holdings:

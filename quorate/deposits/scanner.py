@@ -12,7 +12,7 @@ from itertools import pairwise
 from uuid import UUID
 
 from foundation.runtime import db_clock
-from quorate.deposits import evidence, retries
+from quorate.deposits import differences, evidence, retries
 from quorate.deposits.confirmation import hold_unreadable
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.matching import Matcher
@@ -229,11 +229,14 @@ class Scanner:
             )
         deposits = list(matcher.list_deposits())
         mark_lookalikes(deposits)
-        readings = evidence.read_balances_around(self._chain, [each.header for each in blocks], deposits)
+        headers = [each.header for each in blocks]
+        readings = evidence.read_balances_around(self._chain, headers, deposits)
         if is_final:
             evidence.check_decimals(self._chain, deposits)
         with self._chain.writing():
-            Recorder(self._chain, matcher, is_final=is_final).record(deposits, readings)
+            differences.keep_orphaned_searches(self._chain, evidence.map_block_hashes(headers))
+            differences.set_search_starts(self._chain, readings)
+            Recorder(matcher, is_final=is_final).record(deposits, readings)
             retries.record_gaps(self._chain.chain_id, blocks, vault_id, seen)
             yield
 

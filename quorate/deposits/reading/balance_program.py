@@ -8,8 +8,6 @@ result is therefore a zero byte and twelve bytes for each balance.
 from collections.abc import Sequence
 from typing import Any
 
-from quorate.payments.queue import COIN
-
 MAX_ADDRESSES = 2000
 _WIDTH = 12
 # This stands for a balance that is too large, or whose call has failed.
@@ -60,8 +58,8 @@ _READ_CONTRACT = """
 
 
 def build_call(addresses: Sequence[str], token: str) -> dict[str, str]:
-    """Return the parameter of the eth_call for at least one address."""
-    read = _READ_COIN if token == COIN else _READ_CONTRACT.format(contract=token.lower())
+    """Return the parameter of the eth_call for at least one address. `token` is empty for the coin."""
+    read = _READ_CONTRACT.format(contract=token.lower()) if token else _READ_COIN
     size = len(_assemble(_LOOP.format(code_size="0x00", read_balance=read))) // 2
     code = _assemble(_LOOP.format(code_size=f"0x{size:02x}", read_balance=read))
     return {"data": f"0x{code}{''.join(each[2:] for each in addresses)}"}

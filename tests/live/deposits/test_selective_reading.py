@@ -303,3 +303,28 @@ def test_a_balance_that_a_batch_cannot_hold_is_read_singly(exchange):
     assert balances.read_batch(*asked, CUSTOMER, "latest") == [None] * 3
     exchange.check_all_balances()
     assert (exchange.total()["error"], exchange.events()) == (None, [("confirmed",)])
+
+
+def test_a_found_block_is_searched_again_after_its_state_is_gone(exchange):
+    exchange.distortions[TRACE] = lambda rows, _: [{"result": rows[0]["result"] | {"calls": []}}]
+    exchange.call("forward", value=ETHER)
+    exchange.confirm()
+    exchange.distortions = {}
+    exchange.prune_state()
+    exchange.retry()
+    exchange.confirm()
+    assert found(exchange) == CONFIRMED
+
+
+def test_a_deposit_that_splits_an_interval_does_not_end_the_search_before_it(exchange):
+    exchange.call("forward", value=ETHER)
+    exchange.mine(2)
+    later = exchange.call("forward", value=ETHER)
+    exchange.distortions[TRACE] = lambda rows, _: (
+        rows if rows[0]["txHash"] == later else [{"result": rows[0]["result"] | {"calls": []}}]
+    )
+    exchange.confirm()
+    assert (found(exchange), unattributed(exchange)) == (CONFIRMED, 1)
+    exchange.distortions = {}
+    exchange.retry()
+    assert found(exchange) == CONFIRMED * 2

@@ -46,7 +46,7 @@ def create_twin(vault):
 def record_block(movements, *, number=None, is_final=True, arrives=True):
     """Record a block, whose balance readings bear its deposits out if the money `arrives`."""
     header = Block(number or next(_numbers), f"0x{secrets.token_hex(32)}", timezone.now(), None, None)
-    matcher = Matcher(1, [BlockContents(header, None, [], inner=movements)], None)
+    matcher = Matcher(1, [BlockContents(header, 0, [], inner=movements)], None)
     deposits = list(matcher.list_deposits())
     mark_lookalikes(deposits)
     readings = {}
