@@ -1,220 +1,122 @@
-"""Benchmark of catching up with blocks of 200 token transfers, with 100 and with 100,000 watched addresses.
+"""Benchmark of what the scan for deposits costs at a provider, and of whether it keeps up with fast chains.
 
-    python3 -m bin._bootstrap run node differential
-    .venv/bin/python -m benchmarks.deposit_scan [--blocks 64] [--deposits 10] [--turns 5]
+    .venv/bin/python -m benchmarks.deposit_scan OLD
 
-geth mines the blocks, and the first run needs Go to build it. `--deposits` of each block's transfers pay the
-vault. The others pay addresses that occur once. A proxy keeps geth's responses, so that the later turns
-measure the coordinator alone. Each size has its own process and durable Postgres, and they scan in turns. A
-turn reads blocks, receipts and traces, and writes deposits, balances and webhook events.
+OLD is a checkout of release 0.4.0. Both versions follow a simulated chain at Base's pace, and this one also
+at Arbitrum's and BSC's, all at the same time. Each has its own Postgres, 10,000 addresses, four assets, 1,000
+deposits a day and 100 ms of latency. A run takes about nine minutes.
 """
 
 import argparse
-import multiprocessing
-import os
-import secrets
-import statistics
-import subprocess
-import threading
-import time
-from collections.abc import Iterator
-from concurrent.futures import ProcessPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
-from functools import cache
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from pathlib import Path
+from typing import NamedTuple
 
-import urllib3
-
-from chains.addresses import evm_checksum_address
-from mpc.xpub import ExtendedPublicKey
-from tests.chains.evm_builders import abi_call
-from tests.live.differential.anvil import PRESETS
-from tests.live.geth.node import CHAIN_ID, GethChain, install_geth
+from benchmarks.checkouts import Checkout, running
+from benchmarks.simulated_chain import DEPOSIT_INTERVAL_S, FINALITY_S, KINDS, TOKENS, Pace, SimulatedChain
 from tests.services import provide_postgres, provide_redis
-from tests.services.server import free_port
-from wire.address_list import AddressQuery, list_addresses
 
-SIZES, TRANSFERS = (100, 100_000), 200
-# This is the root key of BIP 32's first test vector.
-_ROOT = (
-    "xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2gZ29ESFjqJoCu1Rupje8YtGqsefD265TMg7usUDFdp6W1E"
-    "GMcet8"
-)
+ADDRESSES = 10_000
+BASE, ARBITRUM, BSC = Pace("Base", 8453, 2, 150), Pace("Arbitrum", 42161, 0.25, 8), Pace("BSC", 56, 0.45, 100)
+# These are Infura's credits (docs.metamask.io/services/get-started/pricing/credit-cost), from src/lib/data.js
+# in commit 09e7c74c of github.com/MetaMask/metamask-docs.
+CREDITS = {
+    "eth_chainId": 5,
+    "eth_call": 80,
+    "eth_getBalance": 80,
+    "eth_getBlockByNumber": 80,
+    "eth_getTransactionReceipt": 80,
+    "eth_getLogs": 255,
+    "trace_block": 300,
+    "eth_getBlockReceipts": 1000,
+    "debug_traceBlockByHash": 1000,
+}
+# One deposit of each kind is mined, and one is confirmed, in the measured time.
+_WARM_UP_S, _MEASURED_S = FINALITY_S + 30, len(KINDS) * DEPOSIT_INTERVAL_S
+_DAY_S, _ROUND_PAUSE_S = 86_400, 3600
+_SERVE = "\nserve(lambda name, *arguments: globals()[name](*arguments))"
+
+
+class Result(NamedTuple):
+    """The measured calls, the credits of a day, and the longest waits of a block and of a deposit."""
+
+    calls: Counter[str]
+    scan_credits: float
+    round_credits: float
+    block_delay_s: float
+    deposit_delay_s: float
+
+    @property
+    def credits(self) -> float:
+        return self.scan_credits + self.round_credits
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--blocks", type=int, default=64)
-    parser.add_argument("--deposits", type=int, default=10)
-    parser.add_argument("--turns", type=int, default=5)
-    options = parser.parse_args()
-    with ExitStack() as resources:
-        chain = resources.enter_context(_geth())
-        token, first = _mine(chain, options.blocks, options.deposits)
-        url, redis = (
-            resources.enter_context(_caching_proxy(chain.url)),
-            resources.enter_context(provide_redis()),
-        )
-        workers = {}
-        for size in SIZES:
-            postgres = resources.enter_context(provide_postgres(durable=True))
-            workers[size] = resources.enter_context(
-                ProcessPoolExecutor(1, multiprocessing.get_context("spawn"))
-            )
-            services = {
-                "DATABASE_URL": postgres.url,
-                "REDIS_URL": redis.url,
-                "ETHEREUM_NODES": f"{CHAIN_ID}={url}",
-            }
-            workers[size].submit(_set_up, services, token, size).result()
-        # The first turn fills the proxy.
-        cold, *turns = (
-            [
-                options.blocks / each.submit(_scan, first, options.blocks, options.deposits).result()
-                for each in workers.values()
-            ]
-            for _ in range(options.turns + 1)
-        )
-    print(f"While geth built its responses: {cold[0]:.1f} blocks/s")
-    for size, rates in zip(SIZES, zip(*turns, strict=True), strict=True):
+    parser.add_argument("old", type=Path, metavar="OLD")
+    subjects = [(parser.parse_args().old, BASE), *((Path(), pace) for pace in (BASE, ARBITRUM, BSC))]
+    with ExitStack() as resources, ThreadPoolExecutor(len(subjects)) as threads:
+        prepared = [_prepare(resources, *each) for each in subjects]
+        results = list(threads.map(lambda each: _measure(*each), prepared))
+    for (path, pace), result in zip(subjects, results, strict=True):
         print(
-            f"{size:,} addresses: {statistics.median(rates):.1f} blocks/s "
-            f"({min(rates):.1f} to {max(rates):.1f})"
+            f"{path} at {pace.name}'s pace: {result.credits / 1e6:.1f} million credits a day, of which"
+            f" {result.round_credits / 1e6:.1f} are for rounds. The longest wait was"
+            f" {result.block_delay_s:.0f} s for a block, and {result.deposit_delay_s:.0f} s for a deposit."
+            f"\n  {dict(result.calls)}"
         )
-    print(f"Ratio of the costs: {statistics.median(few / many for few, many in turns):.2f}")
-
-
-@contextmanager
-def _geth() -> Iterator[GethChain]:
-    """Run a geth without peers that mines a block whenever it has transactions."""
-    port = free_port()
-    command = (
-        *(install_geth(), "--dev", "--dev.gaslimit=60000000", "--verbosity=1"),
-        *("--nodiscover", "--maxpeers=0", "--nat=none", "--ipcdisable", f"--txpool.accountqueue={TRANSFERS}"),
-        *("--http", "--http.addr=127.0.0.1", f"--http.port={port}", "--http.api=eth,debug"),
+    old, new = results[:2]
+    print(
+        f"OLD costs {old.credits / new.credits:.1f} times as much, {old.scan_credits / new.scan_credits:.1f}"
+        " times without rounds."
     )
-    with subprocess.Popen(command) as process:
-        try:
-            chain = GethChain(f"http://127.0.0.1:{port}")
-            while process.poll() is None and not chain.is_ready():
-                # geth is ready only after its first block.
-                with suppress(urllib3.exceptions.HTTPError):
-                    (sender,) = chain.ask("eth_accounts")
-                    chain.ask("eth_sendTransaction", {"from": sender, "to": sender})
-                time.sleep(0.5)
-            yield chain
-        finally:
-            process.kill()
 
 
-def _mine(chain: GethChain, blocks: int, deposits: int) -> tuple[str, int]:
-    """Mine the blocks, and return the token's address and the first block's number."""
-    token = chain.deploy(str(PRESETS / "ERC20PresetMinterPauser.json"), b"Token", b"TOK")
-    (sender,) = chain.ask("eth_accounts")
-    chain.run(token, "mint(address,uint256)", int(sender, 16), 10**15)
-    own = list_addresses(
-        [ExtendedPublicKey.parse(_ROOT, "secp256k1")], AddressQuery(chain="eth", count=SIZES[0])
+def _prepare(resources: ExitStack, path: Path, pace: Pace) -> tuple[Checkout, SimulatedChain, list[str]]:
+    chain = SimulatedChain(pace)
+    services = {
+        "DATABASE_URL": resources.enter_context(provide_postgres(durable=True)).url,
+        "REDIS_URL": resources.enter_context(provide_redis()).url,
+        "ETHEREUM_NODES": f"{pace.chain_id}={resources.enter_context(chain.serving())}",
+    }
+    program = Path(__file__).with_name("deposit_worker.py").read_text() + _SERVE
+    checkout = resources.enter_context(running(path, program))
+    return checkout, chain, checkout.ask("set_up", services, pace.chain_id, TOKENS, ADDRESSES)
+
+
+def _measure(checkout: Checkout, chain: SimulatedChain, addresses: list[str]) -> Result:
+    chain.start(addresses[-len(KINDS) - 1 :], _WARM_UP_S + _MEASURED_S)
+    checkout.ask("follow", _WARM_UP_S)
+    chain.take_calls()
+    series = checkout.ask("follow", _MEASURED_S)
+    calls, deposits = chain.take_calls(), checkout.ask("list_deposits")
+    if sorted(number for number, state, _ in deposits if state == "Confirmed") != sorted(chain.deposits):
+        raise RuntimeError(f"At {chain.pace.name}'s pace, {checkout.path} has only the deposits {deposits}.")
+    return Result(
+        calls,
+        _price(calls) * _DAY_S / _MEASURED_S,
+        _price_rounds(checkout, chain, _MEASURED_S / len(series)),
+        max(ended - chain.time_of(first) for first, ended in series),
+        max(created - chain.time_of(number) for number, _, created in deposits),
     )
-    common = {"from": sender, "to": f"0x{token.hex()}", "gas": hex(250_000), "gasPrice": hex(10**10)}
-    first = int(chain.ask("eth_blockNumber"), 16) + 1
-    for _ in range(blocks):
-        nonce = int(chain.ask("eth_getTransactionCount", sender, "latest"), 16)
-        # The lowest nonce comes last, so that all transactions become executable at once.
-        for position in reversed(range(TRANSFERS)):
-            to = secrets.choice(own["addresses"])["address"] if position < deposits else secrets.token_hex(20)
-            data = abi_call("transfer(address,uint256)", int(to, 16), 10**6)
-            chain.ask(
-                "eth_sendTransaction", common | {"data": f"0x{data.hex()}", "nonce": hex(nonce + position)}
-            )
-        while int(chain.ask("eth_getTransactionCount", sender, "latest"), 16) < nonce + TRANSFERS:
-            time.sleep(0.02)
-    return evm_checksum_address(token), first
 
 
-@contextmanager
-def _caching_proxy(url: str) -> Iterator[str]:
-    http = urllib3.PoolManager(maxsize=16)
-
-    @cache
-    def respond(body: bytes) -> bytes:
-        return http.request(
-            "POST", url, body=body, headers={"Content-Type": "application/json"}, timeout=60
-        ).data
-
-    class Handler(BaseHTTPRequestHandler):
-        protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
-
-        def do_POST(self) -> None:
-            body = respond(self.rfile.read(int(self.headers["Content-Length"])))
-            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
-
-    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        server.socket.listen(64)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield f"http://127.0.0.1:{server.server_port}"
-        server.shutdown()
+def _price_rounds(checkout: Checkout, chain: SimulatedChain, step_s: float) -> float:
+    """Return the daily credits of the hourly rounds, from what one step adds to a pass without new blocks."""
+    prices = []
+    for has_round in (False, False, True):
+        compared = checkout.ask("make_pass", has_round)
+        prices.append(_price(chain.take_calls()))
+    steps: float = ADDRESSES / compared
+    return steps * (prices[2] - prices[1]) * _DAY_S / (_ROUND_PAUSE_S + steps * step_s)
 
 
-def _set_up(services: dict[str, str], token: str, size: int) -> None:
-    """Create a vault that lists the token and has `size` watched addresses."""
-    os.environ.update(
-        services,
-        DJANGO_SETTINGS_MODULE="config.settings.production",
-        SECRET_KEY=secrets.token_hex(32),
-        RESPONSE_SIGNING_KEY=secrets.token_hex(32),
-        ALLOWED_HOSTS="127.0.0.1",
-        ETHEREUM_CONFIRMATIONS=f"{CHAIN_ID}=1",
-    )
-    import django
-
-    django.setup()
-    from django.core.management import call_command
-
-    from quorate.deposits import worker
-    from quorate.payments import addresses
-    from vaults import services as vaults
-    from vaults.actors import Actor
-    from vaults.models import Curve
-
-    call_command("migrate", verbosity=0)
-    actor = Actor.system("benchmark")
-    organisation = vaults.create_organisation(actor=actor, name="benchmark")
-    vault = vaults.create_vault(
-        actor=actor, organisation=organisation, name="Exchange", type="Org-Controlled"
-    )
-    entry: dict[str, Any] = {"chain": f"chain {CHAIN_ID}", "contract": token, "symbol": "TOK", "decimals": 18}
-    vaults.set_first_policy(actor=actor, vault=vault, changes={"book": {"tokens": [entry]}})
-    vault.root_keys.create(curve=Curve.SECP256K1, root_extended_public_key=_ROOT)
-    addresses.state_first_free_index(actor=actor, vault=vault, index=size)
-    while addresses.watch_next_addresses():
-        pass
-    worker.create_cursors()
-
-
-def _scan(first: int, blocks: int, deposits: int) -> float:
-    """Forget all deposits, and return the seconds that the worker needs from block `first` on."""
-    from django.db import connection
-    from django.utils import timezone
-
-    from quorate.deposits import worker
-    from quorate.deposits.models import ChainCursor, Deposit
-    from quorate.payments.provider import RpcProvider
-
-    with connection.cursor() as cursor:
-        cursor.execute("TRUNCATE deposits_deposit, deposits_addressbalance, deposits_vaultscan")
-        cursor.execute("ANALYZE payments_watchedaddress")
-    head = RpcProvider(CHAIN_ID).latest_block().number
-    ChainCursor.objects.update(final_number=first - 1, final_hash="", recent=[])
-    began = time.monotonic()
-    while ChainCursor.objects.filter(final_number__lt=head).update(look_at=timezone.now()):
-        worker.follow_chain(CHAIN_ID)
-    seconds = time.monotonic() - began
-    if (found := Deposit.objects.filter(state="Confirmed").count()) != blocks * deposits:
-        raise RuntimeError(f"The worker confirmed {found} deposits instead of {blocks * deposits}.")
-    return seconds
+def _price(calls: Counter[str]) -> int:
+    return sum(CREDITS[method] * count for method, count in calls.items())
 
 
 if __name__ == "__main__":
