@@ -12,7 +12,7 @@ from quorate.payments.provider import RpcProvider, parse_quantity
 from quorate.payments.queue import COIN
 
 _TRIES = 3
-# A provider may limit a call's gas or size. The largest batch takes about 11 million gas.
+# A provider may limit a call's gas or size. The largest batch takes about 12 million gas.
 _BATCH_SIZES = (MAX_ADDRESSES, 500, 100)
 # A smaller size is checked again sooner, because a brief failure may have caused it.
 _FULL_SIZE_VALID_S, _SMALLER_SIZE_VALID_S = 600.0, 60.0

@@ -145,6 +145,7 @@ def test_after_downtime_a_spent_deposit_is_confirmed_when_a_later_reading_is_fin
     exchange.call("transfer", 7, to=CUSTOMER, sender=exchange.address)
     exchange.send(CUSTOMER, ETHER // 2, sender=exchange.address)
     exchange.confirm()
+    exchange.retry()
     assert states(exchange) == [("Mined", None)] * 2
     exchange.confirm()
     assert states(exchange) == [CONFIRMED] * 2

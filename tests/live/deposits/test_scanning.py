@@ -164,7 +164,7 @@ def test_a_rescan_finds_what_an_address_received_before_it_was_watched(exchange,
 
 def test_a_rescan_also_covers_the_blocks_that_are_not_final_yet(exchange):
     exchange.send(accounts.sender_at(exchange.vault, 102).address, ETHER)
-    exchange.scan(1)
+    exchange.scan(2)
     addresses.state_first_free_index(actor=SYSTEM, vault=exchange.vault, index=103)
     exchange.rescan()
     assert ("Confirmed",) not in exchange.deposits("state")

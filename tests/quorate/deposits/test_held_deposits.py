@@ -7,6 +7,7 @@ from chains.evm_networks import NETWORKS
 from foundation.audit.models import PendingEvent
 from foundation.events.models import OutboxEvent
 from quorate.deposits import metrics, worker
+from quorate.deposits.holding import Holding
 from quorate.deposits.ledger import Ledger
 from quorate.deposits.models import AddressBalance, Adjustment, ChainCursor, Deposit, TraceGap
 from quorate.deposits.reading.networks import RULES
@@ -98,6 +99,14 @@ def test_an_adjustment_explains_a_final_surplus_once_and_is_no_deposit(ada, held
     assert "has changed" in book(7).text
     assert (Adjustment.objects.get().amount, events()[3:]) == (7, [("adjusted", False)])
     assert deposit(held.address.address, 7, number=8).hold_reason == "adjusted"
+
+
+def test_money_that_was_booked_as_an_adjustment_covers_no_later_deposit(vault):
+    first = deposit(allocate(vault, "customer"), number=5)
+    Adjustment.objects.create(
+        **Holding.of(first)._asdict(), vault=vault, decimals=6, amount=7, block_number=6
+    )
+    assert deposit(first.address.address, 7, number=8).hold_reason == "balance_too_low"
 
 
 def test_nothing_is_held_while_a_worker_of_the_previous_release_may_run(vault):
