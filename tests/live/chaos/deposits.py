@@ -143,7 +143,7 @@ class _Campaign:
         self._send({"to": f"0x{self._wallet.hex()}", "data": f"0x{data.hex()}", "value": hex(10**15)})
 
     def _send(self, fields):
-        fields |= {"from": self._payer, "gas": hex(200_000), "gasPrice": hex(10**10)}
+        fields |= {"from": self._payer, "gas": hex(600_000), "gasPrice": hex(10**10)}
         nonce = self._treasury.nonce(self._payer, "pending")
         sent = self._ask("eth_sendTransaction", fields)
         # geth counts a transaction as pending only a moment after it has accepted it.
@@ -195,6 +195,9 @@ class _Campaign:
     def sweep(self, count):
         """Empty some addresses into the vault's first, with a token first where an address has both."""
         self._mine()
+        for each in self.sent:
+            receipt = self._ask("eth_getTransactionReceipt", each)
+            assert receipt["status"] == "0x1", receipt
         held = dict.fromkeys((address, asset) for address, asset, _ in self.sent.values())
         funded = sorted((a for a, asset in held if asset == COIN), key=lambda a: (a, TOKEN) not in held)
         for asset in (TOKEN, COIN):

@@ -51,15 +51,19 @@ class Treasury:
             TOKEN: deploy_six_decimal_token(chain, b"Token", TOKEN.encode()),
             FEE_TOKEN: deploy_source(chain, Path(__file__).with_name("FeeToken.sol")),
         }
+        network = f"chain {int(chain.ask('eth_chainId'), 16)}"
         entries = [
             {
-                "chain": f"chain {int(chain.ask('eth_chainId'), 16)}",
+                "chain": network,
                 "contract": evm_checksum_address(token),
                 "symbol": name,
                 "decimals": DECIMALS[name],
             }
             for name, token in tokens.items()
         ]
+        if network != "chain 1":
+            # Without this entry, the coin is testETH, which the rules do not allow.
+            entries.append({"chain": network, "contract": "", "symbol": COIN, "decimals": DECIMALS[COIN]})
         for name in HOLDERS:
             stack.nodes[name].write_policy("auto", _RULES)
         vault_id = stack.vault("Treasury")

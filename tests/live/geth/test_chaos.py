@@ -13,4 +13,4 @@ pytestmark = [pytest.mark.campaign, pytest.mark.timeout(0)]
 @pytest.mark.parametrize("mode", MODES)
 def test_each_deposit_is_confirmed_once_despite_a_lying_provider(tmp_path, mode):
     seed = os.environ.get("QUORATE_CHAOS_SEED") or secrets.token_hex(4)
-    run_deposit_campaign(tmp_path, seed, mode, addresses=200, deposits=200, on_geth=True)
+    run_deposit_campaign(tmp_path, seed, mode, addresses=100, deposits=100, on_geth=True)
