@@ -31,25 +31,29 @@ def deposit_id(vault_id: uuid.UUID, chain_id: int, movement: Movement, position:
     return uuid.uuid5(vault_id, "/".join(map(str, parts)))
 
 
+def find_watched(addresses: Iterable[str]) -> Iterator[WatchedAddress]:
+    """Yield the rows of all vaults that have one of these addresses."""
+    listed = list(addresses)
+    for start in range(0, len(listed), QUERY_SIZE):
+        yield from WatchedAddress.objects.filter(address__in=listed[start : start + QUERY_SIZE])
+
+
 class Matcher:
     """The watched addresses that occur in some blocks, of all vaults or of the one with `vault_id`."""
 
     def __init__(self, chain_id: int, blocks: Sequence[BlockContents], vault_id: uuid.UUID | None) -> None:
         self.chain_id, self.blocks, self._vault_id = chain_id, blocks, vault_id
         movements = (each for block in blocks for each in (*block.transactions, *block.inner))
-        seen = list({address for each in movements for address in (each.sender, each.recipient)})
-        rows = [
-            row
-            for start in range(0, len(seen), QUERY_SIZE)
-            for row in WatchedAddress.objects.filter(address__in=seen[start : start + QUERY_SIZE])
-            if vault_id in (None, row.vault_id)
-        ]
+        seen = {address for each in movements for address in (each.sender, each.recipient)}
+        rows = [row for row in find_watched(seen) if vault_id in (None, row.vault_id)]
         vaults = Vault.objects.in_bulk({row.vault_id for row in rows})
         self._watched: dict[str, list[WatchedAddress]] = defaultdict(list)
         for row in rows:
             row.vault = vaults[row.vault_id]
             self._watched[row.address].append(row)
         self._assets: dict[uuid.UUID, dict[str, NamedToken]] = {}
+        # These deposits of `list_deposits` stand only because the reading lacks their trace.
+        self.assumed: set[uuid.UUID] = set()
         mined = Deposit.objects.filter(self.select_rows(), state=DepositState.MINED)
         self._mined = {each.pk: each for each in mined.prefetch_related("address__vault")}
 
@@ -111,6 +115,7 @@ class Matcher:
                         mined_at=block.header.time,
                         **self._columns(block, address, asset),
                     )
+            self.assumed |= unseen.keys()
             yield from unseen.values()
 
     def _find_untraced(self, block: BlockContents) -> dict[uuid.UUID, Deposit]:
@@ -137,7 +142,7 @@ class Matcher:
     def list_outflows(self) -> Iterator[Outflow]:
         for block in self.blocks:
             reported = self._sum_by_sender(block.list_movements())
-            signed = self._sum_by_sender(block.list_signed_movements() if reported else ())
+            signed = self._sum_by_sender(block.list_signed_movements(self.chain_id, self._watched))
             for (address, asset), amount in reported.items():
                 columns = self._columns(block, address, asset)
                 yield Outflow(amount=amount, signed_amount=min(amount, signed[address, asset]), **columns)

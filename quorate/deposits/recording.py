@@ -7,6 +7,7 @@ reading of its block lacks is held, because either reading may be the wrong one.
 from collections.abc import Sequence
 from uuid import UUID
 
+from quorate.deposits import differences
 from quorate.deposits.changes import ROWS_PER_WRITE, DepositChanges
 from quorate.deposits.confirmation import HOLDS_SINCE, judge_deposits
 from quorate.deposits.evidence import map_block_hashes
@@ -57,6 +58,8 @@ class Recorder:
         compared = AddressBalance.objects.filter(self._in_blocks)
         compared.exclude(block_hash__in=self._hashes.values()).update(is_due=True, block_number=None)
         touched = {Holding.of(each) for each in mined} | spent | self._record_readings(readings)
+        for holding in touched | self._ledger.list_holdings() | set(map(Holding.of, readings)):
+            differences.update_differences(holding, min(self._hashes), max(self._hashes))
         if self._is_final and touched:
             self._confirm(mined, touched)
         self._changes.emit_events()
@@ -99,7 +102,7 @@ class Recorder:
             self._undo(deposit)
         for name in _READ_COLUMNS:
             setattr(deposit, name, getattr(new, name))
-        deposit.sightings += 1
+        deposit.sightings += new.pk not in self._matcher.assumed
         if deposit.state != DepositState.MINED:
             self._ledger.add(deposit, deposit.amount)
             self._changes.set_state(deposit, DepositState.MINED)

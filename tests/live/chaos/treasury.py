@@ -1,4 +1,4 @@
-"""A vault with funded accounts on anvil, whose nodes approve small payments by rule and ask about others."""
+"""A vault with funded accounts, whose nodes approve small payments by rule and ask about others."""
 
 from dataclasses import dataclass
 from fractions import Fraction
@@ -51,15 +51,19 @@ class Treasury:
             TOKEN: deploy_six_decimal_token(chain, b"Token", TOKEN.encode()),
             FEE_TOKEN: deploy_source(chain, Path(__file__).with_name("FeeToken.sol")),
         }
+        network = f"chain {int(chain.ask('eth_chainId'), 16)}"
         entries = [
             {
-                "chain": "chain 1",
+                "chain": network,
                 "contract": evm_checksum_address(token),
                 "symbol": name,
                 "decimals": DECIMALS[name],
             }
             for name, token in tokens.items()
         ]
+        if network != "chain 1":
+            # Without this entry, the coin is testETH, which the rules do not allow.
+            entries.append({"chain": network, "contract": "", "symbol": COIN, "decimals": DECIMALS[COIN]})
         for name in HOLDERS:
             stack.nodes[name].write_policy("auto", _RULES)
         vault_id = stack.vault("Treasury")
@@ -69,7 +73,7 @@ class Treasury:
         found = stack.api.get(f"/vaults/{vault_id}/addresses", chain="eth", count=accounts)["addresses"]
         addresses = [each["address"] for each in found]
         for address in addresses:
-            chain.ask("anvil_setBalance", address, hex(base_units(FUNDS, COIN)))
+            chain.fund(address, FUNDS)
             for name, token in tokens.items():
                 chain.run(token, "mint(address,uint256)", int(address, 16), base_units(FUNDS, name))
         return cls(stack, chain, vault_id, tokens, addresses)

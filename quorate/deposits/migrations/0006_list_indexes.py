@@ -9,7 +9,7 @@ from foundation.runtime.concurrent_index import AddIndexConcurrently
 class Migration(migrations.Migration):
     atomic = False
 
-    dependencies = [("deposits", "0003_interval_indexes")]
+    dependencies = [("deposits", "0005_difference_indexes")]
 
     operations = [
         AddIndexConcurrently(
