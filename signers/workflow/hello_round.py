@@ -22,6 +22,8 @@ from wire.votes.approval import APPROVE
 
 # These limits keep the notes below 64 KiB, even in the largest group.
 _MAX_DECISIONS, _MAX_SETS, _MAX_STATEMENTS = 100, 16, 16
+# This is far above a ceremony's deadline and the usual difference between clocks.
+_MAX_AGE_MS = 3_600_000
 
 
 class HelloRound(NodePart):
@@ -59,6 +61,7 @@ class HelloRound(NodePart):
             sets,
             tuple(abandoned[:_MAX_STATEMENTS]),
             self._prove_staying(ceremony, session_keys),
+            self._store.now() if ceremony.intent.history and ceremony.source else 0,
         ).encode()
 
     def _find_set_to_prove(self, ceremony: LiveCeremony, node_id: str) -> Certificate | None:
@@ -86,6 +89,14 @@ class HelloRound(NodePart):
             )
         share = open_share(record, own_id, self._data_key, verified=old)
         return proofs.prove_staying(share, ceremony.context.session_id(), session_keys)
+
+    def _check_is_recent(self, ceremony: LiveCeremony, index: int, time: int) -> None:
+        """Refuse a replayed hello. Its sender may know by now that another receiver was removed (R38)."""
+        is_proved_dealer = ceremony.intent.history and ceremony.source and ceremony.deals
+        if is_proved_dealer and self._store.now() - time > _MAX_AGE_MS:
+            raise SessionAbort(
+                "stale_hello", f"participant {index} joined more than an hour ago: check both nodes' clocks"
+            )
 
     def _check_staying(self, ceremony: LiveCeremony, index: int, keys: Sequence[bytes], proof: bytes) -> None:
         context = ceremony.context
@@ -120,6 +131,7 @@ class HelloRound(NodePart):
             self._store_abandon_statements(notes.abandoned)
             self._check_sets(ceremony, index, notes.sets)
             self._check_staying(ceremony, index, session_keys[index], notes.proof)
+            self._check_is_recent(ceremony, index, notes.time)
         void = self.find_void_sessions(ceremony)
         for session_id in self._ceremonies.to_be_void(ceremony):
             if session_id not in void:

@@ -9,7 +9,7 @@ from typing import Annotated
 
 from mpc import share_proof
 from wire.ceremonies.share_set_statement import SignedSetStatement
-from wire.codec.record import Hash, Id, OptionalHash, Positive, Record, data, list_of, text
+from wire.codec.record import Hash, Id, OptionalHash, Positive, Record, data, integer, list_of, text
 from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.votes.approval import NodeApproval
 
@@ -40,7 +40,8 @@ class HandshakeNotes(Record):
     `decisions` are all decisions about this digest that the sender knows. `sets` are its share sets of the
     source and target groups, newest first. `abandoned` are the statements about abandoned sets that it knows.
     The receiver must verify the signatures of the decisions and statements. `proof` shows that a staying
-    holder still has the share that the ceremony replaces (R38).
+    holder still has the share that the ceremony replaces, and `time` is when the sender joined a proved
+    dealing, in Unix milliseconds (R38).
     """
 
     NAME, VERSION, MAX_BYTES = "notes", 1, 1 << 16
@@ -49,3 +50,4 @@ class HandshakeNotes(Record):
     sets: Annotated[tuple[ShareSetNote, ...], list_of(ShareSetNote, MAX_SETS)]
     abandoned: Annotated[tuple[SignedSetStatement, ...], list_of(SignedSetStatement, MAX_SETS)]
     proof: Annotated[bytes, replace(data(high=share_proof.MAX_SIZE), sparse=True)] = b""
+    time: Annotated[int, replace(integer(), sparse=True)] = 0

@@ -154,7 +154,12 @@ def _list_recovery_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
             outcome = "only with all of its" if documents.intent.history else "no, because it has only"
             yield ChangeRow(what, "yes", f"{outcome} {group.participants} holders", alarm=True)
         elif old.required_approvals <= group.participants - group.services < new.required_approvals:
-            yield ChangeRow(what, "yes", "only with its service signers", alarm=True)
+            needs = (
+                "its service signers or all of its people"
+                if documents.intent.history
+                else "its service signers"
+            )
+            yield ChangeRow(what, "yes", f"only with {needs}", alarm=True)
 
 
 def _replaces_main(documents: ParsedDocuments) -> bool:

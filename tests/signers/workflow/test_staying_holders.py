@@ -1,5 +1,7 @@
 """A dealer that has missed a removal must not give the former holder a new share (R38)."""
 
+from dataclasses import replace
+
 import pytest
 
 from signers.store.tables.requests import ASK, AUTO
@@ -8,6 +10,7 @@ from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.node_records import code_after_sync, description_of
 from tests.signers.proved_vaults import FRESH, SPARE, active_groups, templates, world
 from tests.signers.world import ASK_POLICY, GROUP
+from wire.ceremonies.ceremony_handshake import HandshakeNotes
 from wire.intents.intent import HistoryLink
 
 __all__ = ["templates", "world"]
@@ -66,3 +69,22 @@ def test_no_rule_approves_a_repair_and_the_holder_is_warned(world):
     world.finish(repair)
     assert (repair.state, active_groups(world, "d")) == (SUCCEEDED, [GROUP])
     assert code_after_sync(world, world.ask.share_to(FRESH, "xy", history=link)) == "bad_intent"
+
+
+@pytest.mark.parametrize(("minutes", "reason"), [(30, ""), (61, "stale_hello")])
+def test_a_dealer_does_not_answer_an_old_hello(world, monkeypatch, minutes, reason):
+    def build_earlier(hello, ceremony, keys):
+        notes = HandshakeNotes.parse(honest(hello, ceremony, keys))
+        age = minutes * 60_000 if hello._identity.node_id == world.node_id("x") else 0
+        return replace(notes, time=notes.time - age).encode()
+
+    honest = HelloRound.build_notes
+    monkeypatch.setattr(HelloRound, "build_notes", build_earlier)
+    assert attempt(world, world.ask.share_to(FRESH, "xy")) == reason
+    assert bool(world.store("y").shares.of_group(FRESH)) == (not reason)
+
+
+def test_a_recovery_into_a_new_group_asks_its_dealers_to_check_the_roster(world):
+    requests = world.ask.recovery_into(FRESH, "dx", SPARE), world.ask.recovery({"c": "x"}, SPARE)
+    world.sync("f")
+    assert ["CHECK THE NEW HOLDERS" in description_of(world, "f", each) for each in requests] == [True, False]
