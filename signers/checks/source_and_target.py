@@ -5,7 +5,7 @@ from collections.abc import Collection
 from mpc.certificate import Certificate
 from signers.checks import certificate_chain, erase_checks, former_main_group, type_rules
 from signers.checks.certificate_chain import CertificateVerifier
-from signers.checks.decision_facts import may_disregard_group_id
+from signers.checks.decision_facts import is_accepted, may_disregard_group_id
 from signers.checks.governance_changes import VaultChanges
 from signers.checks.intent_checks import check_policy_is_current
 from signers.checks.proved_history import ProvedHistory
@@ -120,7 +120,9 @@ def verify_share_sets(
         erase_checks.check_not_promoted(store, intent, anchor)
         erase_checks.check_erases_own_line(store, intent, verifier)
         erase_checks.check_remaining_recovery(store, intent, verifier)
-    for retired in intent.retires:
+    # Dealers may know different sets of a lost Main group. Its id is enough to retire it in a proved history.
+    is_waived = intent.history is not None and moves_main(intent, anchor) and is_accepted(store, intent)
+    for retired in () if is_waived else intent.retires:
         _check_retired_is_newest(anchors, vault_id, retired, verifier, hearsay)
     return certificate
 

@@ -93,9 +93,10 @@ class HelloRound(NodePart):
     def _check_is_recent(self, ceremony: LiveCeremony, index: int, time: int) -> None:
         """Refuse a replayed hello. Its sender may know by now that another receiver was removed (R38)."""
         is_proved_dealer = ceremony.intent.history and ceremony.source and ceremony.deals
-        if is_proved_dealer and self._store.now() - time > _MAX_AGE_MS:
+        if is_proved_dealer and abs(self._store.now() - time) > _MAX_AGE_MS:
+            node_id = ceremony.context.participants[index - 1].node_id
             raise SessionAbort(
-                "stale_hello", f"participant {index} joined more than an hour ago: check both nodes' clocks"
+                "stale_hello", f"the time of node {node_id} differs by over an hour: check both nodes' clocks"
             )
 
     def _check_staying(self, ceremony: LiveCeremony, index: int, keys: Sequence[bytes], proof: bytes) -> None:

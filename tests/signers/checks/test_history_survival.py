@@ -106,6 +106,14 @@ def test_the_people_of_a_recovery_group_never_need_its_service_signer(tmp_path):
         assert world.run(recover("fg")).state == SUCCEEDED
 
 
+def test_a_dealer_that_knows_another_set_of_the_lost_main_group_can_accept_the_recovery(world):
+    recovery = world.ask.recovery_into(NEW, "xy", SPARE)
+    recovery = with_intent(world, recovery, retires=(RetiredSets(GROUP, 1, bytes(32)),))
+    assert code_after_sync(world, recovery, "f") == "bad_retires"
+    world.nodes["f"].accept_change(recovery.digest)
+    assert code_after_sync(world, recovery, "f") == ""
+
+
 def test_a_dropped_recovery_set_recovers_once_its_holders_accept(world):
     world.run(world.ask.reshare("fgxy", group_id=SPARE))
     with Withholding(world, "xy") as withheld:

@@ -8,7 +8,17 @@ from signers.store.tables.requests import ASK, AUTO
 from signers.workflow.hello_round import HelloRound
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.node_records import code_after_sync, description_of
-from tests.signers.proved_vaults import FRESH, SPARE, active_groups, templates, world
+from tests.signers.proved_vaults import (
+    FRESH,
+    NEW,
+    SIGNING,
+    SPARE,
+    active_groups,
+    announce,
+    ids,
+    templates,
+    world,
+)
 from tests.signers.world import ASK_POLICY, GROUP
 from wire.ceremonies.ceremony_handshake import HandshakeNotes
 from wire.intents.intent import HistoryLink
@@ -71,7 +81,7 @@ def test_no_rule_approves_a_repair_and_the_holder_is_warned(world):
     assert code_after_sync(world, world.ask.share_to(FRESH, "xy", history=link)) == "bad_intent"
 
 
-@pytest.mark.parametrize(("minutes", "reason"), [(30, ""), (61, "stale_hello")])
+@pytest.mark.parametrize(("minutes", "reason"), [(30, ""), (61, "stale_hello"), (-90, "stale_hello")])
 def test_a_dealer_does_not_answer_an_old_hello(world, monkeypatch, minutes, reason):
     def build_earlier(hello, ceremony, keys):
         notes = HandshakeNotes.parse(honest(hello, ceremony, keys))
@@ -88,3 +98,16 @@ def test_a_recovery_into_a_new_group_asks_its_dealers_to_check_the_roster(world)
     requests = world.ask.recovery_into(FRESH, "dx", SPARE), world.ask.recovery({"c": "x"}, SPARE)
     world.sync("f")
     assert ["CHECK THE NEW HOLDERS" in description_of(world, "f", each) for each in requests] == [True, False]
+
+
+@pytest.mark.parametrize("removal", ["Reshare", "Erase"])
+def test_an_approval_gives_no_share_to_a_node_that_was_removed_afterwards(world, removal):
+    world.approve(waiting := world.ask.share_to(FRESH, "tx", eligible=ids(world, "ab")), "a")
+    world.mailbox.requests.remove(waiting)
+    world.run(world.ask.erase(SIGNING) if removal == "Erase" else world.ask.reshare("sy", group_id=SIGNING))
+    announce(world, "ab")
+    world.mailbox.requests.append(waiting)
+    world.approve(waiting, *"btx")
+    world.sync(*"abtx" * 2)
+    assert waiting.ceremonies[0].reason == "receiver_removed"
+    assert world.run(world.ask.share_to(NEW, "tx")).state == SUCCEEDED
