@@ -24,6 +24,7 @@ from quorate.deposits.models import (
     Outflow,
 )
 from quorate.deposits.retries import retry_delay
+from vaults import upgrades
 
 # A worker of an older release would confirm held deposits, so none is held until this upgrade is finished.
 HOLDS_SINCE = "0.5.0"
@@ -74,6 +75,17 @@ def hold_unreadable(chain_id: int, number: int) -> None:
         changes.hold(deposit, HoldReason.UNREADABLE)
     changes.save()
     changes.emit_events()
+
+
+def reread_skipped(chain_id: int, last: int) -> None:
+    """Schedule the final reading of the mined deposits up to a block that the cursor has skipped."""
+    rows = Deposit.objects.filter(
+        chain_id=chain_id, block_number__lte=last, state=DepositState.MINED, is_final=False
+    )
+    rows.update(reread_at=db_clock.now_for_write())
+    if upgrades.is_finished(HOLDS_SINCE):
+        # The doubt keeps the balance alone from confirming them, and the final reading removes it.
+        rows.update(is_final=True, doubt=HoldReason.UNREADABLE)
 
 
 def _load_readings(holding: Holding, first: int, last: int) -> list[BalanceReading]:

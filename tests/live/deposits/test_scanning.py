@@ -182,6 +182,25 @@ def test_blocks_that_the_operator_skips_are_not_searched(exchange):
     assert exchange.events() == [("unexplained",)]
 
 
+@pytest.mark.parametrize("is_pruned", [False, True])
+def test_a_mined_deposit_in_a_skipped_block_is_confirmed_or_held(exchange, is_pruned):
+    exchange.send(value=ETHER)
+    exchange.scan(1)
+    exchange.mine(3)
+    call_command("move_deposit_cursor", "--chain-id=1", "--block=6", "--skip")
+    if is_pruned:
+        exchange.distortions["eth_getBlockByNumber"] = lambda block, asked: (
+            None if asked[0] == "0x4" else block
+        )
+        exchange.confirm()
+        exchange.retry(3)
+        assert exchange.deposits("state", "hold_reason") == [("Mined", "unreadable")]
+        exchange.distortions = {}
+    exchange.confirm()
+    exchange.retry()
+    assert exchange.deposits("state") == [("Confirmed",)]
+
+
 def test_a_reorg_of_a_final_block_stops_the_scan_until_the_operator_moves_the_cursor(exchange):
     exchange.confirm()
     exchange.roll_back(3)

@@ -6,7 +6,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import transaction
 from django.db.models import F
 
-from quorate.deposits import rescans, worker
+from quorate.deposits import confirmation, rescans, worker
 from quorate.deposits.models import BalanceReading, ChainCursor, VaultScan
 from quorate.payments.provider import RpcProvider
 from vaults.management.command_helpers import as_command_errors, int_in_range, print_json
@@ -45,4 +45,5 @@ class Command(BaseCommand):
                 )
             # These blocks may have been replaced, so their readings count only when the scan has passed them.
             BalanceReading.objects.filter(chain_id=chain_id, block_number__gte=block).update(is_final=False)
+            confirmation.reread_skipped(chain_id, block - 1)
         print_json(self.stdout, chain_id=chain_id, next_block=block)
