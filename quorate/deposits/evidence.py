@@ -6,7 +6,7 @@ from django.db.models import Max, Min, Q
 
 from chains.evm_networks import COIN_DECIMALS, evm_chain
 from quorate.deposits.holding import Holding
-from quorate.deposits.leased_chain import LeasedChain
+from quorate.deposits.leased_chain import LeasedChain, SlowTokens
 from quorate.deposits.matching import QUERY_SIZE
 from quorate.deposits.models import Adjustment, BalanceReading, Deposit, DepositState, HoldReason
 from quorate.deposits.reading.balances import read_pinned_balance
@@ -42,9 +42,11 @@ def read_balances_around(
         if (holding, number) not in known
         and (number > judged.get(holding, -1) or _can_split(holding, number))
     ]
+    slow = SlowTokens()
 
     def read(row: BalanceReading) -> BalanceReading | None:
-        balance = read_pinned_balance(chain.provider, row.address.address, row.token, row.block_hash)
+        asked = chain.provider, row.address.address, row.token, row.block_hash
+        balance = slow.read(row.token, lambda: read_pinned_balance(*asked))
         if balance is None:
             return None
         row.balance = balance

@@ -16,6 +16,7 @@ from quorate.deposits.models import ChainCursor
 from quorate.deposits.reading.balances import find_batch_size
 from quorate.payments.pacing import Pacer
 from quorate.payments.provider import RpcProvider
+from quorate.payments.queue import COIN
 from vaults import upgrades
 
 T = TypeVar("T")
@@ -23,6 +24,8 @@ R = TypeVar("R")
 
 # Fewer requests are sent at once after a failure, because the provider may be overloaded.
 _MAX_REQUESTS = 8
+# A request for a balance that fails after this long has timed out repeatedly.
+_SLOW_FAILURE_S = 10.0
 # A worker of an older release would never trace the blocks that the selective reading has passed.
 _SELECTIVE_SINCE = "0.5.0"
 
@@ -89,6 +92,22 @@ class LeasedChain:
         self._lease.fenced_row().update(**columns)
         for name, value in columns.items():
             setattr(self.cursor, name, value)
+
+
+class SlowTokens:
+    """The tokens that have timed out in one step. The step leaves their other balances unread."""
+
+    def __init__(self) -> None:
+        self._tokens: set[str] = set()
+
+    def read(self, token: str, request: Callable[[], R | None]) -> R | None:
+        """Return the result of a request, which is None if it fails or is left out."""
+        if token in self._tokens:
+            return None
+        began, result = time.monotonic(), request()
+        if result is None and token != COIN and time.monotonic() - began >= _SLOW_FAILURE_S:
+            self._tokens.add(token)
+        return result
 
 
 @cache

@@ -4,18 +4,19 @@ It halves the range by the balances in between. Where the provider no longer has
 address's logs of a token, and leaves all blocks to be traced for the coin.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cache
+from itertools import islice
 
-from django.db.models.functions import Length
+from django.db.models import Count, Q, QuerySet
 
 from foundation.runtime import db_clock
 from quorate.deposits import differences, retries
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.models import BalanceReading, Deposit, DepositState
 from quorate.deposits.reading.balances import read_pinned_balance
-from quorate.deposits.reading.log_ranges import read_transfers
+from quorate.deposits.reading.log_ranges import search_transfers
 from quorate.deposits.reading.networks import get_rules
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.queue import COIN
@@ -31,17 +32,30 @@ _Reread = Callable[[retries.Retry], None]
 
 
 def search_differences(chain: LeasedChain, reread: _Reread) -> None:
-    """Run the searches that are due. New ones of the coin come first, because their traces soon expire."""
+    """Run some of the searches that are due, so that the many differences of one asset delay no other."""
     due = BalanceReading.objects.filter(chain_id=chain.chain_id, search_at__lte=db_clock.now_for_write())
-    due = due.filter(block_number__lte=chain.cursor.tip[0]).order_by(
-        Length("token"), "searches", "-block_number"
-    )
-    blocks = 0
-    for _ in range(_SEARCHES_PER_PASS):
-        if blocks >= _MAX_BLOCKS or (reading := due.select_related("address").first()) is None:
-            return
-        with suppress(ProviderUnavailable):
-            blocks += _Search(chain, reading).run(reread)
+    due = due.filter(block_number__lte=chain.cursor.tip[0])
+    counts = dict(due.values_list("token").annotate(Count("pk")))
+    # One block may be behind the differences of many addresses.
+    reread_once = cache(reread)
+    # The coin comes first and has its own limits, because its traces soon expire.
+    for assets in (counts.keys() & {COIN}, counts.keys() - {COIN}):
+        blocks = 0
+        for reading in islice(
+            _take_readings(due, sorted(assets, key=counts.__getitem__)), _SEARCHES_PER_PASS
+        ):
+            with suppress(ProviderUnavailable):
+                blocks += _Search(chain, reading).run(reread_once)
+            if blocks >= _MAX_BLOCKS:
+                break
+
+
+def _take_readings(due: "QuerySet[BalanceReading]", tokens: list[str]) -> Iterator[BalanceReading]:
+    """Yield the due readings of one token after another. A search may have settled the next readings."""
+    for token in tokens:
+        own = due.filter(token=token).select_related("address").order_by("searches", "-block_number")
+        while reading := own.first():
+            yield reading
 
 
 class _Search:
@@ -85,7 +99,9 @@ class _Search:
 
     def _is_rebasing(self) -> bool:
         token = self._reading.token
-        rows = BalanceReading.objects.filter(chain_id=self._chain.chain_id, token=token, searches__gt=1)
+        # A token with many holders never gets to its second searches, so a first one with a block counts too.
+        is_fruitless = Q(searches__gt=1) | Q(suspects__0__isnull=False)
+        rows = BalanceReading.objects.filter(is_fruitless, chain_id=self._chain.chain_id, token=token)
         return token != COIN and rows.exclude(difference=0)[_REBASING_DIFFERENCES - 1 :].exists()
 
     def _bisect(self) -> tuple[list[int], list[range]]:
@@ -122,6 +138,7 @@ class _Search:
         numbers, span = set(self._recorded), range(unknown[0].start, unknown[-1].stop)
         if contract := self._reading.token.lower() or get_rules(provider.chain_id).coin_contract:
             parties = (None, address) if self._reading.difference > 0 else (address,)
-            logs = self._chain.run(lambda: read_transfers(provider, [contract], span, parties))
-            numbers.update(each.block_number for each in logs or () if each.event.amount)
+            attempt = self._reading.searches
+            logs = self._chain.run(lambda: search_transfers(provider, contract, span, parties, attempt))
+            numbers.update(each.block_number for each in logs if each.event.amount)
         return {number for number in numbers if any(number in blocks for blocks in unknown)}

@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from functools import partial
 
-from quorate.deposits.leased_chain import LeasedChain
+from quorate.deposits.leased_chain import LeasedChain, SlowTokens
 from quorate.deposits.reading.balances import read_batch, read_pinned_balance
 from quorate.payments.balances import try_read_balance
 from quorate.payments.errors import ProviderUnavailable
@@ -43,7 +43,9 @@ def read_tip_balances(chain: LeasedChain, wanted: Iterable[_Key]) -> tuple[Block
         first = next(key for key in left if key[1] == token)
         if count > _MAX_SINGLES and chain.run(partial(read_one, first)) is None:
             left = [key for key in left if key[1] != token]
-    balances |= {key: n for key, n in zip(left, chain.map(read_one, left), strict=True) if n is not None}
+    slow = SlowTokens()
+    singles = chain.map(lambda key: slow.read(key[1], partial(read_one, key)), left)
+    balances |= {key: n for key, n in zip(left, singles, strict=True) if n is not None}
     block = provider.block(number)
     if block is None or block_hash not in ("", block.hash):
         raise ProviderUnavailable(chain.chain_id, f"block {number} changed while balances were read")

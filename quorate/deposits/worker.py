@@ -13,6 +13,7 @@ from foundation.runtime.leases import Lease, LeaseLost, unleased
 from quorate.deposits import balance_check, retries, usage
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.models import ChainCursor, VaultScan
+from quorate.deposits.reading.traces import may_trace
 from quorate.deposits.scanner import Scanner
 from quorate.deposits.search import search_differences
 from quorate.deposits.selectors import followed_chains
@@ -77,7 +78,7 @@ class _Pass:
         if (
             not (has_more or failures)
             and chain.is_selective
-            and not retries.has_urgent_retries(chain.chain_id)
+            and not (may_trace(chain.provider) and retries.has_urgent_retries(chain.chain_id))
         ):
             look_at = max(look_at, began + timedelta(seconds=app_settings.DEPOSIT_SCAN_INTERVAL_S))
         chain.update_cursor(

@@ -189,10 +189,6 @@ class RpcProvider:
     def read_if_offered(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> T | None:
         """Return None if every URL says that it does not have the method. Any other error is an outage."""
 
-        def offering() -> list[_Endpoint]:
-            now = time.monotonic()
-            return [each for each in self._ranked() if each.method_missing_until.get(method, 0.0) <= now]
-
         def request(url: str) -> T:
             try:
                 return _parse_result(parse, _post(url, method, parameters))
@@ -203,11 +199,19 @@ class RpcProvider:
                 raise _BadResponse(f"JSON-RPC error {error.rpc_code} for {method}") from None
 
         try:
-            return self._ask(offering(), method, request, is_optional=True)
+            return self._ask(self._offering(method), method, request, is_optional=True)
         except ProviderUnavailable:
-            if offering():
+            if self.may_offer(method):
                 raise
         return None
+
+    def may_offer(self, method: str) -> bool:
+        """Return False if every URL has recently said that it does not have the method."""
+        return bool(self._offering(method))
+
+    def _offering(self, method: str) -> list[_Endpoint]:
+        now = time.monotonic()
+        return [each for each in self._ranked() if each.method_missing_until.get(method, 0.0) <= now]
 
     def read_each(self, parse: Callable[[Any], T], method: str, *parameters: Any) -> Iterator[T]:
         """Yield the result of each URL that has one, for evidence that only some providers can give."""
@@ -348,7 +352,9 @@ class RpcProvider:
     def _record_failure(self, endpoint: _Endpoint, method: str, problem: str) -> None:
         position = self._endpoints.index(endpoint) + 1
         logger.warning("RPC provider %d of chain %d failed %s: %s", position, self.chain_id, method, problem)
-        endpoint.failures += 1
+        # A token can make the scan's calls time out, which must not pause the URL for the other assets.
+        is_token_call = self.pacer is not None and method == "eth_call"
+        endpoint.failures = max(1, endpoint.failures) if is_token_call else endpoint.failures + 1
         if endpoint.failures >= _FAILURES_BEFORE_PAUSE:
             endpoint.paused_until = time.monotonic() + _PAUSE_S
 

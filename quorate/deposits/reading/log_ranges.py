@@ -10,6 +10,8 @@ from quorate.payments.receipts import TRANSFER_TOPIC, TransferEvent, parse_event
 
 # geth takes no more contracts in one filter.
 _MAX_CONTRACTS = 1000
+# New blocks wait for a search, which may cover weeks while the provider allows ten blocks in a request.
+_RANGES_PER_ATTEMPT = 64
 
 
 class LoggedTransfer(NamedTuple):
@@ -21,17 +23,15 @@ class LoggedTransfer(NamedTuple):
 
 
 def read_transfers(
-    provider: RpcProvider, tokens: Collection[str], blocks: range, parties: Sequence[str | None] = ()
+    provider: RpcProvider, tokens: Collection[str], blocks: range
 ) -> list[LoggedTransfer] | None:
     """Return the tokens' events, or None if the provider refuses even one block. Raises `RateLimited`.
 
-    `parties` may name the sender and the recipient. A range that fails is halved, because providers state
-    their limits on ranges and results in many ways.
+    A range that fails is halved, because providers state their limits on ranges and results in many ways.
     """
-    topics = [f"0x{TRANSFER_TOPIC.hex()}", *(each and f"0x{each[2:]:0>64}" for each in parties)]
     found, contracts, span = [], sorted(tokens), len(blocks)
     for start in range(0, len(contracts), _MAX_CONTRACTS):
-        query, left = {"address": contracts[start : start + _MAX_CONTRACTS], "topics": topics}, blocks
+        query, left = _build_query(contracts[start : start + _MAX_CONTRACTS]), blocks
         while part := left[:span]:
             if (events := _try_range(provider, query, part)) is not None:
                 found += events
@@ -41,6 +41,32 @@ def read_transfers(
             else:
                 span = (len(part) + 1) // 2
     return found
+
+
+def search_transfers(
+    provider: RpcProvider, token: str, blocks: range, parties: Sequence[str | None], attempt: int
+) -> list[LoggedTransfer]:
+    """Return the events between a sender and a recipient that one attempt finds. Raises `RateLimited`.
+
+    If the blocks need too many requests, each attempt continues where the previous attempt has stopped.
+    """
+    query, span = _build_query([token], parties), len(blocks)
+    while (found := _try_range(provider, query, blocks[:span])) is None:
+        if span == 1:
+            return []
+        span = (span + 1) // 2
+    starts = range(span, len(blocks), span)
+    for step in range(min(len(starts), _RANGES_PER_ATTEMPT)):
+        start = starts[(attempt * _RANGES_PER_ATTEMPT + step) % len(starts)]
+        if (events := _try_range(provider, query, blocks[start : start + span])) is None:
+            break
+        found += events
+    return found
+
+
+def _build_query(contracts: list[str], parties: Sequence[str | None] = ()) -> dict[str, Any]:
+    topics = [f"0x{TRANSFER_TOPIC.hex()}", *(each and f"0x{each[2:]:0>64}" for each in parties)]
+    return {"address": contracts, "topics": topics}
 
 
 def _try_range(provider: RpcProvider, query: dict[str, Any], blocks: range) -> list[LoggedTransfer] | None:

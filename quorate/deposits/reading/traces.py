@@ -6,10 +6,12 @@ from functools import partial
 from typing import Any
 
 from quorate.deposits.reading.blocks import BlockContents, Movement, parse_address
+from quorate.deposits.reading.networks import get_rules
 from quorate.payments.errors import ProviderUnavailable, RateLimited
 from quorate.payments.provider import RpcProvider, parse_hash, parse_quantity
 from quorate.payments.queue import COIN
 
+_TREE_METHOD, _FLAT_METHOD = "debug_traceBlockByHash", "trace_block"
 # DELEGATECALL and CALLCODE show a value too, but it stays with the caller.
 _PAYING_FRAMES = ("CALL", "CREATE", "CREATE2", "SELFDESTRUCT")
 # The state sync of Polygon is a last transaction from this address, which traces may leave out.
@@ -20,11 +22,17 @@ _Call = tuple[Any, Any, Any]
 _Traces = dict[str, list[Movement]]
 
 
+def may_trace(provider: RpcProvider) -> bool:
+    """Return False if the chain's traces are turned off, or if its provider is known to have none."""
+    is_offered = provider.may_offer(_TREE_METHOD) or provider.may_offer(_FLAT_METHOD)
+    return is_offered and get_rules(provider.chain_id).needs_traces
+
+
 def add_internal_calls(provider: RpcProvider, block: BlockContents) -> None:
     """Add the internal calls, and note which are unknown. A provider that has no traces causes no error."""
     for parse, method, parameters in (
-        (_parse_call_trees, "debug_traceBlockByHash", (block.header.hash, {"tracer": "callTracer"})),
-        (_parse_flat_traces, "trace_block", (hex(block.header.number),)),
+        (_parse_call_trees, _TREE_METHOD, (block.header.hash, {"tracer": "callTracer"})),
+        (_parse_flat_traces, _FLAT_METHOD, (hex(block.header.number),)),
     ):
         if not block.untraced or not block.rules.needs_traces:
             return

@@ -30,6 +30,16 @@ def fail(message="internal error", code=-32000):
     return distort
 
 
+def found(exchange):
+    return exchange.deposits("amount", "state")
+
+
+def hide_logs(exchange):
+    """Return no logs, on a chain so busy that its bloom filters do not reveal that."""
+    exchange.distortions["eth_getLogs"] = lambda *_: []
+    exchange.distortions["eth_getBlockByNumber"] = lambda block, _: block | {"logsBloom": f"0x{'ff' * 256}"}
+
+
 class Exchange:
     """`distortions` maps a method to a function of the true result and the parameters."""
 

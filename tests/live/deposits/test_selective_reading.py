@@ -12,7 +12,7 @@ from quorate.deposits.models import AddressBalance, BalanceReading, ChainCursor
 from quorate.deposits.reading import balances
 from quorate.payments import addresses, pacing
 from quorate.payments.provider import RpcProvider
-from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN, fail
+from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN, fail, found, hide_logs
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
 from tests.tss.request_helpers import create_member
 from tests.tss.simulation import SYSTEM
@@ -30,10 +30,6 @@ def mode():
     return ""
 
 
-def found(exchange):
-    return exchange.deposits("amount", "state")
-
-
 def unattributed(exchange):
     return exchange.metric("quorate_balance_changes_unattributed")["1"]
 
@@ -43,12 +39,6 @@ def mine_traffic(exchange, blocks):
         exchange.call("issue", 5, to=CUSTOMER)
         exchange.call("issue", 0)
         exchange.mine()
-
-
-def hide_logs(exchange):
-    """Return no logs, on a chain so busy that its bloom filters do not reveal that."""
-    exchange.distortions[LOGS] = lambda *_: []
-    exchange.distortions[BLOCK] = lambda block, _: block | {"logsBloom": f"0x{'ff' * 256}"}
 
 
 def limit_batches(exchange, size):
