@@ -48,7 +48,9 @@ def reinstate_group(*, actor: Actor, group: Group, dropped_set: bytes = b"") -> 
             _record_dropped_set(actor, group, dropped_set)
         if dropped_set or kept:
             current_rows.update_group(group, GroupType.RECOVERY, in_use=True)
-        _announce(actor, group, "vault.group_reinstated")
+        _announce(vault)
+        detail = {"group_id": str(group.pk)}
+        actor.record_audit_event("vault.group_reinstated", f"vault:{vault.pk}", detail, vault.organisation_id)
 
 
 def list_dropped_sets(vault: Vault) -> dict[bytes, Entry]:
@@ -71,18 +73,21 @@ def _record_dropped_set(actor: Actor, group: Group, set_hash: bytes) -> None:
 
 def end_reinstatement(*, actor: Actor, group: Group) -> None:
     """Let a group's row follow the vault's entries again. Raises ServiceError 2029."""
+    vault = group.vault
     with transaction.atomic(), batched_request_writes():
-        vaults.lock_vault(group.vault)
+        vaults.lock_vault(vault)
         if not Group.objects.filter(pk=group.pk, reinstated=True).update(reinstated=False):
             raise wrong_state("The group is not reinstated.")
         if Erasure.objects.filter(group=group).exists() and group.share_sets.exists():
             current_rows.update_group(group, group.type, in_use=False)
-        proved.follow_history(actor, group.vault)
-        _announce(actor, group, "vault.reinstatement_ended")
+        proved.follow_history(actor, vault)
+        _announce(vault)
+        detail = {"group_id": str(group.pk)}
+        actor.record_audit_event(
+            "vault.reinstatement_ended", f"vault:{vault.pk}", detail, vault.organisation_id
+        )
 
 
-def _announce(actor: Actor, group: Group, event: str) -> None:
-    vault = group.vault
+def _announce(vault: Vault) -> None:
     policy_updates.announce_governance_change(vault.pk)
     expiry.recheck_requests(vault)
-    actor.record_audit_event(event, f"vault:{vault.pk}", {"group_id": str(group.pk)}, vault.organisation_id)

@@ -13,8 +13,8 @@ def test_a_rate_limit_slows_the_requests_down_once_and_successes_restore_the_set
     pacer = pacing.Pacer(10)
 
     def measure_interval():
-        pacer.wait()
-        pacer.wait()
+        pacer.wait("eth_call")
+        pacer.wait("eth_call")
         return sleeps[-1]
 
     assert measure_interval() == pytest.approx(0.1)

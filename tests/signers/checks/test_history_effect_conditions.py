@@ -112,6 +112,7 @@ def test_r6_a_replaced_node_is_revoked_until_its_replacement_is_disputed(node):
 )
 def test_r6_a_replaced_node_keeps_its_vote_only_if_a_deciding_group_needs_it(node, name, entries, is_revoked):
     group, replacement = new_group(ROOT, ROOT, "signing", f"d{name}"), NodeReplacement(*node_ids(name, "x"))
+    node.add(ROOT)
     # A revocation that no entry has made must stay.
     node.anchors.revoke(VAULT, earlier := card("g").node_id)
     node.add(ROOT, group, reshare(ROOT, group, "dx", replaces=(replacement,)), *entries)

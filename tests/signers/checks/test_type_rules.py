@@ -408,7 +408,8 @@ def test_r29_a_node_in_two_groups_is_refused_if_the_policy_forbids_shared_nodes(
         assert vault.judge("a", vault.recover_into("main-2", "abx", 2)).voter
         # Of groups that the request does not name, a node has its own shares to go by.
         context = vault.sets[SPARE].certificate.statement.context
-        vault.members["f"].store.shares.add(ShareRecord.for_ceremony(context, VAULT, SPARE, FINAL))
+        own = ShareRecord.for_ceremony(context, VAULT, SPARE, FINAL)
+        vault.members["f"].store.shares.add(replace(own, certificate=vault.sets[SPARE].certificate.encode()))
         vault.members["x"].store.shares.add(ShareRecord.for_ceremony(context, "vault-2", "main-9", FINAL))
         desk = vault.share_to(SIGNING, "fx", 2)
         assert proposal_refusal(vault, "f", desk) == "node_shared"
