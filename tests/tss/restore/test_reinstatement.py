@@ -131,7 +131,10 @@ def test_a_group_that_was_erased_before_the_switch_is_erased_again_after_its_rei
 
 
 def test_r36_another_vault_cannot_take_a_group_id_by_uploading_first(site):
-    first, holders = site.vault, SPARE_HOLDERS
+    first, holders = site.vault, ("Pat", "Quin")
+    # Nodes that know the first vault would refuse the id themselves.
+    for name in holders:
+        site.join(name)
     second = services.create_vault(
         actor=SYSTEM, organisation=site.organisation, name="B", type="Org-Controlled"
     )
@@ -148,4 +151,4 @@ def test_r36_another_vault_cannot_take_a_group_id_by_uploading_first(site):
     with only(site, *holders):
         copy = site.succeed("KeyGenFromKeyGroup", group, source_group_id=str(main.pk))
     transaction.savepoint_rollback(dump)
-    assert (upload(site, "Dave", copy), upload(site, "Alice", dealt)) == (["unknown_group"], [])
+    assert (upload(site, "Pat", copy), upload(site, "Alice", dealt)) == (["unknown_group"], [])
