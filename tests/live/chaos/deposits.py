@@ -226,7 +226,8 @@ class _Campaign:
             try:
                 return self._stack.api.post(f"{self._path}/{path}", body)
             except ApiError as error:
-                if error.status != 503:
+                # With a lagging nonce, a mined transfer's fee counts as both paid and reserved.
+                if error.status != 503 and "queued transfers reserve" not in str(error):
                     raise
 
         return self._stack.wait_for(post_unless_unavailable, "the provider", PATIENCE_S)
