@@ -83,10 +83,10 @@ def record_veto(store: NodeStore, digest: str) -> None:
 def record_acceptance(store: NodeStore, digest: str) -> None:
     """Record that the holder accepts a governance change that the other holders' nodes have applied."""
     store.facts.add(Fact(f"accepted change {digest}", digest, "", store.now()))
-    open_acceptances(store).add(digest)
+    get_acceptance_journal(store).add(digest)
 
 
-def open_acceptances(store: NodeStore) -> ChangeJournal:
+def get_acceptance_journal(store: NodeStore) -> ChangeJournal:
     """Return the journal by which the running node notices an acceptance."""
     return ChangeJournal(store.database, "acceptances")
 

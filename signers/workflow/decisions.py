@@ -224,7 +224,7 @@ class RequestDecisions(NodePart):
             store.pending_changes,
             store.attachments,
             store.history,
-            decision_facts.open_acceptances(store),
+            decision_facts.get_acceptance_journal(store),
         )
         inputs = (policy, store.setting(PASSWORD_STATE), *(table.revision() for table in tables))
         changed, self._last_inputs = inputs != self._last_inputs, inputs

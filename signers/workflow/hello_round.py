@@ -23,7 +23,7 @@ from wire.votes.approval import APPROVE
 # These limits keep the notes below 64 KiB, even in the largest group.
 _MAX_DECISIONS, _MAX_SETS, _MAX_STATEMENTS = 100, 16, 16
 # This is far above a ceremony's deadline and the usual difference between clocks.
-_MAX_AGE_MS = 3_600_000
+_MAX_TIME_DIFFERENCE_MS = 3_600_000
 
 
 class HelloRound(NodePart):
@@ -85,7 +85,7 @@ class HelloRound(NodePart):
         if not (record := find_certified_share(self._store.shares, ceremony.manifest.group_id, old.hash())):
             raise RefusalError(
                 "needs_repair",
-                "this node lacks the group's current share: create a new request, which will say so",
+                "this node lacks the group's current share: create a new request to give it a new share",
             )
         share = open_share(record, own_id, self._data_key, verified=old)
         return proofs.prove_staying(share, ceremony.context.session_id(), session_keys)
@@ -93,7 +93,7 @@ class HelloRound(NodePart):
     def _check_is_recent(self, ceremony: LiveCeremony, index: int, time: int) -> None:
         """Refuse a replayed hello. Its sender may know by now that another receiver was removed (R38)."""
         is_proved_dealer = ceremony.intent.history and ceremony.source and ceremony.deals
-        if is_proved_dealer and abs(self._store.now() - time) > _MAX_AGE_MS:
+        if is_proved_dealer and abs(self._store.now() - time) > _MAX_TIME_DIFFERENCE_MS:
             node_id = ceremony.context.participants[index - 1].node_id
             raise SessionAbort(
                 "stale_hello", f"the time of node {node_id} differs by over an hour: check both nodes' clocks"
