@@ -43,7 +43,7 @@ class AnvilChain:
 
     def send(self, transaction: bytes) -> dict[str, Any]:
         """Broadcast the transaction and return its receipt, asserting that it succeeded."""
-        return self._receipt(self.broadcast(transaction))
+        return self.wait_for_success(self.broadcast(transaction))
 
     def broadcast(self, transaction: bytes) -> str:
         """Broadcast the transaction and return its hash."""
@@ -63,9 +63,10 @@ class AnvilChain:
     def _from_anybody(self, transaction: dict[str, str]) -> dict[str, Any]:
         """Send the transaction from one of anvil's own accounts."""
         sender = self.ask("eth_accounts")[0]
-        return self._receipt(self.ask("eth_sendTransaction", {"from": sender, **transaction}))
+        return self.wait_for_success(self.ask("eth_sendTransaction", {"from": sender, **transaction}))
 
-    def _receipt(self, id: str) -> dict[str, Any]:
+    def wait_for_success(self, id: str) -> dict[str, Any]:
+        """Return the receipt of a successful transaction. anvil returns a hash before it mines the block."""
         receipt: dict[str, Any] | None
         while not (receipt := self.ask("eth_getTransactionReceipt", id)):
             time.sleep(0.02)

@@ -70,8 +70,7 @@ def test_web3_pays_from_a_vault(
 
     before = ethereum.balance(PAYEE)
     docs_examples.run("w3.eth.send_transaction")
-    id = capsys.readouterr().out.strip()
-    assert ethereum.ask("eth_getTransactionReceipt", id)["status"] == "0x1"
+    ethereum.wait_for_success(capsys.readouterr().out.strip())
     assert ethereum.balance(PAYEE) - before == 10**16
     # The account checks its signatures itself.
     account, w3 = docs_examples.names["account"], docs_examples.names["w3"]

@@ -49,6 +49,5 @@ def test_a_safe_executes_a_payment_that_the_vault_signed_as_its_owner(
     before = ethereum.balance(PAYEE)
     names = {"SECRET_HEX": vault.stack.setup["api_secret"], "SAFE": safe}
     exec(compile(example, "docs/api/ethereum.md", "exec"), names)  # noqa: S102
-    receipt = ethereum.ask("eth_getTransactionReceipt", capsys.readouterr().out.strip())
-    assert (receipt["status"], receipt["to"]) == ("0x1", safe.lower())
+    assert ethereum.wait_for_success(capsys.readouterr().out.strip())["to"] == safe.lower()
     assert ethereum.balance(PAYEE) - before == 10**16
