@@ -33,7 +33,7 @@ def test_the_manuals_examples_sign_and_pay(project, exchange):
     before = exchange.chain.balance(PAYEE)
     source = "\n".join(docs_code_blocks("api/typescript-client.md", "typescript", {}))
     printed = run(*project.add_script("manual.ts", source), folder=project.folder, **exchange.environment)
-    exchange.chain._receipt(printed.split()[-1])
+    exchange.chain.wait_for_success(printed.split()[-1])
     assert (exchange.chain.balance(PAYEE) - before, exchange.token_balance(PAYEE)) == (10**16, 250_500_000)
 
 
