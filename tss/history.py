@@ -29,11 +29,12 @@ def store_entry(vault_id: uuid.UUID, completed: CompletedRequest) -> None:
     """
     fields = {
         "vault_id": vault_id,
+        "digest": completed.digest,
         "set_hash": completed.entry.set_hash.hex(),
         "extends_chain": completed.intent.extends_chain,
         "content": json.dumps(completed.to_json(), separators=(",", ":")),
     }
-    _, is_new = HistoryEntry.objects.get_or_create(digest=completed.digest, defaults=fields)
+    _, is_new = HistoryEntry.objects.get_or_create(entry_id=completed.entry_id, defaults=fields)
     if is_new:
         state = load_state(vault_id)
         Vault.objects.filter(pk=vault_id).update(history_conflict=bool(state and state.conflict))

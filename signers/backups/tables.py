@@ -35,7 +35,7 @@ TABLES = {
     ),
     "attachments": ("hash", "approved", "size", "content"),
     "vault_names": ("vault_id", "name"),
-    "history": ("digest", "vault_id", "request_id", "documents", "proved", "number"),
+    "history": ("digest", "vault_id", "request_id", "documents", "proved", "number", "request_digest"),
     "history_status": ("vault_id", "tip", "applied", "conflict", "usable"),
     # These tables hold what the node has spent, signed and vetoed, and which requests have ended (R13, R35).
     "payments": ("digest", "position", "vault_id", "time", "slots", "paid"),

@@ -94,7 +94,8 @@ class ProvedHistory:
         store, refusals, new = self._store, list[RefusalError](), list[CompletedRequest]()
         for documents in offered:
             try:
-                new += [] if store.history.has(documents.digest) else [verify_for_vault(documents, anchor)]
+                if not store.history.has(documents.entry_id):
+                    new.append(verify_for_vault(documents, anchor))
             except RefusalError as refusal:
                 refusals.append(refusal)
         if new:
@@ -117,10 +118,10 @@ class ProvedHistory:
                 continue
             documents = HistoryDocuments.from_json(completed.to_json(), "entry")
             store.history.save(documents, proved=True)
-            store.history.set_mac(documents.digest, self._compute_mac(documents))
+            store.history.set_mac(documents.entry_id, self._compute_mac(documents))
             for certificate in filter(None, (completed.certificate, *completed.named.values())):
                 store.anchors.trust(certificate, anchor.vault_id, self._data_key)
-        for completed in (each for each in new if store.history.has(each.digest)):
+        for completed in (each for each in new if store.history.has(each.entry_id)):
             record_removals(store, completed, anchor.main_group_id)
         self.enforce(anchor)
         return refusals
@@ -220,11 +221,11 @@ class ProvedHistory:
         No entry shows other nodes that the switch contradicts or omits this node's set. The holder can still
         accept the request, because former holders may have invented the set that the switch names.
         """
-        store, entries = self._store, {each.digest: each for each in self._load(anchor).values()}
-        chain = list_chain(entries, Entry(intent).link.after)
+        store, entries = self._store, self._load(anchor).values()
+        chain = list_chain({each.digest: each for each in entries}, Entry(intent).link.after)
         if intent.source is None or not chain:
             return
-        proved = {chain[0].intent.target.certificate_hash, *(each.set_hash for each in entries.values())}
+        proved = {chain[0].intent.target.certificate_hash, *(each.set_hash for each in entries)}
         # The target's votes need only identity keys, and its shares may be invented or erased.
         if intent.type == ROLE_CHANGE and intent.target.certificate_hash not in proved:
             raise RefusalError(
@@ -286,21 +287,21 @@ class ProvedHistory:
                 history_effects.enforce(self._store, self._data_key, self.compute(anchor) or state, side)
 
     def _load(self, anchor: TrustAnchor) -> dict[str, Entry]:
-        """Return the vault's stored entries by digest. A row without a valid MAC is verified again."""
+        """Return the vault's stored entries by id. A row without a valid MAC is verified again."""
         history, cached = self._store.history, self._loaded.pop(anchor.vault_id, {})
         if len(self._loaded) >= _MAX_CACHED_VAULTS:
             del self._loaded[next(iter(self._loaded))]
         entries = self._loaded[anchor.vault_id] = {}
-        for digest, mac in history.entries(anchor.vault_id).items():
-            if digest not in cached:
-                (documents,) = history.get([digest])
+        for key, mac in history.entries(anchor.vault_id).items():
+            if key not in cached:
+                (documents,) = history.get([key])
                 if mac != (expected := self._compute_mac(documents)):
                     with suppress(RefusalError):
-                        cached[digest] = verify_for_vault(documents, anchor).entry
-                        history.set_mac(digest, expected)
+                        cached[key] = verify_for_vault(documents, anchor).entry
+                        history.set_mac(key, expected)
                 else:
-                    cached[digest] = parse_entry(documents)
-            entries |= {digest: cached[digest]} if digest in cached else {}
+                    cached[key] = parse_entry(documents)
+            entries |= {key: cached[key]} if key in cached else {}
         return entries
 
     def _compute_mac(self, documents: HistoryDocuments) -> bytes:

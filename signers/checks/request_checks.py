@@ -189,7 +189,7 @@ class RequestChecks:
         """
         offered = certificate_chain.parse_certificates(certificates)
         verifier = CertificateVerifier(self._store.anchors, self._data_key, anchor, offered)
-        new = [each for each in changes if not self._store.history.has(each.digest)]
+        new = [each for each in changes if not self._store.history.has(each.entry_id)]
         entries = [each for each in new if _is_entry(each)]
         if self._store.history.status(anchor.vault_id) is None:
             unproved = [each for each in changes if not _is_entry(each)]

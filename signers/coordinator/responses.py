@@ -6,7 +6,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Annotated, Any, ClassVar, TypeVar
 
-from mpc.certificate import MAX_CERTIFICATE_BYTES
+from mpc.certificate import MAX_CERTIFICATE_BYTES, Certificate
+from mpc.errors import MPCError
 from signers.errors import sanitize
 from wire.audit_checkpoint import MAX_LINKS, Checkpoint
 from wire.codec.canonical_json import Json, canonical_bytes
@@ -144,6 +145,14 @@ class HistoryDocuments(_RequestTexts):
     certificate: _Certificate = b""
     named: Annotated[tuple[bytes, ...], replace(_CERTIFICATES, sparse=True)] = ()
     proofs: Annotated[tuple[bytes, ...], replace(_CERTIFICATES, sparse=True)] = ()
+
+    @cached_property
+    def entry_id(self) -> str:
+        """Return what `CompletedRequest.entry_id` is if the documents are valid."""
+        try:
+            return Certificate.parse(self.certificate).hash().hex() if self.proofs else self.digest
+        except MPCError:
+            return self.digest
 
 
 @dataclass(frozen=True)

@@ -47,8 +47,8 @@ class HistorySync(NodePart):
             if not missing:
                 return False
             wanted = missing[:MAX_HISTORIC_REQUESTS]
-            fetched = [each for each in transport.fetch_entries(vault_id, wanted) if each.digest in wanted]
-            asked |= {each.digest for each in fetched} or set(wanted)
+            fetched = [each for each in transport.fetch_entries(vault_id, wanted) if each.entry_id in wanted]
+            asked |= {each.entry_id for each in fetched} or set(wanted)
             missing = [digest for digest in missing if digest not in asked]
             for documents in fetched:
                 self._handle(vault_id, documents)

@@ -158,7 +158,7 @@ class RestoreUploader:
 
 def _upload_batch(transport: CoordinatorTransport, batch: list[HistoryDocuments]) -> dict[str, bool]:
     """Upload one batch, and return for each digest in it whether the coordinator still lacks the request."""
-    digests = list(dict.fromkeys(documents.digest for documents in batch))
+    digests = list(dict.fromkeys(documents.entry_id for documents in batch))
     lacking = set(transport.history(digests, batch))
     return {digest: digest in lacking for digest in digests}
 

@@ -84,7 +84,8 @@ class ShareLifecycle(NodePart):
         if certificate.statement.context != ceremony.context:
             raise SessionAbort("foreign_certificate", "the certificate belongs to another session")
         intent = ceremony.intent
-        needs_proofs = intent.history and ceremony.source and not self._store.history.has(record.digest)
+        has_entry = self._store.history.has(certificate.hash().hex())
+        needs_proofs = intent.history and ceremony.source and not has_entry
         if needs_proofs and find_unproved_receiver(certificate.statement, proofs):
             self.awaiting_entry |= set() if proofs else {intent.vault_id}
             raise SessionAbort("bad_share_proof", "a holder's proof of its new share is missing or invalid")
@@ -94,7 +95,7 @@ class ShareLifecycle(NodePart):
         later = self._list_later_activated(record, ceremony) if intent.history else set()
         self._close_others(record, ceremony, later)
         self._record_success(intent, certificate, later)
-        if intent.history is not None:
+        if intent.history is not None and not has_entry:
             named = (ceremony.source.encode(),) if ceremony.source else ()
             for documents in self._store.history.get([record.digest]):
                 entry = replace(

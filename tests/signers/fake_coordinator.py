@@ -386,6 +386,10 @@ class Mailbox:
             change["certificate"] = b64encode(certificate.encode()).decode() if certificate else ""
             self.decrees.append(change)
 
+    def entries_by_id(self) -> dict[str, HistoryDocuments]:
+        parsed = (HistoryDocuments.from_json(each, "entry") for each in self.entries.values())
+        return {each.entry_id: each for each in parsed}
+
     def entry_of(self, request: Request) -> dict[str, Any]:
         """Return a request as completed, with whatever approvals and proofs it has."""
         intent, final, proofs = request.intent, b"", ()
@@ -484,7 +488,7 @@ class Mailbox:
             ],
             "statements": [each.to_json() for each in self.policy_statements.values()],
         }
-        news |= {"history": list(self.entries)} if self.entries else {}
+        news |= {"history": list(self.entries_by_id())} if self.entries else {}
         if self.tamper_policies is not None:
             self.tamper_policies(statement.node_id, news)
         return PolicySyncResponse.from_json(news)
@@ -600,8 +604,8 @@ class MailboxTransport:
         return self._mailbox.policies(statement)
 
     def fetch_entries(self, vault_id, digests):
-        entries = self._mailbox.entries
-        return [HistoryDocuments.from_json(entries[each], "entry") for each in digests if each in entries]
+        entries = self._mailbox.entries_by_id()
+        return [entries[each] for each in digests if each in entries]
 
     def fetch_vault_origin(self, vault_id):
         return self._mailbox.pairing.origin

@@ -19,7 +19,8 @@ class Migration(migrations.Migration):
                         auto_created=True, primary_key=True, serialize=False, verbose_name="ID"
                     ),
                 ),
-                ("digest", models.CharField(max_length=64, unique=True)),
+                ("entry_id", models.CharField(max_length=64, unique=True)),
+                ("digest", models.CharField(db_index=True, max_length=64)),
                 ("set_hash", models.CharField(blank=True, max_length=64)),
                 ("extends_chain", models.BooleanField()),
                 ("content", models.TextField()),

@@ -103,7 +103,9 @@ class HistoryEntry(models.Model):
     """
 
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="history_entries")
-    digest = models.CharField(max_length=64, unique=True)
+    # This is `wire.history.state.Entry.id` in hex.
+    entry_id = models.CharField(max_length=64, unique=True)
+    digest = models.CharField(max_length=64, db_index=True)
     set_hash = models.CharField(max_length=64, blank=True)
     # This marks the governance entries, so that they are found without reading years of Refreshes.
     extends_chain = models.BooleanField()

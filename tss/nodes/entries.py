@@ -24,8 +24,8 @@ _MAX_RESPONSE_BYTES = 8 << 20
 
 
 def list_digests(vault_id: uuid.UUID) -> list[str]:
-    """Return the hex digests of the unproved requests and then those of the entries, each oldest first."""
-    entries = HistoryEntry.objects.filter(vault=vault_id).order_by("pk").values_list("digest", flat=True)
+    """Return the digests of the unproved requests and then the ids of the entries, each oldest first."""
+    entries = HistoryEntry.objects.filter(vault=vault_id).order_by("pk").values_list("entry_id", flat=True)
     return [*_list_unproved(vault_id), *entries][-MAX_LISTED_ENTRIES:]
 
 
@@ -67,7 +67,7 @@ def _list_unproved(vault_id: uuid.UUID) -> list[str]:
 
 def _load_entry(vault_id: uuid.UUID, digest: str, unproved: Collection[str]) -> dict[str, Any] | None:
     if digest not in unproved:
-        rows = HistoryEntry.objects.filter(vault=vault_id, digest=digest)
+        rows = HistoryEntry.objects.filter(vault=vault_id, entry_id=digest)
         return next(map(json.loads, rows.values_list("content", flat=True)), None)
     request = TssRequest.objects.get(digest=digest)
     # The node verifies an unproved request back to its trust anchor.

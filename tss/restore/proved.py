@@ -115,7 +115,7 @@ class _Follower:
             return False
         root = self._side.chain[0]
         for certificate, roster in unrecorded:
-            request = records.record_request(self._actor, self._vault, load_entry(root.digest))
+            request = records.record_request(self._actor, self._vault, load_entry(root.id))
             records.record_set(request, certificate, roster)
         lines = [
             each
@@ -126,7 +126,7 @@ class _Follower:
         self._record([entry for each in lines if (entry := self._dealt.get(each.certificate_hash))])
         self._update_groups(live)
         if history.load_tip(self._vault.pk) != self._side.tip:
-            texts = load_entry(self._side.tip).texts
+            texts = load_entry(self._side.chain[-1].id).texts
             current_rows.set_policy(self._vault, texts["new_policy"] or texts["policy"])
             history.set_tip(self._vault.pk, self._side.tip)
         return True
@@ -147,12 +147,12 @@ class _Follower:
         for entry in self._state.entries.values():
             intent = entry.intent
             if intent.source and intent.source.certificate_hash == set_hash:
-                completed = load_entry(entry.digest)
+                completed = load_entry(entry.id)
                 return completed.named[set_hash], completed.texts["source_manifest"]
             if intent.type == ROLE_CHANGE and intent.target.certificate_hash == set_hash:
-                certificate = load_entry(self._side.chain[0].digest).named.get(set_hash)
+                certificate = load_entry(self._side.chain[0].id).named.get(set_hash)
                 if certificate and certificate.statement.context.manifest_hash == intent.target.manifest_hash:
-                    return certificate, load_entry(entry.digest).texts["manifest"]
+                    return certificate, load_entry(entry.id).texts["manifest"]
         return None
 
     def _drop_other_sets(self, live: Mapping[str, NamedSet], lines: list[NamedSet]) -> None:
@@ -206,7 +206,7 @@ class _Follower:
         ):
             if not self._can_record(entry):
                 continue
-            completed = load_entry(entry.digest)
+            completed = load_entry(entry.id)
             request = records.record_request(self._actor, self._vault, completed)
             if completed.certificate is not None and entry.set_hash in own_sets:
                 records.record_set(request, completed.certificate, completed.texts["manifest"])

@@ -31,7 +31,7 @@ _ORDER = (
 
 
 def find_lacking(digests: Collection[str]) -> set[str]:
-    """Return those of the digests whose requests the nodes should upload."""
+    """Return those of the digests and entry ids whose requests the nodes should upload."""
     lacking = set(digests) - _find_stored(digests)
     # A request that introduced a policy is also the way in which nodes supply that policy's attachments.
     types = (*KEY_CREATION_TYPES, RequestType.POLICY_CHANGE)
@@ -53,7 +53,7 @@ def rank_upload(upload: Upload) -> tuple[bool, int, int]:
 
 def restore_request(upload: Upload) -> None:
     """Store a verified past request, and apply its effects. Raises ItemRefused or WireError."""
-    digest = upload.completed.digest
+    digest = upload.completed.entry_id
     if not upload.attachments and not find_lacking([digest]):
         return
     vault = verification.require_vault(upload)
@@ -77,7 +77,7 @@ def _restore_locked(vault: Vault, upload: Upload) -> None:
     completed = upload.completed
     verification.check_key(vault, completed)
     attachments.restore_attachments(vault, upload)
-    if _find_stored([completed.digest]):
+    if _find_stored([completed.entry_id]):
         return
     if records.is_about_to_publish(completed):
         raise ItemRefused(
@@ -100,7 +100,7 @@ def _find_stored(digests: Collection[str]) -> set[str]:
         type__in=SHARING_TYPES
     )
     return {
-        *HistoryEntry.objects.filter(digest__in=digests).values_list("digest", flat=True),
+        *HistoryEntry.objects.filter(entry_id__in=digests).values_list("entry_id", flat=True),
         *done.values_list("digest", flat=True),
         *sets.values_list("ceremony__request__digest", flat=True),
     }

@@ -65,7 +65,7 @@ def _record_dropped_set(actor: Actor, group: Group, set_hash: bytes) -> None:
     entry = list_dropped_sets(group.vault).get(set_hash)
     if entry is None or entry.intent.target.group_id != str(group.pk):
         raise wrong_state(f"{set_hash.hex()} is not a dropped Recovery set of this group.")
-    completed = load_entry(entry.digest)
+    completed = load_entry(entry.id)
     assert completed.certificate is not None  # noqa: S101 - the entry has created a set
     request = records.record_request(actor, group.vault, completed)
     records.record_set(request, completed.certificate, completed.texts["manifest"])

@@ -159,7 +159,7 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
     """Restore a request of a proved vault. Only the entries decide about the policy and the Main group."""
     completed, main = upload.completed, _require_main(vault)
     intent, set_hash = completed.intent, completed.entry.set_hash
-    switches = [load_entry(digest) for digest, entry in state.entries.items() if entry.link.sets]
+    switches = [load_entry(entry.id) for entry in state.entries.values() if entry.link.sets]
     if not switches:
         raise ItemRefused("unproved_request", "the vault has had a proved history since its first key")
     named = {each for switch in switches for each in switch.named}

@@ -46,9 +46,9 @@ def parse_upload(node: Node, value: Json) -> Upload:
     return Upload(node, completed, attachments)
 
 
-def load_entry(digest: bytes) -> CompletedRequest:
+def load_entry(entry_id: bytes) -> CompletedRequest:
     """Return a stored entry with all its documents."""
-    content = HistoryEntry.objects.values_list("content", flat=True).get(digest=digest.hex())
+    content = HistoryEntry.objects.values_list("content", flat=True).get(entry_id=entry_id.hex())
     return verify_completed(FieldReader(json.loads(content), "entry"))
 
 

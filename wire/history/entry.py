@@ -66,6 +66,11 @@ class CompletedRequest:
         return self.intent.digest().hex()
 
     @property
+    def entry_id(self) -> str:
+        """Return `Entry.id` in hex. A request that is not proved is always named by its digest."""
+        return self.entry.id.hex() if self.intent.history else self.digest
+
+    @property
     def cards(self) -> dict[str, HolderCard]:
         """Return the card of every holder that could vote, by node id."""
         return holder_cards(self.manifest, self.source_manifest)

@@ -39,6 +39,14 @@ class Entry:
         return self.intent.digest()
 
     @property
+    def id(self) -> bytes:
+        """Return the name under which the entry is stored and exchanged.
+
+        A dealing is named by its set, because restored nodes can complete the same request a second time.
+        """
+        return self.set_hash if self.set_hash and self.intent.source else self.digest
+
+    @property
     def link(self) -> HistoryLink:
         return self.intent.history or HistoryLink()
 
@@ -116,7 +124,8 @@ class VaultState:
     """A vault's state. It has one side unless there is a conflict.
 
     `conflict` has the entry digests and certificate hashes that are in dispute. `entries` are those that
-    count, which are all whose chain of governance entries is complete.
+    count, which are all whose chain of governance entries is complete. Their keys are their digests, and
+    a further entry of the same request has its set's hash appended.
     """
 
     entries: Mapping[bytes, Entry]
@@ -277,8 +286,12 @@ def _start(root: Intent) -> Governance:
 def _find_counted(entries: Iterable[Entry]) -> dict[bytes, Entry]:
     """Return the entries that a valid chain of governance entries leads to, sorted by digest."""
     followers = defaultdict[bytes, list[Entry]](list)
-    for entry in entries:
-        followers[entry.link.after].append(entry)
+    first, repeated = dict[bytes, Entry](), []
+    for entry in sorted(entries, key=lambda each: each.set_hash):
+        if first.setdefault(entry.digest, entry).set_hash == entry.set_hash:
+            followers[entry.link.after].append(entry)
+        else:
+            repeated.append(entry)
     counted = {}
     todo = [(root, _start(root.intent)) for root in followers[b""] if root.intent.history is not None]
     while todo:
@@ -289,6 +302,7 @@ def _find_counted(entries: Iterable[Entry]) -> dict[bytes, Entry]:
                 counted[follower.digest] = follower
             elif after := apply(governance, follower.intent):
                 todo.append((follower, after))
+    counted |= {each.digest + each.set_hash: each for each in repeated if each.digest in counted}
     return dict(sorted(counted.items()))
 
 

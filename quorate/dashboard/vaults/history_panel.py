@@ -73,10 +73,10 @@ def _list_sides(vault: Vault) -> list[ConflictSide]:
     if (state := history.load_state(vault.pk)) is None:
         return []
     dealt = map_dealings(state)
-    rivals = {key: dealt[key].digest for side in state.sides for key in side.rivals}
+    rivals = {key: dealt[key].id for side in state.sides for key in side.rivals}
     # If only share sets are in dispute, the one tip is not a choice.
-    tips = {side.tip: side.tip for side in state.sides if len(state.sides) > 1 or not rivals}
-    entries = {key.hex(): load_entry(digest) for key, digest in (tips | rivals).items()}
+    tips = {side.tip: side.chain[-1].id for side in state.sides if len(state.sides) > 1 or not rivals}
+    entries = {key.hex(): load_entry(entry_id) for key, entry_id in (tips | rivals).items()}
     stored = ShareSet.objects.filter(group__vault=vault, certificate_hash__in=entries)
     followed = {vault.history_tip, *stored.values_list("certificate_hash", flat=True)}
     nodes = Node.objects.filter(pk__in={node_id for each in entries.values() for node_id in each.approvers})

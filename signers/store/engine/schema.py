@@ -322,6 +322,8 @@ _VAULT_NAMES = "CREATE TABLE vault_names (vault_id TEXT PRIMARY KEY, name TEXT N
 _PROVED_HISTORY = (
     "ALTER TABLE history ADD COLUMN number BIGINT NOT NULL DEFAULT 0",
     "ALTER TABLE history ADD COLUMN mac BLOB",
+    "ALTER TABLE history ADD COLUMN request_digest TEXT NOT NULL DEFAULT ''",
+    "CREATE INDEX history_by_request ON history (request_digest)",
     "CREATE INDEX history_by_number ON history (number)",
     "CREATE INDEX history_by_state ON history (vault_id, proved)",
     """CREATE TABLE history_status (

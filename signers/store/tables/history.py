@@ -34,7 +34,10 @@ class HistoryStatus:
 
 
 class RequestHistory(Table):
-    """The tables `history` and `history_status`."""
+    """The tables `history` and `history_status`.
+
+    The column `digest` has the entry id, which is not the request's digest for a proved dealing.
+    """
 
     def __init__(self, database: NodeDatabase) -> None:
         super().__init__(database)
@@ -43,9 +46,11 @@ class RequestHistory(Table):
     def save(self, documents: HistoryDocuments, *, proved: bool) -> None:
         """Store a verified request. `proved` is False for one that creates shares, until it has succeeded."""
         intent = Intent.parse(documents.intent.encode())
+        documents = documents if intent.history else replace(documents, proofs=())
         last = self._value("SELECT MAX(number) FROM history", default=0)
         row = {
-            "digest": documents.digest,
+            "digest": documents.entry_id,
+            "request_digest": documents.digest,
             "vault_id": intent.vault_id,
             "request_id": intent.request_id,
             "documents": documents.encode().decode(),
@@ -54,11 +59,12 @@ class RequestHistory(Table):
         }
         upsert(self._database, "history", "digest", row, where=f"history.proved = {_STARTED}")
         if proved:
+            self._execute("DELETE FROM history WHERE digest = ? AND proved = ?", documents.digest, _STARTED)
             self._changes.add(intent.vault_id)
         # An open session needs its request's votes again.
         sql = """DELETE FROM history WHERE vault_id = ? AND proved = ? AND digest <> ?
             AND digest NOT IN (SELECT digest FROM sessions WHERE state IN ('running', 'waiting'))"""
-        self._execute(sql, intent.vault_id, _STARTED, documents.digest)
+        self._execute(sql, intent.vault_id, _STARTED, documents.entry_id)
 
     def mark_certified(self, digest: str, certificate: bytes) -> None:
         """Complete a request that has no share proofs with its encoded and verified final certificate."""
@@ -66,17 +72,18 @@ class RequestHistory(Table):
             self.save(replace(documents, certificate=certificate), proved=True)
 
     def has(self, digest: str) -> bool:
-        """Return whether the request with this digest is stored as completed."""
-        return bool(self._rows("SELECT 1 FROM history WHERE digest = ? AND proved > 0", digest))
+        """Return whether the request with this digest or entry id is stored as completed."""
+        sql = "SELECT 1 FROM history WHERE (digest = ? OR request_digest = ?) AND proved > 0"
+        return bool(self._rows(sql, digest, digest))
 
     def digests(self, vault_id: str = "") -> list[str]:
-        """Return the digests of the completed requests of one vault or of all, the last stored first."""
+        """Return the entry ids of the completed requests of one vault or of all, the last stored first."""
         condition, values = ("AND vault_id = ?", [vault_id]) if vault_id else ("", [])
         order = "ORDER BY number DESC, request_id DESC, digest"
         return self._column(f"SELECT digest FROM history WHERE proved > 0 {condition} {order}", *values)  # noqa: S608
 
     def entries(self, vault_id: str) -> dict[str, bytes | None]:
-        """Return the digest of each proved entry of a vault, with the MAC that `set_mac` has stored."""
+        """Return the id of each proved entry of a vault, with the MAC that `set_mac` has stored."""
         sql = "SELECT digest, mac FROM history WHERE vault_id = ? AND proved = ?"
         return {row[0]: row[1] for row in self._rows(sql, vault_id, _ENTRY)}
 
@@ -92,12 +99,9 @@ class RequestHistory(Table):
         return [intent for intent in intents if intent.type in types]
 
     def get(self, digests: list[str]) -> list[HistoryDocuments]:
-        """Return the stored requests in the order of `digests`, and skip unknown digests."""
-        documents = []
-        for digest in digests:
-            rows = self._rows("SELECT documents FROM history WHERE digest = ?", digest)
-            documents += [_decode(text) for (text,) in rows]
-        return documents
+        """Return the stored requests with these digests or entry ids, in that order, the completed first."""
+        sql = "SELECT documents FROM history WHERE digest = ? OR request_digest = ? ORDER BY proved DESC"
+        return [_decode(text) for digest in digests for (text,) in self._rows(sql, digest, digest)]
 
     def status(self, vault_id: str) -> HistoryStatus | None:
         """Return the status of a vault's proved history, or None if this node knows of no such history."""

@@ -112,7 +112,7 @@ def test_a_new_holder_fetches_all_entries(coordinator):
     coordinator.succeed("KeyGenFromKeyGroup", group, source_group_id=str(main.id))
     sync_all(coordinator)
     held = coordinator.nodes["Dora"].store.history.digests(str(coordinator.vault.id))
-    assert set(held) == set(HistoryEntry.objects.values_list("digest", flat=True))
+    assert set(held) == set(HistoryEntry.objects.values_list("entry_id", flat=True))
 
 
 def test_the_main_group_settles_a_conflict_lifts_a_freeze_separately_and_signs_again(coordinator):

@@ -346,3 +346,20 @@ def test_the_kept_line_does_not_overtake_a_settlement_by_a_dropped_recovery_set(
     assert state_of(*entries, recovery).conflict
     link = replace(recovery.link, settles=(settled.digest,))
     assert not state_of(*entries, replace(recovery, intent=replace(recovery.intent, history=link))).conflict
+
+
+@pytest.mark.parametrize(
+    "first",
+    [reshare(ROOT, SIGNING), new_group(ROOT, ROOT, "desk", "signing"), recover(ROOT, SPARE, ROOT)],
+    ids=lambda each: each.intent.type,
+)
+def test_two_sets_of_one_request_are_the_same_conflict_in_any_order(first):
+    second = replace(first, set_hash=new_hash())
+    assert state_of(first, second) == state_of(second, first, second)
+    assert state_of(first, second).conflict == {first.set_hash, second.set_hash}
+    assert not state_of(first, first).conflict
+
+
+def test_a_second_set_of_a_request_does_not_count_without_its_chain():
+    first = reshare(change_policy(ROOT, ROOT), SIGNING)
+    assert state_of(first, replace(first, set_hash=new_hash())) == state_of()

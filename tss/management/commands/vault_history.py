@@ -129,7 +129,7 @@ def _describe_set(entry: Entry) -> dict[str, Any]:
         "followed": ShareSet.objects.filter(certificate_hash=entry.set_hash.hex()).exists(),
         "request": _describe(entry.intent),
         "epoch": entry.intent.target.epoch,
-        "holders": load_entry(entry.digest).manifest.node_ids,
+        "holders": load_entry(entry.id).manifest.node_ids,
     }
 
 

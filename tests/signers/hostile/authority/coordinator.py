@@ -60,7 +60,7 @@ class HistoryCoordinator(Coordinator):
         """Answer the node's policy statement. `downloads` has the completed requests to list, by digest."""
         self.mailbox.entries = dict(downloads)
         self._news = {
-            "history": list(self.mailbox.entries),
+            "history": list(self.mailbox.entries_by_id()),
             "decrees": list(decrees),
             "certificates": [b64encode(each).decode() for each in certificates],
             "groups": [

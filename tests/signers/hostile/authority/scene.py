@@ -103,14 +103,15 @@ class Scene:
     def observe(self, name: str) -> Observation:
         store, anchor = self.world.store(name), self.world.nodes[name].anchor(VAULT)
         status, anchors = store.history.status(VAULT), store.anchors
+        digests = dict(store.database.rows("SELECT digest, request_digest FROM history WHERE proved > 0"))
         return Observation(
             anchor.policy_hash.hex(),
             anchor.main_group_id,
             status.tip if status else "",
             frozenset(status.conflict.split() if status else ()),
             {group: anchors.newest(group).certificate_hash.hex() for group in anchors.groups(VAULT)},
-            frozenset(store.history.digests(VAULT)),
-            frozenset(store.history.entries(VAULT)),
+            frozenset(digests.values()),
+            frozenset(digests[each] for each in store.history.entries(VAULT)),
             frozenset(self._hash_of(each) for each in store.shares.of_vault(VAULT) if each.sealed),
         )
 
