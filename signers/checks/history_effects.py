@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 
+from signers.checks.removed_holders import record_removals
 from signers.checks.vouching import descends
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
@@ -65,6 +66,7 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
         anchors.revoke(vault_id, node_id)
     for node_id in side.unrevoked | (side.revoked & _find_needed_voters(store, data_key, side)):
         anchors.unrevoke(vault_id, node_id)
+    record_removals(store, state, side)
     if state.exported:
         anchors.mark_exported(vault_id, store.now())
     usable = frozenset.intersection(*(each.usable for each in state.sides))

@@ -10,7 +10,9 @@ from signers.checks.description_context import load_context
 from signers.checks.freeze_checks import load_not_frozen_times
 from signers.checks.local_policy import LocalPolicy
 from signers.checks.pending_restrictions import PendingState
+from signers.checks.removed_holders import list_removed_since_approval
 from signers.checks.requesters import load_requester
+from signers.checks.roster_warnings import list_roster_warnings
 from signers.checks.rule_input import RuleInput
 from signers.checks.sweeps import load_daily_gas
 from signers.checks.vote_counting import Exclusions
@@ -66,6 +68,8 @@ class NodeSnapshot:
     not_frozen_at: Mapping[str, int] = field(default_factory=dict)
     # This is None unless the vault has a proved history.
     history: HistoryStatus | None = None
+    # These are the request's receivers of whose removal the node has learned since its holder approved.
+    removed_receivers: Sequence[str] = ()
 
 
 def take_snapshot(
@@ -102,10 +106,16 @@ def take_snapshot(
         rule_input=rule_input,
         decided_payment=decision_facts.explain_decided_payment(store, intent, rule_input.requester, now),
         restored=intent.sign is not None and request_warnings.is_restored(store, now),
-        load_warnings=partial(request_warnings.list_warnings, store, intent, request.policy.book),
+        load_warnings=lambda: [
+            *request_warnings.list_warnings(store, intent, request.policy.book),
+            *list_roster_warnings(store, intent, request.manifest),
+        ],
         lacks_backup_password=intent.makes_shares and store.setting(PASSWORD_STATE) == UNCONFIRMED,
         not_frozen_at=load_not_frozen_times(store, intent, rules),
         history=store.history.status(vault_id),
+        removed_receivers=list_removed_since_approval(store, intent, request.manifest)
+        if intent.history
+        else (),
     )
 
 

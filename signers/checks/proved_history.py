@@ -12,7 +12,6 @@ from mpc.certificate import Certificate
 from signers.checks import history_effects
 from signers.checks.approvals import load_exclusions
 from signers.checks.decision_facts import advise_acceptance, has_consent, is_accepted
-from signers.checks.removed_holders import record_removals
 from signers.checks.vote_counting import count_votes
 from signers.checks.vouching import descends, was_erased
 from signers.coordinator.responses import HistoryDocuments
@@ -121,8 +120,6 @@ class ProvedHistory:
             store.history.set_mac(documents.entry_id, self._compute_mac(documents))
             for certificate in filter(None, (completed.certificate, *completed.named.values())):
                 store.anchors.trust(certificate, anchor.vault_id, self._data_key)
-        for completed in (each for each in new if store.history.has(each.entry_id)):
-            record_removals(store, completed, anchor.main_group_id)
         self.enforce(anchor)
         return refusals
 

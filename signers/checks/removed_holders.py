@@ -1,45 +1,58 @@
-"""The rule that an approval gives no share to a node of whose removal the approver has learned since (R38).
+"""The record of when this node learned that a holder has left a group (R38).
 
 The coordinator can report a dealing as failed, and start it when its receivers have become former holders.
+So a holder is warned of the removals that the node knows, and a later removal makes the approval void.
 """
 
-from signers.errors import RefusalError
 from signers.store.store import NodeStore
 from signers.store.tables.facts import Fact
 from signers.store.tables.requests import RULE
-from wire.history.entry import CompletedRequest
+from wire.history.state import Side, VaultState
 from wire.holders.manifest import Manifest
-from wire.intents.intent import RETIRED, Intent
+from wire.intents.intent import REFRESH, RETIRED, Intent
 
 
-def record_removals(store: NodeStore, entry: CompletedRequest, main_group_id: str) -> None:
-    """Record the holders whose shares a new entry ends. `main_group_id` is the Main group before it."""
-    intent, anchors = entry.intent, store.anchors
-    ended = [each.certificate_hash for each in intent.retires]
-    if intent.original_main == RETIRED and (main := anchors.newest(main_group_id)):
-        ended.append(main.certificate_hash)
-    staying = entry.manifest.node_ids if intent.makes_shares or intent.original_main else ()
-    for node_id in {each for key in ended for each in anchors.list_set_holders(key)}.difference(staying):
-        store.facts.add(Fact(_subject(intent, node_id), entry.digest, intent.request_id, store.now()))
+def record_removals(store: NodeStore, state: VaultState, side: Side) -> None:
+    """Record each holder of a known share set who is no longer a holder of that group."""
+    root, governance, list_holders = side.chain[0], side.governance, store.anchors.list_set_holders
+    current = {
+        group_id: list_holders(live.certificate_hash)
+        for group_id, live in side.sets.items()
+        if group_id not in side.retired
+    }
+    replaced_mains = (group_id for group_id, outcome in governance.former_mains.items() if outcome == RETIRED)
+    current |= dict.fromkeys(replaced_mains, current.get(governance.main_group_id, []))
+    dealings = [each for each in state.entries.values() if each.set_hash and each.intent.type != REFRESH]
+    for share_set in {
+        *root.link.sets,
+        *(x for each in dealings for x in (each.replaced_set, each.created_set)),
+    }:
+        # A set whose line is incomplete has holders that the state does not show yet.
+        if share_set.group_id in side.sets and share_set.epoch <= side.sets[share_set.group_id].epoch:
+            key = share_set.certificate_hash
+            for node_id in {*list_holders(key)}.difference(current.get(share_set.group_id, ())):
+                store.facts.add(Fact(_subject(root.intent, node_id), key.hex(), "", store.now()))
 
 
-def check_receivers_remain(store: NodeStore, intent: Intent, manifest: Manifest) -> None:
-    """Refuse a dealing if a receiver that proves no share was removed after the holder approved it."""
-    digest, own_id = intent.digest().hex(), store.card().node_id
+def list_removed_receivers(store: NodeStore, intent: Intent, manifest: Manifest, since: int = 0) -> list[str]:
+    """Return the receivers that prove no share, and of whose removal this node has learned after `since`."""
     if intent.history is None or not intent.makes_shares:
-        return
+        return []
+    proving = {*store.anchors.list_set_holders(intent.target.certificate_hash)} - {*intent.history.repairs}
+    return [
+        node_id
+        for node_id in sorted({*manifest.node_ids} - proving)
+        if any(each.time > since for each in store.facts.about(_subject(intent, node_id)))
+    ]
+
+
+def list_removed_since_approval(store: NodeStore, intent: Intent, manifest: Manifest) -> list[str]:
+    digest, own_id = intent.digest().hex(), store.card().node_id
     decision = store.requests.own_decision(digest, own_id)
     # Only the rules of demos and service signers approve such receivers, and they would do so again.
     if decision is None or store.requests.decision_origin(digest, own_id) == RULE:
-        return
-    proving = {*store.anchors.list_set_holders(intent.target.certificate_hash)} - {*intent.history.repairs}
-    for node_id in sorted({*manifest.node_ids} - proving):
-        if any(each.time > decision.time for each in store.facts.about(_subject(intent, node_id))):
-            raise RefusalError(
-                "receiver_removed",
-                f"since its approval, this node has learned that {node_id} was removed from a group of the"
-                " vault: create a new request if that node should still get a share",
-            )
+        return []
+    return list_removed_receivers(store, intent, manifest, decision.time)
 
 
 def _subject(intent: Intent, node_id: str) -> str:

@@ -40,7 +40,6 @@ from signers.checks.governance_changes import VaultChanges
 from signers.checks.local_policy import LocalPolicy
 from signers.checks.node_snapshot import take_snapshot
 from signers.checks.proved_history import UNKNOWN_HISTORY, ProvedHistory, check_link
-from signers.checks.removed_holders import check_receivers_remain
 from signers.checks.rule_input import RuleInput
 from signers.checks.rule_refusals import NOT_NOW
 from signers.checks.vote_counting import Exclusions
@@ -106,7 +105,6 @@ class RequestChecks:
         intent = request.intent
         if not intent.runs_ceremony:
             raise RefusalError("no_ceremony", f"requests of type {intent.type} have no ceremony to start")
-        check_receivers_remain(self._store, intent, request.manifest)
         approvers = approvals.verify_approvers(self._store, request, start.documents.decisions)
         checked = self.decide(replace(request, attempt=Attempt(approvers, start.dealers)), policy)
         # R20: attempt numbers only increase, up to five. In a Sign, attempt `EARLY` replaces attempt 1.

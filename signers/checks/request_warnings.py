@@ -15,7 +15,7 @@ from signers.errors import format_utc, sanitize
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.pending_changes import change_outcome
 from wire.holders.manifest import UUID_PATTERN
-from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
+from wire.intents.intent import GOVERNANCE_TYPES, Intent
 from wire.policy.address_book import AddressBook
 from wire.policy.attachments import MissingAttachmentError
 from wire.signing.conflict_keys import conflict_keys, is_replaced
@@ -154,21 +154,8 @@ def _is_confirmed(store: NodeStore, intent: Intent, set_hash: bytes) -> bool:
 
 
 def _warn_of_history(store: NodeStore, intent: Intent) -> Iterator[str]:
-    """Yield the warnings about a repair, a new Main group, the switch and the settlement of a conflict."""
+    """Yield the warnings about the switch and the settlement of a conflict."""
     link, anchors = intent.history, store.anchors
-    if link is not None and link.repairs:
-        labels = {pin.node_id: pin.label for pin in store.pins.all()} | {store.card().node_id: "your node"}
-        names = ", ".join(sanitize(labels.get(each) or each) for each in link.repairs)
-        yield (
-            f"HOLDER WITHOUT A SHARE: {names} would get a key share without having a current one. That is"
-            " normal after a restore, but your node may also have missed a removal or a Recovery. Approve"
-            " only if the other holders, including those of the Recovery group, confirm this roster."
-        )
-    if link is not None and intent.type == RECOVERY and not intent.target.certificate_hash:
-        yield (
-            "CHECK THE NEW HOLDERS: they prove no earlier share, and your node may have missed that one of"
-            " them was removed from the vault. Compare the whole roster with the last Main holders."
-        )
     if link is not None and link.sets:
         named = [each.group_id for each in link.sets]
         known = (

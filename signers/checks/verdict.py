@@ -205,6 +205,12 @@ def _check_attempt(request: CheckedRequest, attempt: Attempt, known: NodeSnapsho
         raise RefusalError(
             "not_approved_here", "neither the holder nor a rule of this node has approved the request"
         )
+    if known.removed_receivers:  # R38
+        raise RefusalError(
+            "receiver_removed",
+            f"since its approval, this node has learned that {known.removed_receivers[0]} was removed from a"
+            " group of the vault: create a new request if that node should still get a share",
+        )
     # Several approvals can be collected while `per_day` has room for each of them, and be started together.
     if BY_STRICTNESS.index(verdict.action) > BY_STRICTNESS.index(_SATISFIES[known.origin]):
         reason = verdict.node_only_reason or "the rule that approved this request no longer matches it"

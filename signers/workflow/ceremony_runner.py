@@ -166,7 +166,7 @@ class CeremonyRunner(NodePart):
                 if fresh
                 else f"this node already has certified shares of epoch {target.epoch} or later",
             )
-        # R39: entries are named by their digest, so a request must never get two certificates.
+        # R39: a second certificate of the same request would be a conflict.
         records = map(self._store.sessions.get, self._ceremonies.to_be_void(ceremony))
         if ceremony.intent.history and ceremony.context.digest.hex() in (
             each.digest for each in records if each

@@ -5,6 +5,7 @@ from dataclasses import replace
 from signers.checks.description_context import load_context, parse_documents
 from signers.checks.request_warnings import list_warnings
 from signers.checks.requesters import load_requester
+from signers.checks.roster_warnings import list_roster_warnings
 from signers.errors import RefusalError, format_utc, refuse_on_error, sanitize
 from signers.store.store import NodeStore
 from signers.store.tables.requests import ASK, COMPACTED, NOTICE, OPEN, REFUSED, RULE, RequestRecord
@@ -53,7 +54,9 @@ def load_shown_request(store: NodeStore, record: RequestRecord) -> ShownRequest:
         record.documents(), pins, store.card().node_id, introduced, context, store.attachments.loader
     )
     silence = [record.message] if record.verdict == ASK and record.message else []
-    return replace(request, warnings=(*silence, *list_warnings(store, intent, request.documents.book)))
+    documents = request.documents
+    of_roster = list_roster_warnings(store, intent, documents.manifest)
+    return replace(request, warnings=(*silence, *list_warnings(store, intent, documents.book), *of_roster))
 
 
 def list_address_book_changes(

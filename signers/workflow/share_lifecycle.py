@@ -115,9 +115,11 @@ class ShareLifecycle(NodePart):
         for certificate in parse_certificates(
             (*offered, *(each.certificate for each in stored)) if sessions else ()
         ):
-            if record := sessions.pop(certificate.statement.context.session_id().hex(), None):
+            if record := sessions.get(certificate.statement.context.session_id().hex()):
+                # Restored nodes can repeat a session, so another certificate may still be the right one.
                 with suppress(MPCError, SessionAbort):
                     self.adopt_and_finish(record, certificate)
+                    del sessions[record.session_id]
 
     def _anchor(self, intent: Intent) -> TrustAnchor:
         return self._store.anchors.require(intent.vault_id, self._data_key).anchor

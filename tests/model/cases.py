@@ -17,6 +17,8 @@ _DEFAULTS = {
 _RELEASED = {"RULES": "RELEASED", "EXCUSE_NODE_BEHIND": 1}
 _RECOVERY_LOST = {"STEPS": 4, "RECOVERY_LOST": 1, "IGNORE_LOCKOUT": 1}
 _MAIN_ONLY = {"kinds": "RESHARE POLICY", "SIGNING": 0, "RECOVERY": 0}
+_PROMOTIONS = {"kinds": "PROMOTE ERASE REFRESH", "STEPS": 4, "RECOVERY": 0}
+_REFRESH_FIRST = _PROMOTIONS | {"REFRESH_FIRST": 1}
 _CONFLICTS = ("two tips", "overtaken tip", "settlement", "erasure")
 _EVERYTHING = (*_CONFLICTS, "rival sets", "Recovery")
 
@@ -110,14 +112,18 @@ CASES = (
         "Recovery group is lost", reaches=_CONFLICTS, kinds="PROMOTE ERASE", **_RECOVERY_LOST, REPLAY_EVERY=37
     ),
     _history("lost entries", reaches=("rival sets", "settlement"), **_MAIN_ONLY, STEPS=5, REPLAY_EVERY=211),
+    _history(
+        "Refresh first, signer in every group", reaches=_CONFLICTS, **_REFRESH_FIRST, SIGNER="EVERY_GROUP"
+    ),
+    _history(
+        "Refresh first, restored node", reaches=_CONFLICTS, **_REFRESH_FIRST, RESTORES=1, IGNORE_LOCKOUT=1
+    ),
     # The documented limits.
     _authority("limit: older vault, node is behind", "authority", RULES="LEGACY"),
     _authority("limit: attacker has t shares", "authority", RULES="PROVED", WITHOUT_ASSUMPTION=1),
-    _history("limit: signer in every group", "no_loss", kinds="PROMOTE ERASE", STEPS=4, SIGNER="EVERY_GROUP"),
+    _history("limit: signer in every group", "no_loss", **_PROMOTIONS, SIGNER="EVERY_GROUP"),
     _history("limit: restored node locks out", "no_lockout", STEPS=3, RESTORES=1),
-    _history(
-        "limit: restored node erases", "no_loss", kinds="PROMOTE ERASE", STEPS=4, RESTORES=1, IGNORE_LOCKOUT=1
-    ),
+    _history("limit: restored node erases", "no_loss", **_PROMOTIONS, RESTORES=1, IGNORE_LOCKOUT=1),
     # The rules of 0.4.0. Its takeovers also work on a node that is up to date.
     _authority("0.4.0: former holder and signer", "authority", **_RELEASED, FORMER_HOLDERS=1, SECOND_VAULT=0),
     _authority(

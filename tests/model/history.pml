@@ -98,6 +98,12 @@ inline check_request(entries) {
 #ifndef WITHOUT_ERASED_ENTRY
     is_accepted = is_accepted && (kind[count] != ERASE || HAS(dealt, target[count]));
 #endif
+#ifdef REFRESH_FIRST
+    /* Holders reject an Erase that has the warning REFRESH FIRST. */
+    for (x : 0 .. (kind[count] == ERASE -> count - 1 : -1)) {
+        is_accepted = is_accepted && !(kind[x] == PROMOTE && HAS(chain[count] & ~chain[source[count]], x))
+    }
+#endif
     is_accepted = is_accepted && (kind[count] != PROMOTE || HAS(dealt, target[count]))
 }
 

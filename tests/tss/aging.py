@@ -72,7 +72,7 @@ def refresh_quickly(coordinator: CoordinatorWithRealNodes) -> None:
         _store_share_set(node, request, certificate)
         vault_id = str(request.vault_id)
         node.checks.history.add(
-            node.anchor(vault_id), node.transport.fetch_entries(vault_id, [request.digest])
+            node.anchor(vault_id), node.transport.fetch_entries(vault_id, [certificate.hash().hex()])
         )
 
 

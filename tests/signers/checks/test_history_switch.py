@@ -204,7 +204,7 @@ def test_r39_a_recovery_group_that_was_erased_before_the_switch_needs_the_holder
         world.nodes[name].accept_change(recovery.digest)
     world.run(recovery)
     node = world.nodes["a"]
-    entries = node.transport.fetch_entries(VAULT, list(world.mailbox.entries))
+    entries = world.mailbox.entries_by_id().values()
     assert (
         refusal_code(RefusalError, lambda: node.checks.history.add(node.anchor(VAULT), entries))
         == "bad_decree"

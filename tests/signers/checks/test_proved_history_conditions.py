@@ -247,7 +247,7 @@ def test_an_entry_whose_policy_was_changed_in_the_database_does_not_count(node, 
     node.add(ROOT, built)
     changed = replace(documents(built), **{field: documents(RIVAL).new_policy})
     sql = "UPDATE history SET documents = ? WHERE digest = ?"
-    node.store.database.execute(sql, (changed.encode().decode(), changed.digest))
+    node.store.database.execute(sql, (changed.encode().decode(), changed.entry_id))
     assert load_after_restart(node).keys() == {ROOT.digest}
 
 

@@ -19,7 +19,7 @@ from tests.signers.proved_vaults import (
     templates,
     world,
 )
-from tests.signers.world import ASK_POLICY, GROUP
+from tests.signers.world import ASK_POLICY, GROUP, VAULT
 from wire.ceremonies.ceremony_handshake import HandshakeNotes
 from wire.intents.intent import HistoryLink
 
@@ -111,3 +111,54 @@ def test_an_approval_gives_no_share_to_a_node_that_was_removed_afterwards(world,
     world.sync(*"abtx" * 2)
     assert waiting.ceremonies[0].reason == "receiver_removed"
     assert world.run(world.ask.share_to(NEW, "tx")).state == SUCCEEDED
+
+
+def hide_history_from_a_and_b(world):
+    def hide(node_id, news):
+        if node_id in ids(world, "ab"):
+            news.update(history=[], groups=[], certificates=[])
+
+    world.mailbox.tamper_policies = hide
+
+
+def test_a_removal_that_arrives_before_the_entry_of_its_group_stops_the_dealing(world):
+    box, world.names = world.mailbox, list("cdxy")
+    world.run(world.ask.share_to(NEW, "xy", eligible=ids(world, "cd")))
+    hide_history_from_a_and_b(world)
+    world.approve(waiting := world.ask.share_to(FRESH, "xy", eligible=ids(world, "ab")), *"ab")
+    box.requests.remove(waiting)
+    world.run(world.ask.erase(NEW))
+    box.requests.clear()
+    box.tamper_policies = lambda _, news: news.update(
+        history=news["history"][::-1], groups=[], certificates=[]
+    )
+    announce(world, "ab")
+    box.requests.append(waiting)
+    world.approve(waiting, *"xy")
+    world.sync(*"abxy" * 2)
+    assert waiting.ceremonies[0].reason == "receiver_removed"
+
+
+def test_a_removal_that_arrives_after_the_start_stops_the_dealing(world):
+    box, world.names = world.mailbox, list("cdst")
+    hide_history_from_a_and_b(world)
+    world.approve(waiting := world.ask.share_to(FRESH, "st", eligible=ids(world, "ab")), *"ab")
+    box.requests.remove(waiting)
+    world.run(world.ask.erase(SIGNING))
+    box.requests[:] = [waiting]
+    world.approve(waiting, *"st")
+    world.sync(*"abab")
+    assert world.store("a").sessions.running_in_vault(VAULT).round == 0
+    box.tamper_policies = None
+    announce(world, "ab")
+    world.sync(*"stab" * 3)
+    assert waiting.ceremonies[0].reason == "receiver_removed"
+
+
+def test_a_removal_that_arrives_before_the_approval_is_shown_as_a_warning(world):
+    waiting = world.ask.share_to(FRESH, "st")
+    world.sync("a")
+    assert "FORMER HOLDER" not in description_of(world, "a", waiting)
+    world.run(world.ask.erase(SIGNING))
+    announce(world, "a")
+    assert "FORMER HOLDER" in description_of(world, "a", waiting)

@@ -13,7 +13,7 @@ from tests.tss.request_helpers import apply_change, intent, replace_holder, sync
 from tests.tss.simulation import drive_ceremony
 from tss import compaction, proofs, retention
 from tss.documents import parse_intent
-from tss.models import PolicyStatement, Proofs, TssRequest, Voter
+from tss.models import HistoryEntry, PolicyStatement, Proofs, TssRequest, Voter
 from tss.nodes import entries, handlers, policies, sync_response
 from tss.nodes.last_seen import update_last_seen
 from tss.nodes.sync_rows import SyncCursor
@@ -136,13 +136,15 @@ def test_the_list_has_what_moved_shares_before_the_switch_and_then_every_entry(
         assert not has_news(node)
         listed.append(act().digest)
         assert has_news(node)
-        assert exchange(keyed, node)["history"] == listed
+        set_hashes = dict(HistoryEntry.objects.values_list("digest", "set_hash"))
+        entry_ids = [set_hashes.get(each) or each for each in listed]
+        assert exchange(keyed, node)["history"] == entry_ids
 
     later = timezone.now() + timedelta(days=4000)
     retention.prune(later)
     compaction.compact_next_batch(later)
     removed = keyed.signers[2]
-    fetched = fetch(keyed, removed, listed[::-1])
+    fetched = fetch(keyed, removed, entry_ids[::-1])
     assert digests_of(fetched) == listed[::-1]
     assert all(verify_completed(FieldReader(each, "entry")) for each in fetched)
     # The unproved Reshare comes with the certificates of the KeyGen and the Refresh.

@@ -1,0 +1,55 @@
+"""The warnings about who would hold the key after a request. Only people can judge these."""
+
+from collections.abc import Iterable, Iterator
+
+from signers.checks.proved_history import parse_entry
+from signers.checks.removed_holders import list_removed_receivers
+from signers.errors import sanitize
+from signers.store.store import NodeStore
+from wire.history.state import list_chain
+from wire.holders.manifest import Manifest
+from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
+
+
+def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> Iterator[str]:
+    """Yield the warnings about a proved request."""
+    if intent.history is None:
+        return
+    if intent.history.repairs:
+        yield (
+            f"HOLDER WITHOUT A SHARE: {_name(store, intent.history.repairs)} would get a key share without"
+            " having a current one. That is normal after a restore, but your node may also have missed a"
+            " removal or a Recovery. Approve only if the other holders, including those of the Recovery"
+            " group, confirm this roster."
+        )
+    if removed := list_removed_receivers(store, intent, roster):
+        yield (
+            f"FORMER HOLDER: {_name(store, removed)} would get a key share after having left a group of this"
+            " vault. Approve only if the other holders confirm that this is still wanted."
+        )
+    if intent.type == RECOVERY and not intent.target.certificate_hash:
+        yield (
+            "CHECK THE NEW HOLDERS: they prove no earlier share, and your node may have missed that one of"
+            " them was removed from the vault. Compare the whole roster with the last Main holders."
+        )
+    if intent.type == ERASE and _predates_promotion(store, intent):
+        yield (
+            "REFRESH FIRST: the Main group has had no Refresh since it became the Main group, so some of its"
+            " nodes and backups may not know that. They would obey an earlier Erase of that group, if the"
+            " coordinator withholds one. Refresh the Main group, and then request this Erase again."
+        )
+
+
+def _name(store: NodeStore, node_ids: Iterable[str]) -> str:
+    labels = {pin.node_id: pin.label for pin in store.pins.all()} | {store.card().node_id: "your node"}
+    return ", ".join(sanitize(labels.get(each) or each) for each in node_ids)
+
+
+def _predates_promotion(store: NodeStore, intent: Intent) -> bool:
+    """Return whether the request follows a RoleChange of which the entry of its source set did not know."""
+    stored = [*map(parse_entry, store.history.get(list(store.history.entries(intent.vault_id))))]
+    entries, source = {each.digest: each for each in stored}, intent.source
+    dealings = (each for each in stored if source and each.set_hash == source.certificate_hash)
+    known = {each.digest for dealing in dealings for each in list_chain(entries, dealing.link.after)}
+    chain = list_chain(entries, intent.history.after if intent.history else b"")
+    return any(each.intent.type == ROLE_CHANGE and each.digest not in known for each in chain)

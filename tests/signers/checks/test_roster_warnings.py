@@ -1,0 +1,81 @@
+"""The warnings about former holders, and about an Erase after a promotion."""
+
+from contextlib import closing
+from itertools import permutations
+
+import pytest
+
+from signers.checks.roster_warnings import list_roster_warnings
+from tests.signers.history_node import HistoryNode
+from tests.wire.history.entry_builders import (
+    change_policy,
+    erase,
+    first_key,
+    new_group,
+    promote,
+    recover,
+    reshare,
+)
+from wire.intents.intent import HistoryLink
+
+ROOT = first_key(history=HistoryLink())
+SIGNING, SPARE = new_group(ROOT, ROOT, "signing", "de"), new_group(ROOT, ROOT, "spare", "fg", "recovery")
+
+
+@pytest.fixture
+def node(tmp_path):
+    made = HistoryNode(tmp_path, "a", ROOT)
+    with closing(made.store):
+        yield made
+
+
+def warnings(node, built):
+    found = list_roster_warnings(node.store, built.intent, built.manifest)
+    return [each.partition(":")[0] for each in found]
+
+
+def former_holders(node):
+    return "".join(name for name in "abcdefgx" if warnings(node, new_group(ROOT, ROOT, "new", f"{name}z")))
+
+
+@pytest.mark.parametrize("entries", [*permutations([ROOT, SIGNING, erase(ROOT, ROOT, SIGNING)])])
+def test_an_erased_group_has_former_holders_in_any_order_of_entries(node, entries):
+    for each in entries:
+        assert former_holders(node) == ""
+        node.add(each)
+    assert former_holders(node) == "de"
+
+
+@pytest.mark.parametrize(
+    ("change", "removed"),
+    [
+        (reshare(ROOT, ROOT), ""),
+        (reshare(ROOT, ROOT, "abx"), "c"),
+        (recover(ROOT, SPARE, ROOT, "ax"), "bc"),
+        (recover(ROOT, SPARE, ROOT, "ax", into="recovered"), "bc"),
+        (promote(ROOT, ROOT, SIGNING, original_main="retired"), "abc"),
+        (promote(ROOT, ROOT, SIGNING, original_main="signing"), ""),
+        (reshare(ROOT, reshare(ROOT, SIGNING), "dex"), ""),
+    ],
+)
+def test_only_those_who_have_lost_their_share_are_former_holders(node, change, removed):
+    node.add(ROOT, SIGNING, SPARE, change)
+    assert former_holders(node) == removed
+
+
+def test_a_holder_who_has_returned_causes_no_warning_in_a_refresh(node):
+    node.add(ROOT, without := reshare(ROOT, ROOT, "ab"))
+    assert warnings(node, returned := reshare(ROOT, without, "abc")) == ["FORMER HOLDER"]
+    node.add(returned)
+    assert warnings(node, reshare(ROOT, returned)) == []
+
+
+def test_an_erase_warns_until_the_promoted_group_is_refreshed(node):
+    node.add(ROOT, SIGNING, SPARE, early := reshare(ROOT, SIGNING), change := change_policy(ROOT, ROOT))
+    assert warnings(node, erase(change, ROOT, SPARE)) == []
+    node.add(promotion := promote(change, ROOT, early, original_main="signing"))
+    node.add(reshare(promotion, SPARE))
+    assert warnings(node, erase(promotion, early, ROOT)) == ["REFRESH FIRST"]
+    assert warnings(node, refreshed := reshare(promotion, early)) == []
+    node.add(refreshed)
+    assert warnings(node, erase(promotion, refreshed, ROOT)) == []
