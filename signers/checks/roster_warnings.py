@@ -6,7 +6,7 @@ from signers.checks.proved_history import parse_entry
 from signers.checks.removed_holders import list_removed_receivers
 from signers.errors import sanitize
 from signers.store.store import NodeStore
-from wire.history.state import list_chain
+from wire.history.state import Entry, list_chain
 from wire.holders.manifest import Manifest
 from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
 
@@ -22,7 +22,10 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
             " removal or a Recovery. Approve only if the other holders, including those of the Recovery"
             " group, confirm this roster."
         )
-    if removed := list_removed_receivers(store, intent, roster):
+    main_holders = _list_main_holders(store, intent.vault_id)
+    if removed := [
+        each for each in list_removed_receivers(store, intent, roster) if each not in main_holders
+    ]:
         yield (
             f"FORMER HOLDER: {_name(store, removed)} would get a key share after having left a group of this"
             " vault. Approve only if the other holders confirm that this is still wanted."
@@ -32,12 +35,18 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
             "CHECK THE NEW HOLDERS: they prove no earlier share, and your node may have missed that one of"
             " them was removed from the vault. Compare the whole roster with the last Main holders."
         )
-    if intent.type == ERASE and _predates_promotion(store, intent):
+    if intent.type == ERASE and _has_outdated_source(store, intent):
         yield (
-            "REFRESH FIRST: the Main group has had no Refresh since it became the Main group, so some of its"
-            " nodes and backups may not know that. They would obey an earlier Erase of that group, if the"
-            " coordinator withholds one. Refresh the Main group, and then request this Erase again."
+            "REFRESH FIRST: the Main group has had no Refresh since the last RoleChange or settlement, so"
+            " some of its nodes and backups may not know of that change. The coordinator could make them erase"
+            " their shares with an earlier request. Refresh the Main group, and then repeat this Erase."
         )
+
+
+def _list_main_holders(store: NodeStore, vault_id: str) -> list[str]:
+    anchor = store.anchors.unauthenticated(vault_id)
+    newest = store.anchors.newest(anchor.main_group_id) if anchor else None
+    return store.anchors.list_set_holders(newest.certificate_hash) if newest else []
 
 
 def _name(store: NodeStore, node_ids: Iterable[str]) -> str:
@@ -45,11 +54,14 @@ def _name(store: NodeStore, node_ids: Iterable[str]) -> str:
     return ", ".join(sanitize(labels.get(each) or each) for each in node_ids)
 
 
-def _predates_promotion(store: NodeStore, intent: Intent) -> bool:
-    """Return whether the request follows a RoleChange of which the entry of its source set did not know."""
+def _has_outdated_source(store: NodeStore, intent: Intent) -> bool:
+    """Return whether the request follows a RoleChange or a settlement that is newer than its source set.
+
+    Only a dealing needs every holder, so only a dealing shows that all of them know of such a change.
+    """
     stored = [*map(parse_entry, store.history.get(list(store.history.entries(intent.vault_id))))]
     entries, source = {each.digest: each for each in stored}, intent.source
     dealings = (each for each in stored if source and each.set_hash == source.certificate_hash)
-    known = {each.digest for dealing in dealings for each in list_chain(entries, dealing.link.after)}
-    chain = list_chain(entries, intent.history.after if intent.history else b"")
-    return any(each.intent.type == ROLE_CHANGE and each.digest not in known for each in chain)
+    known = {each.digest for dealing in dealings for each in list_chain(entries, dealing.digest)}
+    newer = (each for each in list_chain(entries, Entry(intent).link.after) if each.digest not in known)
+    return any(each.intent.type == ROLE_CHANGE or each.link.settles for each in newer)

@@ -19,6 +19,7 @@ _RECOVERY_LOST = {"STEPS": 4, "RECOVERY_LOST": 1, "IGNORE_LOCKOUT": 1}
 _MAIN_ONLY = {"kinds": "RESHARE POLICY", "SIGNING": 0, "RECOVERY": 0}
 _PROMOTIONS = {"kinds": "PROMOTE ERASE REFRESH", "STEPS": 4, "RECOVERY": 0}
 _REFRESH_FIRST = _PROMOTIONS | {"REFRESH_FIRST": 1}
+_SETTLEMENTS = _RECOVERY_LOST | {"kinds": "POLICY RECOVER ERASE REFRESH", "SIGNING": 0, "SIGNER": 1}
 _CONFLICTS = ("two tips", "overtaken tip", "settlement", "erasure")
 _EVERYTHING = (*_CONFLICTS, "rival sets", "Recovery")
 
@@ -118,7 +119,9 @@ CASES = (
     _history(
         "Refresh first, restored node", reaches=_CONFLICTS, **_REFRESH_FIRST, RESTORES=1, IGNORE_LOCKOUT=1
     ),
+    _history("Refresh first, after a settlement", reaches=_CONFLICTS, **_SETTLEMENTS, REFRESH_FIRST=1),
     # The documented limits.
+    _history("limit: Erase after a settlement", "no_loss", **_SETTLEMENTS),
     _authority("limit: older vault, node is behind", "authority", RULES="LEGACY"),
     _authority("limit: attacker has t shares", "authority", RULES="PROVED", WITHOUT_ASSUMPTION=1),
     _history("limit: signer in every group", "no_loss", **_PROMOTIONS, SIGNER="EVERY_GROUP"),

@@ -101,7 +101,8 @@ inline check_request(entries) {
 #ifdef REFRESH_FIRST
     /* Holders reject an Erase that has the warning REFRESH FIRST. */
     for (x : 0 .. (kind[count] == ERASE -> count - 1 : -1)) {
-        is_accepted = is_accepted && !(kind[x] == PROMOTE && HAS(chain[count] & ~chain[source[count]], x))
+        is_accepted = is_accepted &&
+            !((kind[x] == PROMOTE || IS_SETTLEMENT(x)) && HAS(chain[count] & ~chain[source[count]], x))
     }
 #endif
     is_accepted = is_accepted && (kind[count] != PROMOTE || HAS(dealt, target[count]))

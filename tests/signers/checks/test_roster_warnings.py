@@ -1,4 +1,4 @@
-"""The warnings about former holders, and about an Erase after a promotion."""
+"""The warnings about former holders, and about an Erase after a promotion or a settlement."""
 
 from contextlib import closing
 from itertools import permutations
@@ -65,7 +65,8 @@ def test_only_those_who_have_lost_their_share_are_former_holders(node, change, r
 
 def test_a_holder_who_has_returned_causes_no_warning_in_a_refresh(node):
     node.add(ROOT, without := reshare(ROOT, ROOT, "ab"))
-    assert warnings(node, returned := reshare(ROOT, without, "abc")) == ["FORMER HOLDER"]
+    returned = reshare(ROOT, without, "abc")
+    assert warnings(node, returned) == ["FORMER HOLDER"]
     node.add(returned)
     assert warnings(node, reshare(ROOT, returned)) == []
 
@@ -76,6 +77,27 @@ def test_an_erase_warns_until_the_promoted_group_is_refreshed(node):
     node.add(promotion := promote(change, ROOT, early, original_main="signing"))
     node.add(reshare(promotion, SPARE))
     assert warnings(node, erase(promotion, early, ROOT)) == ["REFRESH FIRST"]
-    assert warnings(node, refreshed := reshare(promotion, early)) == []
+    refreshed = reshare(promotion, early)
+    assert warnings(node, refreshed) == []
     node.add(refreshed)
     assert warnings(node, erase(promotion, refreshed, ROOT)) == []
+
+
+def test_an_erase_warns_until_the_group_that_has_won_a_conflict_is_refreshed(node):
+    losing, winning = promote(ROOT, ROOT, SIGNING), change_policy(ROOT, ROOT)
+    node.add(ROOT, SIGNING, losing, winning, settlement := change_policy(winning, ROOT).settling(losing))
+    assert warnings(node, erase(settlement, ROOT, SIGNING)) == ["REFRESH FIRST"]
+    node.add(refreshed := reshare(settlement, ROOT))
+    assert warnings(node, erase(settlement, refreshed, SIGNING)) == []
+
+
+def test_a_recovery_that_settles_a_conflict_needs_no_refresh(node):
+    losing, winning = promote(ROOT, ROOT, SIGNING), change_policy(ROOT, ROOT)
+    recovery = recover(winning, SPARE, ROOT, "ax").settling(losing)
+    node.add(ROOT, SIGNING, SPARE, losing, winning, recovery)
+    assert warnings(node, erase(recovery, recovery, SIGNING)) == []
+
+
+def test_a_main_holder_whose_other_group_was_erased_is_no_former_holder(node):
+    node.add(ROOT, desk := new_group(ROOT, ROOT, "desk", "bd"), erase(ROOT, ROOT, desk))
+    assert former_holders(node) == "d"
