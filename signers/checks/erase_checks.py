@@ -87,9 +87,12 @@ def check_not_erased(store: NodeStore, intent: Intent) -> None:
 def check_erases_own_line(store: NodeStore, intent: Intent, verifier: CertificateVerifier) -> None:
     """Refuse to erase a share that only has the id of the erased group, which the coordinator can reuse."""
     held = store.shares.final_of_group(intent.target.group_id)
-    # The first share of a group may be that of a Recovery whose last round the coordinator withholds.
-    if not held and any(each.state == ACTIVATED for each in store.shares.of_group(intent.target.group_id)):
-        raise RefusalError("may_be_main", "this node is still waiting for the certificate of its share")
+    own_sets = {parse_certificate(each.certificate).hash() for each in held}
+    for share in store.shares.of_group(intent.target.group_id):
+        # A share that another set has dealt may be that of a Recovery whose last round is withheld.
+        is_newer = all(share.epoch > each.epoch for each in held)
+        if share.state == ACTIVATED and is_newer and share.base not in own_sets:
+            raise RefusalError("may_be_main", "this node is still waiting for the certificate of its share")
     for share in held:
         named = verifier.verify(intent.target.certificate_hash, "target_not_certified")
         while not share.erase_at and (context := named.statement.context).epoch > share.epoch:

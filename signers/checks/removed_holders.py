@@ -9,19 +9,15 @@ from signers.store.tables.facts import Fact
 from signers.store.tables.requests import RULE
 from wire.history.state import Side, VaultState
 from wire.holders.manifest import Manifest
-from wire.intents.intent import REFRESH, RETIRED, Intent
+from wire.intents.intent import REFRESH, Intent
 
 
 def record_removals(store: NodeStore, state: VaultState, side: Side) -> None:
     """Record each holder of a known share set who is no longer a holder of that group."""
-    root, governance, list_holders = side.chain[0], side.governance, store.anchors.list_set_holders
-    current = {
-        group_id: list_holders(live.certificate_hash)
-        for group_id, live in side.sets.items()
-        if group_id not in side.retired
-    }
-    replaced_mains = (group_id for group_id, outcome in governance.former_mains.items() if outcome == RETIRED)
-    current |= dict.fromkeys(replaced_mains, current.get(governance.main_group_id, []))
+    root, list_holders = side.chain[0], store.anchors.list_set_holders
+    current = {group_id: list_holders(live.certificate_hash) for group_id, live in side.sets.items()}
+    # The end of a whole group says nothing against those of its holders who are in the Main group.
+    current |= dict.fromkeys(side.retired, current.get(side.governance.main_group_id, []))
     dealings = [each for each in state.entries.values() if each.set_hash and each.intent.type != REFRESH]
     for share_set in {
         *root.link.sets,

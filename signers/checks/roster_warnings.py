@@ -22,10 +22,7 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
             " removal or a Recovery. Approve only if the other holders, including those of the Recovery"
             " group, confirm this roster."
         )
-    main_holders = _list_main_holders(store, intent.vault_id)
-    if removed := [
-        each for each in list_removed_receivers(store, intent, roster) if each not in main_holders
-    ]:
+    if removed := list_removed_receivers(store, intent, roster):
         yield (
             f"FORMER HOLDER: {_name(store, removed)} would get a key share after having left a group of this"
             " vault. Approve only if the other holders confirm that this is still wanted."
@@ -38,15 +35,9 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
     if intent.type == ERASE and _has_outdated_source(store, intent):
         yield (
             "REFRESH FIRST: the Main group has had no Refresh since the last RoleChange or settlement, so"
-            " some of its nodes and backups may not know of that change. The coordinator could make them erase"
-            " their shares with an earlier request. Refresh the Main group, and then repeat this Erase."
+            " some of its nodes and backups may not know of that change. The coordinator could make them"
+            " erase their shares with an earlier request. Refresh the Main group, and then repeat this Erase."
         )
-
-
-def _list_main_holders(store: NodeStore, vault_id: str) -> list[str]:
-    anchor = store.anchors.unauthenticated(vault_id)
-    newest = store.anchors.newest(anchor.main_group_id) if anchor else None
-    return store.anchors.list_set_holders(newest.certificate_hash) if newest else []
 
 
 def _name(store: NodeStore, node_ids: Iterable[str]) -> str:
@@ -55,13 +46,13 @@ def _name(store: NodeStore, node_ids: Iterable[str]) -> str:
 
 
 def _has_outdated_source(store: NodeStore, intent: Intent) -> bool:
-    """Return whether the request follows a RoleChange or a settlement that is newer than its source set.
+    """Return whether the request follows a RoleChange or a settlement that its source set does not follow.
 
-    Only a dealing needs every holder, so only a dealing shows that all of them know of such a change.
+    Only a dealing needs every holder, so only a later dealing shows that all of them know of such a change.
     """
     stored = [*map(parse_entry, store.history.get(list(store.history.entries(intent.vault_id))))]
     entries, source = {each.digest: each for each in stored}, intent.source
     dealings = (each for each in stored if source and each.set_hash == source.certificate_hash)
-    known = {each.digest for dealing in dealings for each in list_chain(entries, dealing.digest)}
+    known = {each.digest for dealing in dealings for each in list_chain(entries, dealing.link.after)}
     newer = (each for each in list_chain(entries, Entry(intent).link.after) if each.digest not in known)
     return any(each.intent.type == ROLE_CHANGE or each.link.settles for each in newer)

@@ -111,7 +111,9 @@ def verify_share_sets(
         is_receiver = intent.makes_shares and peers.own.node_id not in source_manifest.node_ids
         if intent.history is not None and not is_filed and not is_receiver:
             raise RefusalError(
-                "target_not_certified", "no entry shows that the target group has these shares"
+                "target_not_certified",
+                "no entry shows that the target group has these shares. If this node's log names a past"
+                " request that waits for `changes accept`, resolve that first",
             )
     for named in intent.history.sets if intent.history else ():
         _check_named_set(anchors, vault_id, named, verifier, vouching)

@@ -91,13 +91,18 @@ def test_an_erase_warns_until_the_group_that_has_won_a_conflict_is_refreshed(nod
     assert warnings(node, erase(settlement, refreshed, SIGNING)) == []
 
 
-def test_a_recovery_that_settles_a_conflict_needs_no_refresh(node):
+def test_a_recovery_that_settles_a_conflict_needs_a_refresh_too(node):
     losing, winning = promote(ROOT, ROOT, SIGNING), change_policy(ROOT, ROOT)
     recovery = recover(winning, SPARE, ROOT, "ax").settling(losing)
     node.add(ROOT, SIGNING, SPARE, losing, winning, recovery)
-    assert warnings(node, erase(recovery, recovery, SIGNING)) == []
+    assert warnings(node, erase(recovery, recovery, SIGNING)) == ["REFRESH FIRST"]
 
 
 def test_a_main_holder_whose_other_group_was_erased_is_no_former_holder(node):
     node.add(ROOT, desk := new_group(ROOT, ROOT, "desk", "bd"), erase(ROOT, ROOT, desk))
     assert former_holders(node) == "d"
+
+
+def test_a_main_holder_who_was_removed_from_another_group_is_a_former_holder(node):
+    node.add(ROOT, desk := new_group(ROOT, ROOT, "desk", "bde"), reshare(ROOT, desk, "de"))
+    assert former_holders(node) == "b"
