@@ -27,6 +27,11 @@ _DROPPED = (
     "the settlement of a conflict has put your key share out of use, and new backups leave it out. Keep this"
     " node and its backups until the Main holders confirm that the group has completed a Refresh."
 )
+_REPLACED = (
+    "your key share has been replaced, and your node will erase it. Keep this node and its backups until"
+    " every new holder has told you that they have a backup of their new share, because your node may have"
+    " the only proof that those shares are valid."
+)
 
 
 def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) -> None:
@@ -48,8 +53,7 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
         if is_dropped != (share.state == ABANDONED) and not (is_dropped and state.conflict):
             store.shares.set_dropped(share.session_id, is_dropped)
             if is_dropped:
-                text = f"Vault {store.vault_names.label(vault_id)}: {_DROPPED}"
-                store.notices.add(HolderNotice(f"{EVENT} dropped {share.session_id}", text, store.now()))
+                _notify(store, vault_id, f"dropped {share.session_id}", _DROPPED)
     for live in side.sets.values():
         # R36: the node does not use a group whose id it knows from another vault.
         with suppress(RefusalError):
@@ -85,6 +89,11 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
         text = f"Vault {store.vault_names.label(vault_id)}: {describe_conflict(status)}."
         store.notices.add(HolderNotice(f"{EVENT} conflict {max(state.conflict).hex()}", text, store.now()))
         store.log("history_conflict", text)
+
+
+def _notify(store: NodeStore, vault_id: str, key: str, text: str) -> None:
+    text = f"Vault {store.vault_names.label(vault_id)}: {text}"
+    store.notices.add(HolderNotice(f"{EVENT} {key}", text, store.now()))
 
 
 def describe_conflict(status: HistoryStatus) -> str:
@@ -177,5 +186,7 @@ def _schedule_erasures(store: NodeStore, data_key: DataKey, side: Side, vault_id
             # A node that was restored from an old backup may have one of the last shares that are left (R30).
             if successor and (own_id not in holders_of(successor) or successor.hash() in held):
                 store.shares.retire([share], store.now() + policy.erase_grace)
+                if successor.hash() == set_hash or own_id not in holders_of(successor):
+                    _notify(store, vault_id, f"replaced {share.session_id}", _REPLACED)
         elif is_kept and side.settled and share.group_id not in side.retired:
             store.shares.cancel_erasure(share.session_id)

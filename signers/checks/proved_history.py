@@ -4,7 +4,7 @@ The entries are the only source of a proved vault's state. `signers/checks/histo
 state into the tables that all other checks read.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import replace
 
@@ -59,6 +59,20 @@ def check_link(intent: Intent, status: HistoryStatus | None) -> None:
         raise RefusalError(
             UNKNOWN_HISTORY, "the request does not follow the latest change of the vault that this node knows"
         )
+
+
+def _check_keeps_own_sets(settlement: Intent, dropped: Collection[bytes]) -> None:
+    """Refuse a settlement that would drop the set which decides it, or which is to be the Main group's.
+
+    Nobody may have the set that it keeps instead. Only the source of a Recovery can be reinstated.
+    """
+    kept = {each.group_id: each.certificate_hash for each in Entry(settlement).link.keeps}
+    for group in filter(None, (settlement.target, None if settlement.makes_shares else settlement.source)):
+        own = group.certificate_hash
+        if own in dropped or kept.get(group.group_id, own) != own:
+            raise RefusalError(
+                CONFLICT, f"the request would drop the shares of group {group.group_id} that it uses"
+            )
 
 
 def verify_for_vault(documents: HistoryDocuments, anchor: TrustAnchor) -> CompletedRequest:
@@ -263,6 +277,7 @@ class ProvedHistory:
         after = compute_state([*state.entries.values(), settlement])
         if after is None or after.conflict:
             raise RefusalError(CONFLICT, "the request would not settle all of the vault's conflict")
+        _check_keeps_own_sets(intent, after.sides[0].dropped)
         needed = state.approvals_to_settle(link.after, intent.source.role, intent.source.participants)
         policy = state.entries[link.after].policy
         if link.approvals < needed and policy and find_counted_type(intent, policy) == POLICY_CHANGE:

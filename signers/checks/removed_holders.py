@@ -13,7 +13,7 @@ from wire.intents.intent import REFRESH, Intent
 
 
 def record_removals(store: NodeStore, state: VaultState, side: Side) -> None:
-    """Record each holder of a known share set who is no longer a holder of that group."""
+    """Record each holder of a known share set who has left that group, and forget those who are back."""
     root, list_holders = side.chain[0], store.anchors.list_set_holders
     current = {group_id: list_holders(live.certificate_hash) for group_id, live in side.sets.items()}
     # The end of a whole group says nothing against those of its holders who are in the Main group.
@@ -26,8 +26,12 @@ def record_removals(store: NodeStore, state: VaultState, side: Side) -> None:
         # A set whose line is incomplete has holders that the state does not show yet.
         if share_set.group_id in side.sets and share_set.epoch <= side.sets[share_set.group_id].epoch:
             key = share_set.certificate_hash
-            for node_id in {*list_holders(key)}.difference(current.get(share_set.group_id, ())):
-                store.facts.add(Fact(_subject(root.intent, node_id), key.hex(), "", store.now()))
+            for node_id in list_holders(key):
+                fact = Fact(_subject(root.intent, node_id), key.hex(), "", store.now())
+                if node_id not in current[share_set.group_id]:
+                    store.facts.add(fact)
+                elif not state.conflict:
+                    store.facts.delete(fact)
 
 
 def list_removed_receivers(store: NodeStore, intent: Intent, manifest: Manifest, since: int = 0) -> list[str]:

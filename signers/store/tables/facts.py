@@ -32,6 +32,9 @@ class Facts(Table):
         """Store a fact, unless its request has already established one about the subject."""
         insert(self._database, "facts", vars(fact), once=True)
 
+    def delete(self, fact: Fact) -> None:
+        self._execute("DELETE FROM facts WHERE subject = ? AND digest = ?", fact.subject, fact.digest)
+
     def about(self, subject: str, now: int = 0) -> list[Fact]:
         """Return the facts about a subject that have not expired by `now`, newest first."""
         source = "facts WHERE subject = ? AND keep_until > ? ORDER BY time DESC, digest"

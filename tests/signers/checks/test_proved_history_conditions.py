@@ -21,6 +21,7 @@ from signers.checks.vouching import record_erased_group
 from signers.errors import RefusalError
 from signers.store.tables.anchors import first_anchor
 from signers.store.tables.history import HistoryStatus
+from signers.store.tables.notice_queue import EVENT
 from signers.store.tables.requests import OPERATOR
 from tests.signers.history_node import HistoryNode, documents
 from tests.wire.builders import VAULT, card
@@ -258,3 +259,40 @@ def test_the_entries_of_the_last_sixteen_vaults_stay_in_memory(node, other_vault
     for vault_id in (*map(str, range(other_vaults)), VAULT):
         node.checks.history.compute(replace(node.anchor, vault_id=vault_id))
     assert read.call_count == reads
+
+
+def test_a_settlement_must_keep_the_sets_that_it_uses(node):
+    lost, own = reshare(ROOT, ROOT), reshare(ROOT, ROOT)
+    node.add(ROOT, SIGNING, SPARE, lost, own, newest := reshare(ROOT, own))
+    for built in (
+        change_policy(ROOT, newest),
+        promote(ROOT, newest, SIGNING),
+        recover(ROOT, SPARE, newest, "ax"),
+    ):
+        outcomes = [
+            settle(node, built.settling(keeps=(each.entry.created_set,))) for each in (lost, own, newest)
+        ]
+        assert outcomes == [CONFLICT, CONFLICT, ""]
+
+
+def test_a_settlement_must_not_continue_a_side_that_has_dropped_its_source(node):
+    lost, own = reshare(ROOT, ROOT), reshare(ROOT, ROOT)
+    other_side, own_side = keep(ROOT, lost, lost), keep(ROOT, own, own)
+    node.add(ROOT, lost, own, other_side, own_side)
+    assert settle(node, change_policy(other_side, own).settling(own_side)) == CONFLICT
+    assert settle(node, change_policy(own_side, own).settling(other_side)) == ""
+
+
+@pytest.mark.parametrize(
+    ("change", "is_told"),
+    [
+        (reshare(ROOT, ROOT, "xy"), True),
+        (recover(ROOT, SPARE, ROOT, "xy", "new"), True),
+        (reshare(ROOT, ROOT), False),
+    ],
+)
+def test_a_departing_holder_is_told_to_keep_its_node(node, change, is_told):
+    node.hold(ROOT, *[] if is_told else [change])
+    node.add(ROOT, SPARE, change)
+    assert node.share(ROOT).erase_at
+    assert node.store.notices.has(f"{EVENT} replaced {node.share(ROOT).session_id}") == is_told

@@ -106,3 +106,12 @@ def test_a_main_holder_whose_other_group_was_erased_is_no_former_holder(node):
 def test_a_main_holder_who_was_removed_from_another_group_is_a_former_holder(node):
     node.add(ROOT, desk := new_group(ROOT, ROOT, "desk", "bde"), reshare(ROOT, desk, "de"))
     assert former_holders(node) == "b"
+
+
+def test_a_removal_ends_when_a_settlement_overrules_it(node):
+    losing, winning = recover(ROOT, SPARE, ROOT, "ax", into="recovered"), change_policy(ROOT, ROOT)
+    node.add(ROOT, SPARE, losing)
+    node.add(winning)
+    assert former_holders(node) == "bc"
+    node.add(change_policy(winning, ROOT).settling(losing))
+    assert former_holders(node) == ""
