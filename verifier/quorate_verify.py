@@ -80,6 +80,11 @@ SHARING_TYPES = ("KeyGen", "KeyGenFromKeyGroup", "Recovery", "Refresh", "Reshare
 # The request types that give a vault its key, with their protocols.
 FIRST_TYPES = {"KeyGen": "keygen/1", "Import": "import/1"}
 TYPES = (*SHARING_TYPES, "Sign", "Export", "RoleChange", "PolicyChange", "Erase")
+# Each field of an approval that has a share proof, with its group and the request types that need it.
+SHARE_PROOFS = (
+    ("proof", "source", ("PolicyChange", "RoleChange", "Export")),
+    ("target_proof", "target", ("RoleChange",)),
+)
 
 
 class Fault(Exception):
@@ -518,6 +523,7 @@ APPROVAL = sparse_record(
         "signature": hexadecimal(64),
     },
     proof=hex_text(65),
+    target_proof=hex_text(65),
 )
 PASSKEY_APPROVAL = record(
     v=VERSION,
@@ -1556,23 +1562,25 @@ def required_votes(
     return [source, everyone]
 
 
-def check_share_proofs(approvals: Sequence[Any], intent: Mapping[str, Any], source: Certificate) -> int:
-    """Verify the share proofs that the approvals need, and return their number. Raises `Fault`."""
-    is_needed = "history" in intent and intent["type"] in ("PolicyChange", "RoleChange", "Export")
-    name, result = next(iter(source.keys.items()))
-    indices = {member.node_id: index for index, member in enumerate(source.members[: source.holders], 1)}
-    count = 0
+def check_share_proofs(approvals: Sequence[Any], key: str, share_set: Certificate | None) -> set[str]:
+    """Verify the share proofs under `key` in the approvals, and return who has given one. Raises `Fault`.
+
+    Exactly the approving holders of `share_set` must have such a proof.
+    """
+    holders = [member.node_id for member in share_set.members[: share_set.holders]] if share_set else []
+    proved = set()
     for position, approval in enumerate(approvals):
-        what, index = f"approvals[{position}].proof", indices.get(approval["node_id"], 0)
-        if not (is_needed and index and approval["decision"] == "approve"):
-            require("proof" not in approval, what, "is not allowed in this decision")
+        what, node_id = f"approvals[{position}].{key}", approval["node_id"]
+        if share_set is None or node_id not in holders or approval["decision"] != "approve":
+            require(key not in approval, what, "is not allowed in this decision")
             continue
+        (name, result), index = next(iter(share_set.keys.items())), holders.index(node_id) + 1
         message = tagged_hash("quorate/vote-proof/v1", bytes.fromhex(approval["digest"]), b"approve")
-        bound, proof = tagged_hash("quorate/share-proof/v1", source.hash, message), approval.get("proof", "")
+        bound, proof = tagged_hash("quorate/share-proof/v1", share_set.hash, message), approval.get(key, "")
         is_valid = is_key_proof(name, result.public_shares[index - 1], bound, bytes.fromhex(proof), index)
         require(is_valid, what, "is missing, or is not a proof of the holder's key share")
-        count += 1
-    return count
+        proved.add(node_id)
+    return proved
 
 
 def check_approvals(
@@ -1818,10 +1826,13 @@ def check_request(
         "chain", f"{len(by_hash)} certificates, each signed by all its participants, starting from {start}"
     )
     check_sets_before(intent, target, source, by_hash)
-    if source is not None:
-        deciding = by_hash[bytes.fromhex(intent["source"]["certificate_hash"])]
-        if count := check_share_proofs(by_kind[0], intent, deciding):
-            report.add_passed("share proofs", f"{count} approvers have proved that they hold a key share")
+    proved: set[str] = set()
+    for key, side, types in SHARE_PROOFS:
+        is_needed = "history" in intent and kind in types
+        share_set = by_hash[bytes.fromhex(intent[side]["certificate_hash"])] if is_needed else None
+        proved |= check_share_proofs(by_kind[0], key, share_set)
+    if proved:
+        report.add_passed("share proofs", f"{len(proved)} approvers have proved that they hold a key share")
     if kind == "Sign":
         check_sign_request(Checked(document, intent, policy, target, decisions, votes[0].needed), report)
     if kind == "Erase":

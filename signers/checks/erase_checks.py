@@ -2,8 +2,8 @@
 
 The coordinator can withhold both an Erase of a group and its promotion to Main group, and deliver them after
 holders have withdrawn. Nodes therefore order the two by the same signed times: the Erase wins if the
-promotion is not dated after any approval of the Erase. No holder approves a promotion before its date, so a
-later promotion proves that the group still had its shares, and its approvers then refuse the Erase.
+promotion is not dated after any approval of the Erase. No holder approves a promotion before its date, so the
+approvers of a later promotion refuse the Erase. In a proved vault, they also prove their shares.
 """
 
 from mpc.certificate import Certificate

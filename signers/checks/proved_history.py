@@ -189,6 +189,8 @@ class ProvedHistory:
             raise RefusalError(
                 MISSING_ENTRIES, "this node must first download the earlier entries of the target group"
             )
+        if not new.link.settles and intent.target.certificate_hash in state.sides[0].dropped:
+            raise RefusalError("target_superseded", "a settlement has dropped the request's target share set")
         # An honest dealer has the entry of its own set, if there is one.
         if new.link.starts_line and any(
             x.created_set == new.replaced_set for x in self._load(anchor).values()
@@ -237,7 +239,7 @@ class ProvedHistory:
         if intent.source is None or not chain:
             return
         proved = {chain[0].intent.target.certificate_hash, *(each.set_hash for each in entries)}
-        # The target's votes need only identity keys, and its shares may be invented or erased.
+        # A switch may name an outdated set, whose holders are no longer those of the group.
         if intent.type == ROLE_CHANGE and intent.target.certificate_hash not in proved:
             raise RefusalError(
                 "target_not_certified", "no entry proves that the group has shares: refresh them first"

@@ -30,7 +30,7 @@ def record_removals(store: NodeStore, state: VaultState, side: Side) -> None:
                 fact = Fact(_subject(root.intent, node_id), key.hex(), "", store.now())
                 if node_id not in current[share_set.group_id]:
                     store.facts.add(fact)
-                elif not state.conflict:
+                elif not state.conflict and share_set.group_id not in side.retired:
                     store.facts.delete(fact)
 
 

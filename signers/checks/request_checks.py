@@ -53,9 +53,9 @@ from signers.store.tables.requests import SUCCEEDED, RequestRecord
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, session_context, signing_context
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.history.proofs import needs_vote_proof
+from wire.history.proofs import needs_target_proof, needs_vote_proof
 from wire.holders.manifest import Manifest
-from wire.intents.intent import Intent
+from wire.intents.intent import GroupReference, Intent
 from wire.policy.required_approvals import all_voters, required_votes
 from wire.signing.conflict_keys import conflict_keys
 from wire.summaries.documents import VaultContext
@@ -281,6 +281,8 @@ class RequestChecks:
         voter = self._own_id in all_voters(required_votes(intent, manifest, vault_policy))
         if needs_vote_proof(intent, self._own_id):
             self.open_source_share(intent)
+        if needs_target_proof(intent, manifest, self._own_id):
+            self.open_target_share(intent)
         if voter:
             introduced = membership.find_introduced(store, intent, manifest, source_manifest, policy)
             membership.check_share_receivers(
@@ -414,10 +416,15 @@ class RequestChecks:
 
     def open_source_share(self, intent: Intent) -> KeyShare:
         """Decrypt this node's share of the request's source set. Raises RefusalError no_share."""
-        source = intent.source
-        record = source and find_certified_share(self._store.shares, source.group_id, source.certificate_hash)
+        return self._open_share(intent.source, "source")
+
+    def open_target_share(self, intent: Intent) -> KeyShare:
+        return self._open_share(intent.target, "target")
+
+    def _open_share(self, group: GroupReference | None, side: str) -> KeyShare:
+        record = group and find_certified_share(self._store.shares, group.group_id, group.certificate_hash)
         if not record:
-            raise RefusalError("no_share", "this node has no share of the request's source share set")
+            raise RefusalError("no_share", f"this node has no share of the request's {side} share set")
         return open_share(record, self._own_id, self._data_key)
 
     def load_anchor(self, intent: Intent) -> TrustAnchor:

@@ -34,7 +34,7 @@ from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.introduction_exchange import IntroductionExchange
 from signers.workflow.request_capacity import RequestCapacity
 from signers.workflow.request_description import describe_request
-from wire.history.proofs import needs_vote_proof, prove_vote
+from wire.history.proofs import needs_target_proof, needs_vote_proof, prove_vote
 from wire.holders.manifest import Manifest
 from wire.intents.intent import GOVERNANCE_TYPES, RECOVERY, Intent
 from wire.policy.vault_policy import list_attachment_hashes
@@ -350,6 +350,9 @@ class RequestDecisions(NodePart):
         if needs_vote_proof(checked.intent, approval.node_id):
             share = self._checks.open_source_share(checked.intent)
             approval = replace(approval, proof=prove_vote(share, checked.digest))
+        if needs_target_proof(checked.intent, checked.manifest, approval.node_id):
+            share = self._checks.open_target_share(checked.intent)
+            approval = replace(approval, target_proof=prove_vote(share, checked.digest))
         with self._store.database.transaction():
             self._store.requests.add_decision(approval, origin)
             self._store.approved_payments.add(checked.intent, approval.time)

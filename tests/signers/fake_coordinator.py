@@ -34,6 +34,7 @@ from wire.ceremonies.ceremony_context import choose_dealers, dealing_source, ses
 from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
 from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import canonical_bytes, parse_json
+from wire.history.proofs import list_named_sets
 from wire.holders.introduction import SignedIntroduction
 from wire.holders.manifest import Manifest
 from wire.intents.intent import ERASE, POLICY_CHANGE, RECOVERY, REFRESH, ROLE_CHANGE, Intent
@@ -405,8 +406,7 @@ class Mailbox:
                 final = b"".join(each.signature for each in ceremony.signatures)
         named = self.certificates
         if intent.history is not None:
-            references = (intent.source, *intent.history.sets) if intent.source else ()
-            named = [self._certificate(each.certificate_hash).encode() for each in references]
+            named = [self._certificate(each.certificate_hash).encode() for each in list_named_sets(intent)]
         texts = {**request.texts(), "decisions": tuple(request.shown_decisions())}
         return HistoryDocuments(**texts, certificate=final, named=tuple(named), proofs=proofs).to_json()
 

@@ -135,8 +135,15 @@ class SimulatedSigner:
             "time": milliseconds(request.created_at) + 1,
             "reason": "",
             "proof": self._prove_vote(request) if decision == "approve" else b"",
+            "target_proof": self._prove_target(request) if decision == "approve" else b"",
         } | changes
         return NodeApproval(**fields).signed_by(self.sign).to_json()
+
+    def _prove_target(self, request: TssRequest) -> bytes:
+        intent = parse_intent(request.intent)
+        share = self.shares.get(intent.target.certificate_hash)
+        is_needed = share and intent.history and intent.type == "RoleChange"
+        return share_proofs.prove_vote(share, intent.digest()) if is_needed else b""
 
     def _prove_vote(self, request: TssRequest) -> bytes:
         intent = parse_intent(request.intent)

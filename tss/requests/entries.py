@@ -10,6 +10,7 @@ from vaults import services as vaults
 from vaults.models import Vault
 from wire.codec.fields import FieldReader
 from wire.history.entry import CompletedRequest, EntryError, verify_completed
+from wire.history.proofs import list_named_sets
 
 
 def build_entry(
@@ -23,8 +24,7 @@ def build_entry(
     intent = parse_intent(request.intent)
     if intent.history is None:
         return None
-    named = (intent.source.named_set, *intent.history.sets) if intent.source else ()
-    hashes = dict.fromkeys(each.certificate_hash.hex() for each in named)
+    hashes = dict.fromkeys(each.certificate_hash.hex() for each in list_named_sets(intent))
     content = {
         **proofs.serialize_documents(request),
         "certificate": proofs.to_base64(result),

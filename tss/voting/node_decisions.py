@@ -9,7 +9,7 @@ from foundation.audit import throttle
 from foundation.db import CompiledQuery, execute_batch
 from tss.approval_cache import cache_voters, get_voters
 from tss.ceremonies import supervisor
-from tss.documents import get_holder_cards, load_source_certificate, parse_intent
+from tss.documents import get_holder_cards, load_certificate, parse_intent, parse_manifest
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import (
     OPEN_STATES,
@@ -30,7 +30,7 @@ from vaults.actors import Actor
 from vaults.models import Node
 from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
-from wire.history.proofs import is_vote_proved, needs_vote_proof
+from wire.history.proofs import has_proofs
 from wire.holders.holder_card import HolderCard
 from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON
 from wire.votes import approval as wire_approval
@@ -132,8 +132,8 @@ def _check_counts_in_entry(voter: Voter, approval: wire_approval.NodeApproval) -
         return
     if not intent.not_before <= approval.time <= intent.expires:
         raise ItemRefused("bad_time", "the approval is dated outside the request's lifetime; check the clock")
-    source = load_source_certificate(voter.request) if needs_vote_proof(intent, voter.node_id) else None
-    if source is not None and not is_vote_proved(source.statement, approval):
+    target = parse_manifest(voter.request.manifest)
+    if not has_proofs(approval, intent, target, lambda set_hash: load_certificate(set_hash.hex())):
         if throttle.should_record((voter.node_id, "share proof")):
             record_voter_audit_event(voter, "denied", "the approval has no valid proof of the key share")
         raise ItemRefused("bad_share_proof", "the approval needs a valid proof of the holder's key share")

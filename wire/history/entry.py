@@ -46,7 +46,7 @@ class CompletedRequest:
 
     `texts` has the canonical documents by field name, and `approvals` the valid approvals. `certificate` is
     None unless the request created shares, and `key_proof` is empty unless it is an Erase. `named` has the
-    certificates of the source and of the sets in `intent.history.sets`, by hash.
+    certificates of the sets in `proofs.list_named_sets`, by hash.
     """
 
     texts: Mapping[str, str]
@@ -140,7 +140,7 @@ def verify_completed(fields: FieldReader) -> CompletedRequest:
         source,
         policy,
         new_policy,
-        _collect_approvals(decisions, intent, holder_cards(manifest, source), deciding),
+        _collect_approvals(decisions, intent, manifest, holder_cards(manifest, source), named),
         certificate,
         final if intent.type == ERASE else b"",
         named,
@@ -182,7 +182,7 @@ def _verify_named(
     if intent.history is None or intent.source is None or roster is None:
         return {}
     by_hash, named = {each.hash(): each for each in map(Certificate.parse, offered)}, {}
-    for reference in (intent.source.named_set, *intent.history.sets):
+    for reference in proofs.list_named_sets(intent):
         if (certificate := by_hash.get(reference.certificate_hash)) is None:
             raise EntryError("no_certificate", f"the certificate of group {reference.group_id} is missing")
         # Without this, the proofs could be for public shares that have nothing to do with the root key.
@@ -209,7 +209,11 @@ def _check_certificate(
 
 
 def _collect_approvals(
-    decisions: Iterable[Json], intent: Intent, cards: Mapping[str, HolderCard], source: Certificate | None
+    decisions: Iterable[Json],
+    intent: Intent,
+    target: Manifest,
+    cards: Mapping[str, HolderCard],
+    named: Mapping[bytes, Certificate],
 ) -> tuple[NodeApproval | PasskeyApproval, ...]:
     """Return each holder's valid approvals, at most one of each kind. Invalid decisions are ignored."""
     valid: dict[tuple[str, bool], NodeApproval | PasskeyApproval] = {}
@@ -218,23 +222,21 @@ def _collect_approvals(
             vote = (PasskeyApproval if is_passkey_approval(item) else NodeApproval).from_json(item)
             if isinstance(vote, PasskeyApproval):
                 verify_passkey_for_intent(vote, intent, intent.digest(), cards)
-            elif not _is_valid_approval(vote, intent, cards, source):
+            elif not (
+                _is_signed(vote, intent, cards) and proofs.has_proofs(vote, intent, target, named.__getitem__)
+            ):
                 continue
             if vote.decision == APPROVE:
                 valid[vote.node_id, isinstance(vote, PasskeyApproval)] = vote
     return tuple(valid.values())
 
 
-def _is_valid_approval(
-    approval: NodeApproval, intent: Intent, cards: Mapping[str, HolderCard], source: Certificate | None
-) -> bool:
+def _is_signed(approval: NodeApproval, intent: Intent, cards: Mapping[str, HolderCard]) -> bool:
     card = cards.get(approval.node_id)
     is_in_time = intent.not_before <= approval.time <= intent.expires
-    if not (card and approval.digest == intent.digest() and is_in_time and approval.verify(card.signing_key)):
-        return False
-    if proofs.needs_vote_proof(intent, approval.node_id):
-        return source is not None and proofs.is_vote_proved(source.statement, approval)
-    return True
+    return bool(
+        card and approval.digest == intent.digest() and is_in_time and approval.verify(card.signing_key)
+    )
 
 
 def _decode_list(fields: FieldReader, name: str, limit: int) -> tuple[bytes, ...]:

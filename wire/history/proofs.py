@@ -1,12 +1,14 @@
 """The share proofs of an entry: those of voters and dealers, which give authority, and of receivers (R38)."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 
 from mpc import share_proof
-from mpc.certificate import Statement
+from mpc.certificate import Certificate, Statement
 from mpc.encoding import tagged_hash
 from mpc.keyshare import KeyShare
-from wire.intents.intent import EXPORT, GOVERNANCE_TYPES, Intent
+from wire.holders.manifest import Manifest
+from wire.intents.intent import EXPORT, GOVERNANCE_TYPES, ROLE_CHANGE, Intent, NamedSet
 from wire.votes.approval import APPROVE, NodeApproval
 
 
@@ -16,8 +18,24 @@ def needs_vote_proof(intent: Intent, node_id: str) -> bool:
     return intent.history is not None and is_decided_by_votes and node_id in intent.eligible
 
 
+def needs_target_proof(intent: Intent, target: Manifest, node_id: str) -> bool:
+    """Return whether this holder's approval counts only with a proof of its share of the promoted group.
+
+    Without these proofs, the Main group could be retired in favour of a group that has erased its shares.
+    """
+    return intent.history is not None and intent.type == ROLE_CHANGE and node_id in target.node_ids
+
+
+def list_named_sets(intent: Intent) -> tuple[NamedSet, ...]:
+    """Return the sets whose certificates the entry of a request must contain."""
+    if intent.history is None or intent.source is None:
+        return ()
+    promoted = [intent.target.named_set] if intent.type == ROLE_CHANGE else []
+    return (intent.source.named_set, *promoted, *intent.history.sets)
+
+
 def prove_vote(share: KeyShare, digest: bytes) -> bytes:
-    """Return the proof for an approval, made with the holder's share of the source set."""
+    """Return the proof for an approval, made with the holder's share of the source or target set."""
     return share_proof.prove(share, _vote_message(digest, APPROVE))
 
 
@@ -25,6 +43,18 @@ def is_vote_proved(source: Statement, approval: NodeApproval) -> bool:
     """Return whether the decision has a valid proof by its holder in the share set `source`."""
     message = _vote_message(approval.digest, approval.decision)
     return share_proof.is_valid(source, _index_in(source, approval.node_id), message, approval.proof)
+
+
+def has_proofs(
+    approval: NodeApproval, intent: Intent, target: Manifest, load: Callable[[bytes], Certificate]
+) -> bool:
+    """Return whether an approval has each proof that it needs. `load` returns a named set's certificate."""
+    needed = []
+    if intent.source and needs_vote_proof(intent, approval.node_id):
+        needed.append((intent.source, approval))
+    if needs_target_proof(intent, target, approval.node_id):
+        needed.append((intent.target, replace(approval, proof=approval.target_proof)))
+    return all(is_vote_proved(load(group.certificate_hash).statement, vote) for group, vote in needed)
 
 
 def prove_dealing(share: KeyShare, dealt: Statement) -> bytes:

@@ -13,6 +13,7 @@ from wire.codec.signed_record import SignedRecord
 APPROVE, REJECT, WITHDRAW = "approve", "reject", "withdraw"
 DECISIONS = (APPROVE, REJECT, WITHDRAW)
 _TAG = "quorate/approval/v1"
+_ShareProof = Annotated[bytes, replace(data(high=share_proof.MAX_SIZE), sparse=True)]
 
 
 @dataclass(frozen=True)
@@ -20,8 +21,8 @@ class NodeApproval(SignedRecord):
     """A node's signed approval, rejection or withdrawal for the intent with this `digest`.
 
     `time` is in Unix milliseconds. `reason` is the holder's free text about a rejection or withdrawal, and
-    the Ed25519 signature covers it too. `proof` is the share proof of `wire/history/proofs.py`, if the
-    approval needs one.
+    the Ed25519 signature covers it too. `proof` and `target_proof` are the share proofs for the request's
+    source and target, if the approval needs them (`wire/history/proofs.py`).
     """
 
     NAME, VERSION = "approval", 1
@@ -32,7 +33,8 @@ class NodeApproval(SignedRecord):
     time: Time
     reason: Annotated[str, text(max_length=500, empty=True)] = ""
     signature: Signature = b""
-    proof: Annotated[bytes, replace(data(high=share_proof.MAX_SIZE), sparse=True)] = b""
+    proof: _ShareProof = b""
+    target_proof: _ShareProof = b""
 
     def signed_bytes(self) -> bytes:
         texts = (self.decision.encode(), self.node_id.encode())

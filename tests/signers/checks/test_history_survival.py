@@ -176,3 +176,10 @@ def test_r40_a_joining_node_forgets_the_revocations_that_it_was_shown_without_pr
     world.store("x").anchors.revoke(VAULT, world.node_id("a"))
     world.run(world.ask.share_to(FRESH, "xy"))
     assert world.store("x").anchors.revoked(VAULT) == frozenset()
+
+
+def test_a_holder_without_its_share_does_not_vote_for_the_promotion_of_its_group(world):
+    (share,) = world.store("s").shares.active()
+    world.store("s").shares.erase(share.session_id)
+    promotion = world.ask.role_change(SIGNING)
+    assert [code_after_sync(world, promotion, name) for name in "ts"] == ["", "no_share"]

@@ -296,3 +296,10 @@ def test_a_departing_holder_is_told_to_keep_its_node(node, change, is_told):
     node.add(ROOT, SPARE, change)
     assert node.share(ROOT).erase_at
     assert node.store.notices.has(f"{EVENT} replaced {node.share(ROOT).session_id}") == is_told
+
+
+def test_a_dropped_set_is_not_recovered_while_the_kept_set_is_withheld(node):
+    kept, dropped = reshare(ROOT, ROOT), reshare(ROOT, ROOT)
+    node.add(ROOT, SPARE, dropped, settlement := keep(ROOT, kept, kept))
+    recovery = recover(settlement, SPARE, dropped, "ax").intent
+    assert refusal(node.checks.history.check_line, node.anchor, recovery) == "target_superseded"

@@ -104,8 +104,10 @@ def test_a_main_holder_whose_other_group_was_erased_is_no_former_holder(node):
 
 
 def test_a_main_holder_who_was_removed_from_another_group_is_a_former_holder(node):
-    node.add(ROOT, desk := new_group(ROOT, ROOT, "desk", "bde"), reshare(ROOT, desk, "de"))
+    node.add(ROOT, desk := new_group(ROOT, ROOT, "desk", "bde"), smaller := reshare(ROOT, desk, "de"))
     assert former_holders(node) == "b"
+    node.add(erase(ROOT, ROOT, smaller))
+    assert former_holders(node) == "bde"
 
 
 def test_a_removal_ends_when_a_settlement_overrules_it(node):

@@ -47,7 +47,8 @@ def certify(statement: Statement) -> Certificate:
 class Built:
     """A completed request, which also stands for the share set that it has created.
 
-    `source` has created the source set, whose first two holders deal. `named` has the sets of a switch.
+    `source` has created the source set, whose first two holders deal. `named` has the sets of a switch, or
+    the promoted set.
     """
 
     intent: Intent
@@ -110,7 +111,14 @@ class Built:
         is_decided_by_votes = self.intent.type in ("PolicyChange", "RoleChange", "Export")
         if self.intent.history and is_decided_by_votes and vote.node_id in self.source.manifest.node_ids:
             share = self.source.share(self.source.manifest.index_of(vote.node_id))
-            return replace(vote, proof=proofs.prove_vote(share, vote.digest))
+            vote = replace(vote, proof=proofs.prove_vote(share, vote.digest))
+        if (
+            self.intent.history
+            and self.intent.type == "RoleChange"
+            and vote.node_id in self.manifest.node_ids
+        ):
+            share = self.named[0].share(self.manifest.index_of(vote.node_id))
+            vote = replace(vote, target_proof=proofs.prove_vote(share, vote.digest))
         return vote
 
     def to_json(self) -> dict[str, Any]:
@@ -191,7 +199,9 @@ def recover(after: Built | None, source: Built, old: Built, names: str, into: st
 
 
 def promote(after: Built | None, source: Built, group: Built, **changes: Any) -> Built:
-    return build("RoleChange", after, source, group.manifest, group.set_hash, **changes)
+    return replace(
+        build("RoleChange", after, source, group.manifest, group.set_hash, **changes), named=(group,)
+    )
 
 
 def erase(after: Built | None, source: Built, group: Built) -> Built:

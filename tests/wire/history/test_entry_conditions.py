@@ -168,3 +168,14 @@ def test_a_proof_is_strict_base64_of_at_most_a_mebibyte():
     assert verify(ROOT, proofs=["A" * 2**20]).share_proofs == ()
     for proof in (7, "AAAA?", "A" * (2**20 + 4)):
         assert refusal(ROOT, proofs=[proof]) == "malformed"
+
+
+@pytest.mark.parametrize("kind", ["none", "of the source set", "another holder's"])
+def test_a_promotion_needs_the_share_proofs_of_the_promoted_group(kind):
+    promotion = promote(ROOT, ROOT, new_group(ROOT, ROOT, "signing", "ad"))
+    a, b, c, d = map(promotion.vote, "abcd")
+    assert len(verify(promotion, decisions=as_json(a, b, d)).approvers) == 3
+    proof = {"none": b"", "of the source set": a.proof, "another holder's": d.target_proof}[kind]
+    assert (
+        refusal(promotion, decisions=as_json(replace(a, target_proof=proof), b, c, d)) == "missing_approval"
+    )
