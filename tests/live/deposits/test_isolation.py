@@ -1,9 +1,7 @@
 """One token or one depositor neither holds up the other deposits nor multiplies the cost of the scan."""
 
-import threading
-import time
-from contextlib import suppress
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from django.conf import settings
@@ -32,18 +30,12 @@ def allocate(exchange, count):
 
 def break_token(exchange):
     """Let every call of the token time out at the provider, and return the growing list of these calls."""
-    calls, together = [], threading.Barrier(8)
+    calls = []
 
     def time_out(result, parameters):
         if TOKEN[2:].lower() not in str(parameters).lower():
             return result
         calls.append(parameters)
-        # Parallel calls fail together, as they do after a real time-out.
-        with suppress(threading.BrokenBarrierError):
-            together.wait(0.3)
-        time.sleep(0.1)
-        if together.broken:
-            together.reset()
         return fail("execution aborted (timeout = 5s)")(result, parameters)
 
     exchange.distortions["eth_call"] = time_out
@@ -51,7 +43,10 @@ def break_token(exchange):
 
 
 def test_a_token_that_times_out_holds_up_no_deposit_of_the_coin(exchange, monkeypatch):
-    monkeypatch.setattr(provider, "_PAUSE_S", 3.0)
+    monkeypatch.setattr(provider, "_PAUSE_S", 86_400)
+    # Parallel calls that time out fail together, with no success between them.
+    monkeypatch.setattr(provider, "_FAILURES_BEFORE_PAUSE", 2)
+    monkeypatch.setattr(leased_chain, "_MAX_REQUESTS", 1)
     exchange.prune_state()
     break_token(exchange)
     for address in allocate(exchange, 8):
@@ -64,8 +59,8 @@ def test_a_token_that_times_out_holds_up_no_deposit_of_the_coin(exchange, monkey
 
 def test_a_slow_token_is_not_awaited_for_each_address(exchange, monkeypatch):
     monkeypatch.setattr(leased_chain, "_MAX_REQUESTS", 1)
-    monkeypatch.setattr(leased_chain, "_SLOW_FAILURE_S", 0.1)
     calls = break_token(exchange)
+    monkeypatch.setattr(leased_chain, "time", SimpleNamespace(monotonic=lambda: 10.0 * len(calls)))
     for address in allocate(exchange, 4):
         exchange.call("issue", 10**6, to=address)
     exchange.scan(1)
