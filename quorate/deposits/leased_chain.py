@@ -14,6 +14,7 @@ from foundation.runtime.leases import Lease
 from foundation.runtime.thread_pool import release_connection
 from quorate.deposits.models import ChainCursor
 from quorate.deposits.reading.balances import find_batch_size
+from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.pacing import Pacer
 from quorate.payments.provider import RpcProvider
 from quorate.payments.queue import COIN
@@ -74,6 +75,19 @@ class LeasedChain:
                 yield future.result()
         finally:
             threads.shutdown(cancel_futures=True)
+
+    def map_prefix(self, request: Callable[[T], R], items: Iterable[T]) -> list[R]:
+        """Return the results before the first failure. Raises `ProviderUnavailable` if there are none.
+
+        If a step needed all its requests to succeed, an unreliable provider would never let it end a backlog.
+        """
+        results: list[R] = []
+        try:
+            results.extend(self.map(request, items))
+        except ProviderUnavailable:
+            if not results:
+                raise
+        return results
 
     def keep_lease(self) -> None:
         if time.monotonic() - self._renewed > self._lease.seconds / 4:

@@ -86,7 +86,7 @@ class Scanner:
         selection = Selection(self._chain, self._tokens, numbers)
         for first, last in selection.list_runs(STEP_BLOCKS):
             blocks = self._read(first, last, partial(read_transactions, self._provider))
-            selection.add_details(blocks)
+            blocks = selection.add_details(blocks)
             end = blocks[-1].header
             self._check_canonical(end, final.hash if end.number == final.number else "")
             with self._recording(blocks, is_final=True, seen=last):
@@ -190,18 +190,13 @@ class Scanner:
         if not self._is_selective:
             return self._read(first, last, self._read_block)
         blocks = self._read(first, last, partial(read_transactions, self._provider))
-        Selection(self._chain, self._tokens, range(first, first + len(blocks))).add_details(blocks)
+        blocks = Selection(self._chain, self._tokens, range(first, first + len(blocks))).add_details(blocks)
         self._chain.note_uncompared(first)
         return blocks
 
     def _read(self, first: int, last: int, read_block: Callable[[int], BlockContents]) -> list[BlockContents]:
         """Return at least the first of these blocks, and as many more of one step as the provider gives."""
-        blocks: list[BlockContents] = []
-        try:
-            blocks.extend(self._chain.map(read_block, range(first, last + 1)[:STEP_BLOCKS]))
-        except ProviderUnavailable:
-            if not blocks:
-                raise
+        blocks = self._chain.map_prefix(read_block, range(first, last + 1)[:STEP_BLOCKS])
         for parent, child in pairwise(each.header for each in blocks):
             if child.parent_hash != parent.hash:
                 raise self._disagreement(parent.number)

@@ -72,14 +72,19 @@ class Selection:
                 last = left.pop()
             yield first, last
 
-    def add_details(self, blocks: Sequence[BlockContents]) -> None:
-        """Add the receipts that concern a watched address, and the traces that earlier deposits came from."""
+    def add_details(self, blocks: Sequence[BlockContents]) -> list[BlockContents]:
+        """Add the receipts that concern a watched address, and the traces that earlier deposits came from.
+
+        Return at least the first block, and as many more as the provider gives these details for.
+        """
         wanted = {each.header.number: set(self._transactions.get(each.header.number, ())) for each in blocks}
         for block, transaction_hash in Matcher(self._chain.chain_id, blocks, None).list_missing_receipts():
             wanted[block.header.number].add(transaction_hash)
-        list(self._chain.map(lambda each: self._add_to_block(each, wanted[each.header.number]), blocks))
+        return self._chain.map_prefix(
+            lambda each: self._add_to_block(each, wanted[each.header.number]), blocks
+        )
 
-    def _add_to_block(self, block: BlockContents, hashes: set[str]) -> None:
+    def _add_to_block(self, block: BlockContents, hashes: set[str]) -> BlockContents:
         reader, number = LogReader(self._chain.provider, block), block.header.number
         lacks_logs = self._logs is None or (
             number not in self._logged and suggests_transfer(block, self._tokens)
@@ -91,3 +96,4 @@ class Selection:
             reader.add_events_of(each for each in block.fields if each in hashes)
         if any(each.block_number == number and each.token == COIN and each.position for each in self._mined):
             add_internal_calls(self._chain.provider, block)
+        return block

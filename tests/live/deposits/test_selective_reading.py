@@ -318,3 +318,15 @@ def test_a_deposit_that_splits_an_interval_does_not_end_the_search_before_it(exc
     exchange.distortions = {}
     exchange.retry()
     assert found(exchange) == CONFIRMED * 2
+
+
+@pytest.mark.parametrize("is_known", [False, True])
+def test_a_missing_receipt_does_not_discard_the_blocks_before_it(exchange, is_known):
+    for _ in range(2):
+        last = exchange.call("issue", 10**6)
+        exchange.mine()
+    if is_known:
+        exchange.scan()
+    exchange.distortions[RECEIPT] = lambda receipt, parameters: None if parameters == [last] else receipt
+    assert "malformed" in exchange.scan(3)
+    assert found(exchange) == CONFIRMED + [("1", "Mined")] * is_known
