@@ -117,10 +117,16 @@ def _judge_interval(deposits: Sequence[Deposit], blocks: range, growth: int, cha
     outflows = Outflow.objects.filter(within).values_list("signed_amount", "amount")
     surplus = growth + sum(amount if signed is None else signed for signed, amount in outflows) - sum(amounts)
     rounding = sum(min(_ROUNDING_UNITS, each // _ROUNDING_DIVISOR) for each in amounts if deposits[0].token)
+    unproven = Outflow.objects.filter(within, lacks_proof=True)
+    doubtful = sum(each or 0 for each in unproven.values_list("signed_amount", flat=True)) if outflows else 0
+    # A false receipt can overstate a payment or its fee by just as much as a false deposit needs.
+    needs_proof = surplus - doubtful < -rounding <= surplus
+    if needs_proof:
+        unproven.filter(prove_at=None).update(prove_at=deposits[0].reread_at)
     for deposit in deposits:
         if surplus < -rounding:
             changes.hold(deposit, HoldReason.BALANCE_TOO_LOW)
-        elif surplus <= rounding or deposit.sightings >= SIGHTINGS_WITH_SURPLUS:
+        elif not needs_proof and (surplus <= rounding or deposit.sightings >= SIGHTINGS_WITH_SURPLUS):
             changes.set_state(deposit, DepositState.CONFIRMED)
         elif deposit.rereads >= _REREADS_BEFORE_HOLD:
             changes.hold(deposit, HoldReason.UNREADABLE)

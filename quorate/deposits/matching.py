@@ -13,7 +13,9 @@ from django.db.models import Q
 from chains.addresses import evm_checksum_address
 from chains.evm_networks import evm_chain
 from quorate.deposits.models import Deposit, DepositState, HoldReason, Outflow
+from quorate.deposits.nonces import UnusedNonces
 from quorate.deposits.reading.blocks import BlockContents, Movement
+from quorate.deposits.reading.signatures import verify_terms
 from quorate.payments.balances import list_balance_assets
 from quorate.payments.models import WatchedAddress
 from quorate.payments.queue import COIN
@@ -23,6 +25,7 @@ from wire.policy.address_book import NamedToken
 
 # A query has at most this many parameters.
 QUERY_SIZE = 2000
+_Sums = Counter[tuple[WatchedAddress, NamedToken]]
 
 
 def deposit_id(vault_id: uuid.UUID, chain_id: int, movement: Movement, position: int) -> uuid.UUID:
@@ -140,15 +143,46 @@ class Matcher:
         return NamedToken(evm_chain(row.chain_id), row.token, row.asset, row.decimals) if row else None
 
     def list_outflows(self) -> Iterator[Outflow]:
+        unused = UnusedNonces(self.chain_id, self.blocks[0].header.number, self.blocks[-1].header.number)
         for block in self.blocks:
-            reported = self._sum_by_sender(block.list_movements())
-            signed = self._sum_by_sender(block.list_signed_movements(self.chain_id, self._watched))
-            for (address, asset), amount in reported.items():
-                columns = self._columns(block, address, asset)
-                yield Outflow(amount=amount, signed_amount=min(amount, signed[address, asset]), **columns)
+            movements = [each for each in block.list_movements() if each.sender in self._watched]
+            traced = self._sum_by_sender(
+                m for m in movements if m.token == COIN and not m.is_transaction_value
+            )
+            signed, nonces = self._sum_signed(block, unused)
+            lacks_proof = bool(signed) and block.lacks_proof()
+            for key, amount in self._sum_by_sender(movements).items():
+                yield Outflow(
+                    amount=amount,
+                    traced_amount=traced[key],
+                    signed_amount=min(amount, signed[key]),
+                    lacks_proof=lacks_proof and signed[key] > 0,
+                    first_nonce=min(nonces[key[0]], default=None),
+                    last_nonce=max(nonces[key[0]], default=None),
+                    **self._columns(block, *key),
+                )
 
-    def _sum_by_sender(self, movements: Iterable[Movement]) -> Counter[tuple[WatchedAddress, NamedToken]]:
-        sums = Counter[tuple[WatchedAddress, NamedToken]]()
+    def _sum_signed(
+        self, block: BlockContents, unused: UnusedNonces
+    ) -> tuple[_Sums, defaultdict[WatchedAddress, list[int]]]:
+        """Return what the addresses' own transactions account for, and the nonces of those that count."""
+        sums, nonces = _Sums(), defaultdict(list)
+        for transaction in block.transactions:
+            key, senders = transaction.transaction_hash, self._watched.get(transaction.sender)
+            if (
+                senders
+                and key in block.receipts
+                and (terms := verify_terms(block.fields[key], self.chain_id))
+            ):
+                own = self._sum_by_sender(block.list_signed_movements(transaction, terms))
+                for address in senders:
+                    if unused.take(address, terms.nonce):
+                        nonces[address].append(terms.nonce)
+                        sums.update({each: amount for each, amount in own.items() if each[0] == address})
+        return sums, nonces
+
+    def _sum_by_sender(self, movements: Iterable[Movement]) -> _Sums:
+        sums = _Sums()
         for movement in movements:
             for address in self._watched.get(movement.sender, ()):
                 if asset := self._get_assets(address.vault).get(movement.token):

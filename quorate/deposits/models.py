@@ -222,6 +222,15 @@ class Outflow(AssetAtAddress):
     amount = Uint256Field()
     # The address's own transactions account for this part. It is null in the rows of release 0.4.0.
     signed_amount = Uint256Field(null=True, blank=True)
+    # Only a trace shows this part. It is null in the rows of release 0.4.0 too.
+    traced_amount = Uint256Field(null=True, blank=True)
+    # The address's own transactions in this block have the nonces in this range.
+    first_nonce = models.BigIntegerField(null=True, blank=True)
+    last_nonce = models.BigIntegerField(null=True, blank=True)
+    # The block's receipts have yet to match its header. If a deposit depends on `signed_amount`, all of them
+    # are read at `prove_at`.
+    lacks_proof = models.BooleanField(default=False, db_default=False)
+    prove_at = models.DateTimeField(null=True, blank=True)
     block_number = models.BigIntegerField()
     block_hash = models.CharField(max_length=66)
 
@@ -232,7 +241,10 @@ class Outflow(AssetAtAddress):
             )
         ]
         indexes: ClassVar = [
-            models.Index(fields=["address", "block_number"], name="outflow_by_address_block")
+            models.Index(fields=["address", "block_number"], name="outflow_by_address_block"),
+            models.Index(
+                fields=["chain_id", "prove_at"], condition=Q(prove_at__isnull=False), name="due_proof"
+            ),
         ]
 
     def __str__(self) -> str:

@@ -5,6 +5,7 @@ reading of its block lacks is held, because either reading may be the wrong one.
 """
 
 from collections.abc import Sequence
+from operator import attrgetter
 from uuid import UUID
 
 from quorate.deposits import differences
@@ -37,6 +38,9 @@ _READ_COLUMNS = (
     "block_hash",
     "mined_at",
     "doubt",
+)
+_outflow_values = attrgetter(
+    "amount", "traced_amount", "signed_amount", "lacks_proof", "first_nonce", "last_nonce"
 )
 
 
@@ -117,14 +121,18 @@ class Recorder:
         new = {(each.block_hash, Holding.of(each)): each for each in found}
         for old in Outflow.objects.filter(self._in_blocks).prefetch_related("address__vault"):
             block, key = self._blocks[old.block_number], (old.block_hash, Holding.of(old))
-            # This reading cannot see a token that has left the address book, or calls without their trace.
-            if old.block_hash == block.header.hash and (
-                block.untraced if old.token == COIN else not self._matcher.is_listed(old.address, old.token)
-            ):
-                if key not in new:
+            if old.block_hash == block.header.hash:
+                # This reading cannot see a token that has left the address book, or calls without a trace.
+                is_partial = (
+                    bool(block.untraced)
+                    if old.token == COIN
+                    else not self._matcher.is_listed(old.address, old.token)
+                )
+                if key in new:
+                    _keep_evidence(old, new[key], lacks_trace=is_partial)
+                elif is_partial:
                     continue
-                new[key].amount = max(new[key].amount, old.amount)
-            if key in new and (new[key].amount, new[key].signed_amount) == (old.amount, old.signed_amount):
+            if key in new and _outflow_values(new[key]) == _outflow_values(old):
                 del new[key]
             else:
                 self._ledger.add(old, old.amount)
@@ -145,6 +153,16 @@ class Recorder:
         if holdings:
             pending.update(is_final=True)
         return holdings
+
+
+def _keep_evidence(old: Outflow, new: Outflow, *, lacks_trace: bool) -> None:
+    """Add what only an earlier reading of the same block has shown to the new outflow."""
+    if lacks_trace:
+        traced = new.traced_amount or 0
+        unseen = max(0, old.amount - new.amount if old.traced_amount is None else old.traced_amount - traced)
+        new.amount, new.traced_amount = new.amount + unseen, traced + unseen
+    if old.signed_amount == new.signed_amount and not old.lacks_proof:
+        new.lacks_proof = False
 
 
 def _essentials(deposit: Deposit) -> tuple[str, str, int]:

@@ -1,4 +1,4 @@
-"""The blocks that must be read again: those without a trace, and those with an unconfirmed final deposit."""
+"""The blocks that must be read again: those without a trace, and those that a final deposit waits for."""
 
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
@@ -8,7 +8,7 @@ from uuid import UUID
 from django.db.models import F
 
 from foundation.runtime import db_clock
-from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, TraceGap
+from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow, TraceGap
 from quorate.deposits.reading.blocks import BlockContents
 from quorate.payments.queue import COIN
 
@@ -28,6 +28,8 @@ class Retry(NamedTuple):
     needs_traces: bool = True
     # A failed trace then becomes a gap.
     is_first_trace: bool = False
+    # The receipts are then read singly if the provider cannot list them.
+    needs_all_receipts: bool = False
 
 
 def retry_delay(attempts: int) -> timedelta:
@@ -48,11 +50,16 @@ def take_due_retries(cursor: ChainCursor, step: int) -> Iterator[Retry]:
     due = Deposit.objects.filter(chain_id=cursor.chain_id, reread_at__lte=now)
     for _ in range(_REREADS_PER_PASS):
         if (deposit := due.filter(block_number__lte=cursor.tip[0]).order_by("reread_at").first()) is None:
-            return
+            break
         due.filter(block_number=deposit.block_number, vault=deposit.vault_id).update(
             rereads=F("rereads") + 1, reread_at=now + retry_delay(deposit.rereads + 1)
         )
         yield Retry(deposit.block_number, deposit.block_number, deposit.vault_id)
+    unproven = Outflow.objects.filter(chain_id=cursor.chain_id, prove_at__lte=now).order_by("prove_at")
+    for number in sorted(set(unproven.values_list("block_number", flat=True)[:_REREADS_PER_PASS])):
+        # If this fails, the next judgement of the waiting deposit asks for the proof again.
+        unproven.filter(block_number=number).update(prove_at=None)
+        yield Retry(number, number, None, needs_traces=False, needs_all_receipts=True)
 
 
 def has_urgent_retries(chain_id: int) -> bool:

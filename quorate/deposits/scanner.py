@@ -172,6 +172,9 @@ class Scanner:
             return
         first = retry.first if is_final else max(retry.first, final + 1)
         blocks = self._read(first, retry.last, partial(self._read_block, needs_traces=retry.needs_traces))
+        for block in blocks if retry.needs_all_receipts else ():
+            missing = block.fields.keys() - block.receipts.keys()
+            list(self._chain.map(LogReader(self._provider, block).add_receipt, missing))
         self._check_canonical(blocks[-1].header)
         seen = -1 if retry.is_first_trace else retry.last
         with self._recording(blocks, is_final=is_final, vault_id=retry.vault_id, seen=seen):

@@ -38,6 +38,7 @@ class Receipt:
     fee: int | None
     events: tuple[TransferEvent, ...]
     data_fee: int = 0
+    gas_used: int = 0
 
 
 def read_receipt(provider: RpcProvider, transaction_hash: str) -> Receipt | None:
@@ -60,14 +61,16 @@ def parse_receipt(transaction_hash: str, receipt: Any) -> Receipt | None:
         raise ValueError
     # Chains of the OP Stack charge for publishing the transaction on Ethereum, in addition to its gas.
     data_fee = parse_quantity(receipt.get("l1Fee") or "0x0") + _parse_operator_fee(receipt)
+    gas_used = 0 if price is None else parse_quantity(receipt["gasUsed"])
     return Receipt(
         transaction_hash,
         parse_quantity(receipt["blockNumber"]),
         parse_hash(receipt["blockHash"]),
         succeeded=status == 1,
-        fee=None if price is None else parse_quantity(receipt["gasUsed"]) * parse_quantity(price) + data_fee,
+        fee=None if price is None else gas_used * parse_quantity(price) + data_fee,
         events=tuple(filter(None, map(parse_event, receipt.get("logs") or ()))),
         data_fee=data_fee,
+        gas_used=gas_used,
     )
 
 

@@ -1,13 +1,14 @@
 """A block's transactions, and the movements of coins and tokens in it. Addresses are in lower case."""
 
 import re
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
 from quorate.deposits.reading.networks import ReadingRules, get_rules
-from quorate.deposits.reading.signatures import verify_terms
+from quorate.deposits.reading.receipt_root import EncodedReceipt, matches_root
+from quorate.deposits.reading.signatures import SignedTerms
 from quorate.payments.provider import Block, RpcProvider, parse_block, parse_hash, parse_quantity
 from quorate.payments.queue import COIN
 from quorate.payments.receipts import Receipt
@@ -46,6 +47,8 @@ class BlockContents:
     rules: ReadingRules = field(default_factory=ReadingRules)
     untraced: set[str] = field(default_factory=set)
     has_trace_error: bool = False
+    receipt_root: str = ""
+    encoded_receipts: dict[Receipt, EncodedReceipt | None] = field(default_factory=dict)
 
     def list_movements(self) -> Iterator[Movement]:
         """Yield what has moved. An event of the network's coin contract has that contract as its `token`."""
@@ -66,23 +69,36 @@ class BlockContents:
             if each.transaction_hash not in failed and not is_fee:
                 yield unpaid.pop(each, each)
 
-    def list_signed_movements(self, chain_id: int, senders: Container[str]) -> Iterator[Movement]:
-        """Yield what the signatures of these senders have let leave. No log or trace adds to that."""
-        for transaction in (each for each in self.transactions if each.sender in senders):
-            receipt = self.receipts.get(transaction.transaction_hash)
-            if receipt and (terms := verify_terms(self.fields[transaction.transaction_hash], chain_id)):
-                yield transaction._replace(amount=self._compute_fee(receipt, terms.max_fee))
-                if receipt.succeeded:
-                    yield transaction
-                    if terms.token_amount and transaction.recipient:
-                        yield transaction._replace(token=transaction.recipient, amount=terms.token_amount)
+    def list_signed_movements(self, transaction: Movement, terms: SignedTerms) -> Iterator[Movement]:
+        """Yield what a transaction's signature has let leave. No log or trace adds to that."""
+        receipt = self.receipts[transaction.transaction_hash]
+        yield transaction._replace(amount=self._compute_fee(receipt, terms))
+        if receipt.succeeded:
+            yield transaction
+            own = transaction.recipient, transaction.sender
+            if logged := sum(each.amount for each in receipt.events if (each.token, each.sender) == own):
+                yield transaction._replace(
+                    token=transaction.recipient, amount=min(logged, terms.token_amount)
+                )
 
-    def _compute_fee(self, receipt: Receipt, max_gas_fee: int | None = None) -> int:
+    def lacks_proof(self) -> bool:
+        """Return whether the header could prove the receipts, but some are missing or false."""
+        if not self.rules.has_receipt_root:
+            return False
+        found = (self.receipts.get(each) for each in self.fields)
+        encoded = [self.encoded_receipts.get(each) if each else None for each in found]
+        return not matches_root(encoded, self.receipt_root)
+
+    def _compute_fee(self, receipt: Receipt, terms: SignedTerms | None = None) -> int:
         gas_fee = 0 if receipt.fee is None else receipt.fee - receipt.data_fee
         data_fee = receipt.data_fee if self.rules.has_data_fee else 0
-        if max_gas_fee is None:
+        if terms is None:
             return gas_fee + data_fee
-        return min(gas_fee, max_gas_fee) + min(data_fee, max(max_gas_fee, _MAX_DATA_FEE))
+        # No root covers a receipt's price, but it follows from the header and the signature (EIP-1559).
+        base_fee = self.header.base_fee
+        price = terms.max_price if base_fee is None else min(terms.max_price, base_fee + terms.max_tip)
+        gas_fee = min(gas_fee, min(receipt.gas_used, terms.gas) * price)
+        return gas_fee + min(data_fee, max(terms.gas * terms.max_price, _MAX_DATA_FEE))
 
 
 def read_transactions(provider: RpcProvider, number: int) -> BlockContents:
@@ -117,4 +133,7 @@ def _parse_block(number: int, rules: ReadingRules, block: Any) -> BlockContents:
         raise ValueError
     bloom = int(block.get("logsBloom") or "0", 16) if rules.has_block_bloom else 0
     untraced = set() if rules.logs_every_payment else set(fields)
-    return BlockContents(header, bloom, transactions, fields=fields, rules=rules, untraced=untraced)
+    root = str(block.get("receiptsRoot")).lower()
+    return BlockContents(
+        header, bloom, transactions, fields=fields, rules=rules, untraced=untraced, receipt_root=root
+    )

@@ -11,6 +11,7 @@ from typing import Any, NoReturn, TypeVar
 
 from mpc.message_hash import hash_message
 from quorate.deposits.reading.blocks import BlockContents, Movement
+from quorate.deposits.reading.receipt_root import encode_receipt
 from quorate.payments.errors import ProviderUnavailable, RateLimited
 from quorate.payments.provider import RpcProvider, parse_hash, parse_quantity
 from quorate.payments.receipts import TRANSFER_TOPIC, Receipt, TransferEvent, parse_event, parse_receipt
@@ -124,6 +125,8 @@ class LogReader:
         bloom = self._compute_bloom(logs)
         if self._block.rules.has_receipt_blooms:
             self._require_all(bloom, int(result.get("logsBloom") or "0", 16))
+        if self._block.rules.has_receipt_root:
+            self._block.encoded_receipts[receipt] = encode_receipt(result, logs, bloom)
         return receipt, bloom
 
     def _parse_logs(self, logs: Any) -> list[Movement]:

@@ -8,7 +8,7 @@ from foundation.app_settings import app_settings
 
 @dataclass(frozen=True)
 class ReadingRules:
-    """A network's rules. The defaults are those of Ethereum, and addresses are in lower case.
+    """A network's rules. The defaults suit a network like Ethereum, and addresses are in lower case.
 
     * The Transfer events of `coin_contract` move the coin. If `logs_every_payment`, nothing else does, and
       the value of a transaction counts only with such an event.
@@ -16,6 +16,8 @@ class ReadingRules:
     * `has_block_bloom` means that a header's bloom filter is that of the receipts of the block's own
       transactions, and `has_receipt_blooms` that each receipt has the filter of its own logs.
     * `has_data_fee` means that senders also pay the `l1Fee` and the operator fee of their receipts.
+    * `has_receipt_root` means that a header's `receiptsRoot` is tested to be that of its own receipts in
+      Ethereum's encoding.
     """
 
     coin_contract: str = ""
@@ -25,9 +27,11 @@ class ReadingRules:
     has_receipt_blooms: bool = True
     needs_traces: bool = True
     has_data_fee: bool = False
+    has_receipt_root: bool = False
 
 
 _ETHEREUM, _WITH_DATA_FEE = ReadingRules(), ReadingRules(has_data_fee=True)
+_WITH_RECEIPT_ROOT = ReadingRules(has_receipt_root=True)
 # A header has the bloom filter of the earlier blocks that it settles (ACP-194).
 _AVALANCHE = ReadingRules(has_block_bloom=False)
 # The ERC-20 contract of CELO moves the coin through a precompile, so no traced call has a value.
@@ -44,7 +48,7 @@ _ZKSYNC = ReadingRules(
 RULES: Mapping[int, ReadingRules] = {
     chain_id: rules
     for chain_ids, rules in (
-        ((1, 11155111, 17000, 560048, 31337, 1337), _ETHEREUM),  # Ethereum and the local chains
+        ((1, 11155111, 17000, 560048, 31337, 1337), _WITH_RECEIPT_ROOT),  # Ethereum and the local chains
         ((42161, 421614), _ETHEREUM),  # Arbitrum One
         ((43114, 43113), _AVALANCHE),
         ((8453, 84532), _WITH_DATA_FEE),  # Base
@@ -73,5 +77,5 @@ def get_rules(chain_id: int) -> ReadingRules:
     """Return a chain's rules, without the checks and the traces that the operator has turned off."""
     rules = RULES.get(chain_id, _WITH_DATA_FEE)
     if chain_id in app_settings.CHAINS_WITHOUT_BLOOMS:
-        rules = replace(rules, has_block_bloom=False, has_receipt_blooms=False)
+        rules = replace(rules, has_block_bloom=False, has_receipt_blooms=False, has_receipt_root=False)
     return replace(rules, needs_traces=False) if chain_id in app_settings.CHAINS_WITHOUT_TRACES else rules

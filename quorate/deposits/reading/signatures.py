@@ -6,7 +6,7 @@ from coincurve import PublicKey
 
 from chains.addresses import evm_account
 from chains.decoders import rlp
-from chains.decoders.ethereum import LEGACY, EvmTransaction
+from chains.decoders.ethereum import ACCESS_LIST, LEGACY, EvmTransaction
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
 
@@ -14,9 +14,12 @@ _TRANSFER, _TRANSFER_SIZE = bytes.fromhex("a9059cbb"), 68
 
 
 class SignedTerms(NamedTuple):
-    """The highest gas fee that a transaction allows, and its amount if it is an ERC-20 `transfer`."""
+    """A transaction's terms. `token_amount` is 0 unless it is an ERC-20 `transfer`."""
 
-    max_fee: int
+    nonce: int
+    gas: int
+    max_price: int
+    max_tip: int
     token_amount: int
 
 
@@ -39,7 +42,12 @@ def verify_terms(fields: Any, chain_id: int) -> SignedTerms | None:
         return None
     call = transaction.data[:_TRANSFER_SIZE]
     amount = int.from_bytes(call[-32:]) if call.startswith(_TRANSFER) and len(call) == _TRANSFER_SIZE else 0
-    return SignedTerms(transaction.gas * transaction.gas_price, amount) if is_genuine else None
+    tip = transaction.gas_price if transaction.type in (LEGACY, ACCESS_LIST) else transaction.tip
+    return (
+        SignedTerms(transaction.nonce, transaction.gas, transaction.gas_price, tip, amount)
+        if is_genuine
+        else None
+    )
 
 
 def _parse(fields: Any) -> tuple[EvmTransaction, bytes]:

@@ -10,7 +10,7 @@ import urllib3
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
 from quorate.deposits import metrics, worker
-from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, TraceGap, VaultScan
+from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow, TraceGap, VaultScan
 from quorate.payments.models import WatchedAddress
 from tests.chains.evm_builders import abi_call
 from tests.quorate.payments.fake_chain import TOKEN, RpcFailure
@@ -117,6 +117,7 @@ class Exchange:
         for _ in range(times):
             Deposit.objects.exclude(reread_at=None).update(reread_at=db_clock.now_for_write())
             BalanceReading.objects.exclude(search_at=None).update(search_at=db_clock.now_for_write())
+            Outflow.objects.exclude(prove_at=None).update(prove_at=db_clock.now_for_write())
             TraceGap.objects.update(retry_at=db_clock.now_for_write())
             assert self.scan() == ""
 

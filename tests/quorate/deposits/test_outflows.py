@@ -50,7 +50,7 @@ def sign(**changes):
 
 @pytest.mark.parametrize("changes", [*({"type": each} for each in range(5)), {"type": 0, "chain_id": None}])
 def test_each_type_of_transaction_states_its_fee_and_its_token_amount(changes):
-    assert verify_terms(sign(**changes), 1) == (500_000, 7)
+    assert verify_terms(sign(**changes), 1) == (1, 50_000, 10, 10 if changes["type"] < 2 else 0, 7)
 
 
 @pytest.mark.parametrize(

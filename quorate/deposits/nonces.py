@@ -1,0 +1,34 @@
+"""The order of an address's nonces, by which each of its signed transactions counts as an outflow once."""
+
+from django.db.models import Subquery
+
+from quorate.deposits.models import ChainCursor, Outflow
+from quorate.payments.models import WatchedAddress
+
+# A column holds no higher number, and no account reaches it.
+_NONCE_LIMIT = 2**63
+
+
+class UnusedNonces:
+    """The nonces that the outflows before and after the blocks from `first` to `last` leave to them."""
+
+    def __init__(self, chain_id: int, first: int, last: int) -> None:
+        rows = Outflow.objects.filter(chain_id=chain_id, first_nonce__isnull=False)
+        final = Subquery(ChainCursor.objects.filter(chain_id=chain_id).values("final_number"))
+        self._earlier = rows.filter(block_number__lt=first).order_by("-block_number")
+        # A later block that is not final may have been replaced by these blocks.
+        self._later = rows.filter(block_number__gt=last, block_number__lte=final).order_by("block_number")
+        self._unused: dict[WatchedAddress, range] = {}
+
+    def take(self, address: WatchedAddress, nonce: int) -> bool:
+        """Use up the nonce and all lower nonces. Return False instead if it is not available."""
+        if address not in self._unused:
+            low = self._earlier.filter(address=address).values_list("last_nonce", flat=True).first()
+            high = self._later.filter(address=address).values_list("first_nonce", flat=True).first()
+            self._unused[address] = range(
+                0 if low is None else low + 1, _NONCE_LIMIT if high is None else high
+            )
+        if nonce not in self._unused[address]:
+            return False
+        self._unused[address] = range(nonce + 1, self._unused[address].stop)
+        return True
