@@ -173,3 +173,4 @@ def _store_readings(chain: LeasedChain, readings: Sequence[tuple[AddressBalance,
     for row in rows:
         if row.search_from is not None:
             differences.update_differences(Holding.of(row), number, number)
+            differences.merge_old_differences(Holding.of(row))

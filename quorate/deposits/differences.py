@@ -25,6 +25,9 @@ from quorate.deposits.models import (
 from quorate.deposits.retries import retry_delay
 from quorate.payments.queue import COIN
 
+# A balance keeps this many of its newest readings apart, by which `search.py` recognises a rebasing token.
+KEPT_DIFFERENCES = 32
+
 
 def search_delay(searches: int) -> timedelta:
     return retry_delay(2 * searches - 1) if searches else timedelta(0)
@@ -76,6 +79,22 @@ def update_differences(holding: Holding, first: int, last: int) -> None:
         if difference != reading.difference:
             due = reading.search_at or db_clock.now_for_write() + search_delay(reading.searches)
             rows.filter(pk=reading.pk).update(difference=difference, search_at=due if difference else None)
+
+
+def merge_old_differences(holding: Holding) -> None:
+    """Join two old intervals that have only differences. A rebasing token adds one in each round."""
+    rows = list(_select_readings(holding).reverse()[KEPT_DIFFERENCES - 1 :][:3])
+    if len(rows) < 3 or not all(each.is_final and each.difference for each in rows[:2]):
+        return
+    closing, middle, opening = rows
+    within = select_between(opening, closing)
+    if Deposit.objects.filter(within).exists() or Adjustment.objects.filter(within).exists():
+        return
+    closing.difference += middle.difference
+    closing.search_from = middle.search_from
+    closing.search_at = (closing.search_at or middle.search_at) if closing.difference else None
+    closing.save(update_fields=["difference", "search_from", "search_at"])
+    middle.delete()
 
 
 def find_opening(reading: BalanceReading) -> BalanceReading:

@@ -26,7 +26,7 @@ MAX_SEARCHES = 9
 # These limit one pass, so that new blocks do not wait.
 _SEARCHES_PER_PASS, _MAX_BLOCKS = 8, 16
 # A token with this many fruitless searches probably rebases in every block, so only its logs are searched.
-_REBASING_DIFFERENCES = 32
+_REBASING_DIFFERENCES = differences.KEPT_DIFFERENCES
 
 _Reread = Callable[[retries.Retry], None]
 

@@ -7,7 +7,7 @@ import pytest
 from django.conf import settings
 
 from foundation.runtime import db_clock
-from quorate.deposits import leased_chain, search
+from quorate.deposits import differences, leased_chain, search
 from quorate.deposits.models import BalanceReading, ChainCursor
 from quorate.deposits.reading import log_ranges
 from quorate.payments import provider
@@ -100,6 +100,16 @@ def test_a_rebasing_token_is_recognised_while_first_searches_are_still_waiting(e
     exchange.calls.clear()
     exchange.scan()
     assert not exchange.calls[RECEIPTS]
+
+
+def test_the_readings_of_a_rebasing_token_do_not_pile_up(exchange, monkeypatch):
+    monkeypatch.setattr(differences, "KEPT_DIFFERENCES", 2)
+    monkeypatch.setattr(search, "_SEARCHES_PER_PASS", 0)
+    exchange.chain.ask("anvil_setCode", TOKEN, "0x4360005260206000f3")
+    for _ in range(6):
+        exchange.confirm()
+        exchange.check_all_balances()
+    assert BalanceReading.objects.filter(address__external_id="customer-1").count() == 3
 
 
 def test_a_long_search_of_logs_is_spread_over_its_attempts(exchange, monkeypatch):
