@@ -44,9 +44,12 @@ def compare_coins(chain: LeasedChain) -> None:
     with chain.writing():
         ledger.save()
         _store_readings(chain, changed)
-        if not chain.is_selective:
+        if chain.saw_code:
+            chain.note_delegation()
+        if not chain.is_selective or chain.cursor.full_until:
             retries.add_gap(chain.chain_id, range(first, number + 1))
-        chain.update_cursor(uncompared_from=None)
+        full_until = chain.cursor.full_until if chain.has_delegation() else None
+        chain.update_cursor(uncompared_from=None, full_until=full_until)
 
 
 def _read_changed_coins(chain: LeasedChain) -> list[tuple[AddressBalance, int]]:

@@ -1,24 +1,30 @@
 """A chain that this worker has leased: parallel requests that keep the lease, and writes that need it."""
 
+import logging
 import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
+from datetime import timedelta
 from functools import cache, cached_property
 from typing import Any, TypeVar
 
 from django.db import transaction
 
 from foundation.app_settings import app_settings
+from foundation.runtime import db_clock
 from foundation.runtime.leases import Lease
 from foundation.runtime.thread_pool import release_connection
 from quorate.deposits.models import ChainCursor
 from quorate.deposits.reading.balances import find_batch_size
+from quorate.deposits.reading.traces import may_trace
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.pacing import Pacer
 from quorate.payments.provider import RpcProvider
 from quorate.payments.queue import COIN
 from vaults import upgrades
+
+logger = logging.getLogger("quorate.deposits")
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -29,6 +35,8 @@ _MAX_REQUESTS = 8
 _SLOW_FAILURE_S = 10.0
 # A worker of an older release would never trace the blocks that the selective reading has passed.
 _SELECTIVE_SINCE = "0.5.0"
+# After this time, a selective pass checks again whether any watched address has code.
+_DELEGATION_VALID = timedelta(minutes=10)
 
 
 class LeasedChain:
@@ -39,6 +47,8 @@ class LeasedChain:
         self.cursor, self.chain_id = lease.row, lease.row.chain_id
         self.pacer = _get_pacer(self.chain_id, app_settings.DEPOSIT_SCAN_RATES.get(self.chain_id, 0))
         self.provider = RpcProvider(self.chain_id, "deposits", self.pacer)
+        # A batch of balances has shown that a watched address has code.
+        self.saw_code = False
 
     @cached_property
     def batch_size(self) -> int:
@@ -50,8 +60,19 @@ class LeasedChain:
         """Return whether this pass uses the selective reading. Raises `ProviderUnavailable`."""
         mode = app_settings.DEPOSIT_SCAN_MODES.get(self.chain_id)
         is_chosen = self.cursor.is_selective if mode is None else mode == "selective"
+        if self.has_delegation():
+            return False
         # Reading each balance singly in every pass would cost more than the traces that it replaces.
         return is_chosen and upgrades.is_finished(_SELECTIVE_SINCE) and self.batch_size > 0
+
+    def has_delegation(self) -> bool:
+        return self.cursor.full_until is not None and self.cursor.full_until > db_clock.now()
+
+    def note_delegation(self) -> None:
+        """Use the full reading for a while, because only traces show coins that an address passes on."""
+        if not self.has_delegation() and may_trace(self.provider):
+            logger.warning("chain %d is read in full, because a watched address delegates", self.chain_id)
+            self.update_cursor(full_until=db_clock.now() + _DELEGATION_VALID)
 
     def note_uncompared(self, first: int) -> None:
         """Require a comparison of the coin's balances that covers the blocks from `first` on."""

@@ -38,6 +38,8 @@ class ChainCursor(Leased):
     is_selective = models.BooleanField(default=False, db_default=False)
     # The blocks from this one on were read without traces, and the coin's balances were not compared since.
     uncompared_from = models.BigIntegerField(null=True, blank=True)
+    # A watched address has delegated to a contract (EIP-7702), so the full reading is used until this time.
+    full_until = models.DateTimeField(null=True, blank=True)
     # These count the scan's requests by method, and those of the last day by the hour since 1970.
     requests = models.JSONField(default=dict, db_default={})
     hourly_requests = models.JSONField(default=dict, db_default={})

@@ -29,7 +29,10 @@ def read_tip_balances(chain: LeasedChain, wanted: Iterable[_Key]) -> tuple[Block
         found = (read_batch(*asked, block_hash) if block_hash else None) or read_batch(*asked, number)
         if not found and batch[0][1] == COIN and len(batch) > _MAX_SINGLES:
             raise ProviderUnavailable(chain.chain_id, f"it does not give the balances at block {number}")
-        return zip(batch, found, strict=True) if found else ()
+        # Single balances cannot show that a known delegation has ended.
+        if batch[0][1] == COIN and (found.has_code if found else chain.cursor.full_until):
+            chain.saw_code = True
+        return zip(batch, found.balances, strict=True) if found else ()
 
     def read_one(key: _Key) -> int | None:
         pinned = read_pinned_balance(provider, *key, block_hash) if block_hash else None

@@ -2,11 +2,11 @@
 
 It runs as the constructor of a contract, so nothing has to be deployed on the chain. Its result counts as
 that contract's code, which has at most 24,576 bytes (EIP-170) and must not begin with 0xef (EIP-3541). The
-result is therefore a zero byte and twelve bytes for each balance.
+result is therefore one byte for `Batch.has_code`, and twelve bytes for each balance.
 """
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 MAX_ADDRESSES = 2000
 _WIDTH = 12
@@ -24,10 +24,12 @@ _OPCODES = {
     "BALANCE": "31",
     "CODESIZE": "38",
     "CODECOPY": "39",
+    "EXTCODESIZE": "3b",
     "RETURNDATASIZE": "3d",
     "POP": "50",
     "MLOAD": "51",
     "MSTORE": "52",
+    "MSTORE8": "53",
     "JUMPI": "57",
     "JUMPDEST": "5b",
     "DUP1": "80",
@@ -48,13 +50,24 @@ _LOOP = """
     DUP1 CODESIZE GT 0x04 JUMPI
     POP 0x80 SWAP1 SUB 0x80 RETURN
 """
-_READ_COIN = "0x20 MLOAD BALANCE"
+_READ_COIN = """
+    0x20 MLOAD EXTCODESIZE ISZERO ISZERO
+    0x61 MLOAD OR 0x80 MSTORE8                 # The result's first byte becomes 1 if the address has code.
+    0x20 MLOAD BALANCE
+"""
 _READ_CONTRACT = """
     0x70a08231 0x00 MSTORE                     # This is balanceOf(address), which gets 200,000 gas.
     0x20 0x40 0x24 0x1c {contract} 0x030d40 STATICCALL
     0x1f RETURNDATASIZE GT AND
     0x01 SWAP1 SUB 0x40 MLOAD OR               # All bits are set unless the call has returned a word.
 """
+
+
+class Batch(NamedTuple):
+    """The balances, with None for those to read singly. Only a batch of the coin sets `has_code`."""
+
+    balances: list[int | None]
+    has_code: bool
 
 
 def build_call(addresses: Sequence[str], token: str) -> dict[str, str]:
@@ -65,13 +78,13 @@ def build_call(addresses: Sequence[str], token: str) -> dict[str, str]:
     return {"data": f"0x{code}{''.join(each[2:] for each in addresses)}"}
 
 
-def parse_balances(count: int, result: Any) -> list[int | None]:
-    """Return the balances, with None for those that must be read singly. Raises ValueError or TypeError."""
+def parse_balances(count: int, result: Any) -> Batch:
+    """Parse the program's result. Raises ValueError or TypeError."""
     data = bytes.fromhex(result[2:])
     if len(data) != 1 + count * _WIDTH:
         raise ValueError
     numbers = (int.from_bytes(data[start : start + _WIDTH]) for start in range(1, len(data), _WIDTH))
-    return [None if each == _UNKNOWN else each for each in numbers]
+    return Batch([None if each == _UNKNOWN else each for each in numbers], has_code=bool(data[0]))
 
 
 def _assemble(source: str) -> str:

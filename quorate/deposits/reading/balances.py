@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from quorate.deposits.reading.balance_program import MAX_ADDRESSES, build_call, parse_balances
+from quorate.deposits.reading.balance_program import MAX_ADDRESSES, Batch, build_call, parse_balances
 from quorate.payments.errors import ProviderUnavailable, RateLimited
 from quorate.payments.preparation import build_balance_call
 from quorate.payments.provider import RpcProvider, parse_quantity
@@ -39,9 +39,7 @@ def find_batch_size(provider: RpcProvider) -> int:
     return size
 
 
-def read_batch(
-    provider: RpcProvider, addresses: Sequence[str], token: str, block: str | int
-) -> list[int | None] | None:
+def read_batch(provider: RpcProvider, addresses: Sequence[str], token: str, block: str | int) -> Batch | None:
     """Return the result of `parse_balances`, or None if the call fails. Raises `RateLimited`."""
     parse, call = partial(parse_balances, len(addresses)), build_call(addresses, token)
     try:

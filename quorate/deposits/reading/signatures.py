@@ -1,5 +1,7 @@
 """What the signature of a transaction allows to leave its sender. A provider cannot forge that."""
 
+from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from coincurve import PublicKey
@@ -11,6 +13,8 @@ from mpc.message_hash import hash_message
 from mpc.signing import Signature
 
 _TRANSFER, _TRANSFER_SIZE = bytes.fromhex("a9059cbb"), 68
+_AUTHORIZATION_PREFIX = b"\5"
+_MALFORMED = (ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 
 
 class SignedTerms(NamedTuple):
@@ -38,7 +42,7 @@ def verify_terms(fields: Any, chain_id: int) -> SignedTerms | None:
             and hash_message("keccak256", raw) == _bytes(fields["hash"])
             and transaction.chain_id in (None, chain_id)
         )
-    except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
+    except _MALFORMED:
         return None
     call = transaction.data[:_TRANSFER_SIZE]
     amount = int.from_bytes(call[-32:]) if call.startswith(_TRANSFER) and len(call) == _TRANSFER_SIZE else 0
@@ -48,6 +52,19 @@ def verify_terms(fields: Any, chain_id: int) -> SignedTerms | None:
         if is_genuine
         else None
     )
+
+
+def list_authorities(fields: Any, chain_id: int) -> Iterator[str]:
+    """Yield the addresses whose delegation a transaction may set or end (EIP-7702)."""
+    entries = fields.get("authorizationList")
+    for entry in entries if isinstance(entries, list) else ():
+        with suppress(*_MALFORMED):
+            *signed, parity, r, s = _parse_authorization(entry)
+            if int.from_bytes(signed[0]) in (0, chain_id):
+                digest = hash_message("keccak256", _AUTHORIZATION_PREFIX + rlp.encode(tuple(signed)))
+                signature = r.rjust(32, b"\0") + s.rjust(32, b"\0") + parity.rjust(1, b"\0")
+                key = PublicKey.from_signature_and_message(signature, digest, hasher=None)
+                yield f"0x{evm_account(key.format()).hex()}"
 
 
 def _parse(fields: Any) -> tuple[EvmTransaction, bytes]:

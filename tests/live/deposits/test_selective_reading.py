@@ -289,8 +289,8 @@ def test_a_balance_that_a_batch_cannot_hold_is_read_singly(exchange):
     exchange.call("issue", 2**96 - 2, to=CUSTOMER)
     exchange.confirm()
     asked = RpcProvider(1), [CUSTOMER, exchange.address, UNLISTED_TOKEN]
-    assert balances.read_batch(*asked, TOKEN, "latest") == [2**96 - 2, None, 0]
-    assert balances.read_batch(*asked, CUSTOMER, "latest") == [None] * 3
+    assert balances.read_batch(*asked, TOKEN, "latest").balances == [2**96 - 2, None, 0]
+    assert balances.read_batch(*asked, CUSTOMER, "latest").balances == [None] * 3
     exchange.check_all_balances()
     assert (exchange.total()["error"], exchange.events()) == (None, [("confirmed",)])
 
