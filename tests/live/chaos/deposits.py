@@ -15,6 +15,7 @@ from tests.live.chaos.campaign import SETTINGS, check_processes
 from tests.live.chaos.lying_proxy import LIES, LyingProxy
 from tests.live.chaos.miner import CONFIRMATIONS, MAX_REORG, Miner
 from tests.live.chaos.payments import PATIENCE_S
+from tests.live.chaos.spender import Spender
 from tests.live.chaos.treasury import COIN, TOKEN, Treasury, base_units
 from tests.live.differential.anvil import anvil, deploy_source
 from tests.live.geth.node import CHAIN_ID, GethChain
@@ -27,7 +28,12 @@ _KINDS = ("coin", "token", "internal call")
 _REQUIRED = ("HTTP 429", "malformed body", "lagging node", "late logs", "kill -9", "sweeps", *LIES)
 MODES = ("selective", "full")
 # The delays of these retries grow to hours.
-_RETRIES = {"deposit": "reread_at", "balancereading": "search_at", "tracegap": "retry_at"}
+_RETRIES = {
+    "deposit": "reread_at",
+    "balancereading": "search_at",
+    "tracegap": "retry_at",
+    "outflow": "prove_at",
+}
 # Only a deposit that the recovered provider no longer reports may stay held.
 _OPEN_WORK = """
     SELECT 'deposit', block_number FROM deposits_deposit
@@ -67,7 +73,7 @@ def run_deposit_campaign(
         )
         campaign.wait_for_round()
         campaign.allocate(addresses)
-        proxy.token, proxy.customers = campaign.token, campaign.paid
+        proxy.token, proxy.customers, proxy.swept = campaign.token, campaign.paid, campaign.swept
         proxy.is_faulty = True
         campaign.deposit(deposits)
         campaign.sweep(max(1, deposits // 50))
@@ -98,6 +104,7 @@ class _Campaign:
         self._addresses, self.paid, self.token = [], [], f"0x{treasury.tokens[TOKEN].hex()}"
         # This maps the hash of each transaction on the chain to its recipient, asset and amount.
         self.sent = {}
+        self._spender, self.swept = Spender(treasury), set()
 
     def _mine(self, blocks=1):
         wanted = self._read_head() + blocks
@@ -119,7 +126,12 @@ class _Campaign:
             made = self._stack.api.post(f"{self._path}/addresses", {"external_id": f"customer-{number}"})
             self._addresses.append(made["address"])
         assert len(set(self._addresses)) == count
-        self.paid.append(self._addresses[0].lower())
+        address = self._addresses[0] = Spender.address
+        query = "UPDATE payments_watchedaddress SET address = %s WHERE external_id = 'customer-0'"
+        self._stack.sql(query, address.lower())
+        self.sent[self._send({"to": address, "value": hex(10**18)})] = address, COIN, 10**18
+        self._mine(CONFIRMATIONS)
+        self.paid.append(address.lower())
 
     def deposit(self, count):
         """Mine deposits until the chain has `count`. The first blocks meet each kind of reorg, and a kill."""
@@ -129,6 +141,9 @@ class _Campaign:
                 for _ in range(min(_DEPOSITS_PER_BLOCK, count - len(self.sent))):
                     self._send_deposit()
                 self._send_failing_payment()
+                # The wallet refuses a plain payment.
+                for recipient in (self._wallet, bytes.fromhex(self._payer[2:])):
+                    self._spender.pay(recipient)
             self._mine()
             event = plan.pop(0) if plan else self._random.choice(["mine again", "kill", "drop", *[""] * 12])
             if event == "kill":
@@ -152,6 +167,8 @@ class _Campaign:
 
     def _send_deposit(self):
         address, kind = self._random.choice(self._addresses), _KINDS[len(self.sent) % len(_KINDS)]
+        if len(self.sent) % 7 == 2:
+            address = Spender.address
         amount = self._random.randint(1000, 9999) * (1 if kind == "token" else 10**13)
         fields = {"to": address, "value": hex(amount)}
         if kind == "token":
@@ -198,7 +215,9 @@ class _Campaign:
         for each in self.sent:
             receipt = self._ask("eth_getTransactionReceipt", each)
             assert receipt["status"] == "0x1", receipt
-        held = dict.fromkeys((address, asset) for address, asset, _ in self.sent.values())
+        held = dict.fromkeys(
+            (address, asset) for address, asset, _ in self.sent.values() if address != Spender.address
+        )
         funded = sorted((a for a, asset in held if asset == COIN), key=lambda a: (a, TOKEN) not in held)
         for asset in (TOKEN, COIN):
             for address in funded[:count]:
@@ -212,6 +231,7 @@ class _Campaign:
         self._stack.wait_for(mine_until_final, "the sweeps", PATIENCE_S)
 
     def _sweep(self, address, asset):
+        self.swept.add(address.lower())
         chain_id = int(self._ask("eth_chainId"), 16)
         body = {"chain_id": chain_id, "from": address, "to": self._treasury.accounts[0], "asset": asset}
         estimate = self._post("transfers/estimate", body | {"amount": "all"})
@@ -288,7 +308,7 @@ class _Campaign:
 
     def check_balances(self):
         """Assert that deposits less payments and fees equal the chain's balances, and the recorded ones."""
-        expected = Counter()
+        expected = Counter({(Spender.address, COIN): -self._spender.sum_spent()})
         for each in self._treasury.list_all("deposits", state="Confirmed"):
             expected[each["to"], each["asset"]] += base_units(each["amount"], each["asset"])
         for each in self._treasury.list_transfers():

@@ -15,7 +15,7 @@ class LyingProxy(FaultProxy):
     """Set `token`, and `customers` to the addresses that lies are about, before the proxy is faulty."""
 
     rates = FaultProxy.rates | dict.fromkeys(LIES, _RATE) | {"full bloom filter": 0.5}
-    token, customers = "", ()
+    token, customers, swept = "", (), ()
 
     def _distort(self, request, response):
         if self.is_faulty and response["result"] and self._lie(request["method"], response["result"]):
@@ -33,7 +33,7 @@ class LyingProxy(FaultProxy):
             case "eth_getBlockReceipts":
                 return self._lie_in_list(result) or self._lie_in_receipt(self._random.choice(result))
             # The pipeline of transfers believes the status of a sweep, which is not this campaign's subject.
-            case "eth_getTransactionReceipt" if result["from"] not in self.customers:
+            case "eth_getTransactionReceipt" if result["from"] not in self.swept:
                 return self._lie_in_receipt(result)
             case "debug_traceBlockByHash":
                 return self._lie_in_trace(self._random.choice(result)["result"])
@@ -69,7 +69,8 @@ class LyingProxy(FaultProxy):
     def _lie_in_receipt(self, receipt):
         if self._strikes("altered receipt"):
             status = {"status": hex(1 - int(receipt["status"], 16))}
-            receipt |= self._random.choice((status, {"gasUsed": hex(self._pick_amount())}))
+            fee = {self._random.choice(("gasUsed", "effectiveGasPrice")): hex(self._pick_amount())}
+            receipt |= self._random.choice((status, fee))
         elif self._lie_in_logs(receipt["logs"], receipt):
             receipt["logsBloom"] = _FULL_BLOOM
         else:
