@@ -114,7 +114,11 @@ class PreparedTransfers:
 
 
 def prepare_transfers(
-    vault: Vault, chain_id: int, sender: Sender, orders: Sequence[TransferOrder]
+    vault: Vault,
+    chain_id: int,
+    sender: Sender,
+    orders: Sequence[TransferOrder],
+    provider: RpcProvider | None = None,
 ) -> PreparedTransfers:
     """Complete and simulate the transactions of 1 to 64 orders, and read the account's nonce and balances.
 
@@ -138,7 +142,7 @@ def prepare_transfers(
         rows = map(PreparedRow, orders, offline, payments, (tuple(fee_limit.warn(each)) for each in offline))
         return PreparedTransfers(vault, chain_id, sender, tuple(rows), None)
 
-    provider = RpcProvider(chain_id)
+    provider = provider or RpcProvider(chain_id)
     head = provider.latest_block()
     market = fees.read_market_fees(provider, head)
     mined_count = provider.transaction_count(sender.address, head.number)

@@ -22,13 +22,15 @@ def with_amount(call: EvmCall, amount: int) -> EvmCall:
     return call._replace(value=amount)
 
 
-def resolve_amount(vault: Vault, chain_id: int, sender: Sender, order: TransferOrder) -> TransferOrder:
+def resolve_amount(
+    vault: Vault, chain_id: int, sender: Sender, order: TransferOrder, provider: RpcProvider | None = None
+) -> TransferOrder:
     """Return the order with all that is not queued as its amount. For a coin, the fee is taken from that.
 
     Raises `EmptyBalance`, `MissingGas`, and ServiceError like `prepare_transfers`.
     """
     asset = describe_payment(order.call, policies.current_policy(vault).book, chain_id).asset
-    provider = RpcProvider(chain_id)
+    provider = provider or RpcProvider(chain_id)
     head = provider.latest_block()
     balance = read_balance(provider, sender.address, asset.contract, head.number)
     mined_count = provider.transaction_count(sender.address, head.number)
@@ -42,7 +44,7 @@ def resolve_amount(vault: Vault, chain_id: int, sender: Sender, order: TransferO
 
     # The trial names no price, because a provider refuses to simulate a fee that the balance does not cover.
     trial = replace(order, call=with_amount(order.call, available), fees=FeeChoice(order.fees.gas))
-    prepared = prepare_transfers(vault, chain_id, sender, [trial])
+    prepared = prepare_transfers(vault, chain_id, sender, [trial], provider)
     gas = prepared.rows[0].transaction.gas
     price, tip = _choose_prices(order.fees, fees.read_market_fees(provider, head))
     # The L1 fee is quoted again for the final transaction, so its reserve gets a margin.

@@ -5,7 +5,7 @@ lease. A crash therefore repeats only the reading.
 """
 
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from itertools import accumulate
@@ -28,7 +28,7 @@ from vaults.services import lock_vault_shared
 from wire.intents.intent import MAX_GAS_INDEX
 from wire.signing.signed_request import SignedHttpRequest
 
-# A batch needs about 1,000 requests to the provider, so one failure or a rate limit must not restart it.
+# A batch needs hundreds of requests to the provider, so one failure or a rate limit must not restart it.
 RETRY_PAUSES_S = (1, 4)
 
 
@@ -87,20 +87,23 @@ class Batch:
                     row.transfer = transfer
 
     def _prepare(self, row: SweepSender) -> PreparedTransfers:
+        return self._retry(lambda: planning.prepare_emptying(self.lease.row, row))
+
+    def _retry(self, prepare: Callable[[], PreparedTransfers]) -> PreparedTransfers:
         self.lease.renew()
         for pause in RETRY_PAUSES_S:
             with suppress(ProviderUnavailable):
-                return planning.prepare_emptying(self.lease.row, row)
+                return prepare()
             time.sleep(pause)
-        return planning.prepare_emptying(self.lease.row, row)
+            self.lease.renew()
+        return prepare()
 
     def _prepare_top_ups(self, missing: dict[SweepSender, int]) -> PreparedTransfers | None:
         """Return the top-ups that are possible, and remove the other senders from `missing`."""
         sweep, prepared = self.lease.row, None
         while missing and prepared is None:
-            self.lease.renew()
             try:
-                prepared = planning.prepare_top_ups(sweep, missing)
+                prepared = self._retry(lambda: planning.prepare_top_ups(sweep, missing))
             except RowError as error:
                 row = [*missing][error.position]
                 row.skip_reason = error.message

@@ -6,6 +6,7 @@ from dataclasses import replace
 from quorate.payments import accounts, fees, queue
 from quorate.payments.models import Sweep, SweepSender
 from quorate.payments.preparation import PreparedTransfers, TransferOrder, prepare_transfers
+from quorate.payments.sweeps.chain_snapshot import take_snapshot
 from quorate.payments.whole_balance import resolve_amount
 from vaults import policies
 from vaults.errors import wrong_state
@@ -23,8 +24,11 @@ def prepare_emptying(sweep: Sweep, row: SweepSender) -> PreparedTransfers:
         raise wrong_state(f"The address book's entry for {sweep.asset} has changed since the sweep began.")
     account = sweep.vault, sweep.chain_id, accounts.Sender(row.address, (*EVM_PATH, row.index))
     call = build_transfer_call(asset, bytes.fromhex(sweep.to[2:]), 1)
-    order = resolve_amount(*account, TransferOrder(call, description=sweep.description, sweep_id=sweep.pk))
-    prepared = prepare_transfers(*account, [order])
+    provider = take_snapshot(*account)
+    order = resolve_amount(
+        *account, TransferOrder(call, description=sweep.description, sweep_id=sweep.pk), provider
+    )
+    prepared = prepare_transfers(*account, [order], provider)
     if (amount := prepared.rows[0].payment.amount) < sweep.min_amount:
         raise wrong_state(f"{format_amount(amount, sweep.decimals)} {sweep.asset} is less than the minimum.")
     return prepared
@@ -65,4 +69,5 @@ def prepare_top_ups(sweep: Sweep, missing: Mapping[SweepSender, int]) -> Prepare
         for row, wei in missing.items()
     ]
     sender = accounts.find_sender(sweep.vault, bytes.fromhex(sweep.gas_from[2:]))
-    return prepare_transfers(sweep.vault, sweep.chain_id, sender, orders)
+    account = sweep.vault, sweep.chain_id, sender
+    return prepare_transfers(*account, orders, take_snapshot(*account))

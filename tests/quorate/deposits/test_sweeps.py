@@ -292,3 +292,24 @@ def test_a_minimum_selects_a_full_sweep_of_equal_balances(customers, vault):
     AddressBalance.objects.bulk_create(AddressBalance(address=row, **values) for row in rows)
     sweep = customers.post().json
     assert (len(sweep["senders"]), sweep["has_more"]) == (1024, True)
+
+
+@pytest.mark.parametrize("lags", ["sender", "gas address"])
+def test_a_lagging_nonce_only_delays_a_sweep(customers, pipeline, monkeypatch, lags):
+    chain, address = pipeline.chain, customers.addresses[0] if lags == "sender" else customers.gas_from
+    pipeline.create(**{"from": address, "asset": "ETH", "amount": "60"})
+    customers.step()
+    terms = {"asset": "ETH", "senders": [address], "gas_from": None, "max_gas": None}
+    started = customers.post(**(terms if lags == "sender" else {}))
+    with monkeypatch.context() as patch:
+        patch.setattr(chain, "eth_getTransactionCount", lambda *_: "0x0")
+        advance()
+    assert set(states(customers.finish(started))) == {"Confirmed"}
+
+
+def test_a_step_asks_for_nothing_twice_about_one_sender(customers, pipeline):
+    asked, balance = [], pipeline.chain.eth_getBalance
+    customers.post(asset="ETH", senders=customers.addresses[:1], gas_from=None, max_gas=None)
+    pipeline.chain.eth_getBalance = lambda *parameters: asked.append(parameters) or balance(*parameters)
+    advance()
+    assert (Transfer.objects.count(), len(asked)) == (1, 1)
