@@ -71,13 +71,9 @@ def book_adjustment(*, actor: Actor, balance: AddressBalance, amount: int, note:
     balance.refresh_from_db(fields=["unexplained", "is_due", "block_number"])
     if not amount or amount != balance.unexplained:
         raise wrong_state("The unexplained amount has changed in the meantime. Look at it again.")
-    final = cursor.final_number or 0
-    number = final if balance.block_number is None else balance.block_number
-    if balance.is_due or number > final:
-        raise wrong_state("The difference is not in a final block yet. Try again later.")
-    mined = Deposit.objects.filter(Holding.of(balance).select(), state=DepositState.MINED)
-    if mined.filter(block_number__lte=number).exists():
-        raise wrong_state("This address has a deposit that is not confirmed. Confirm or void it first.")
+    if obstacle := find_obstacle(balance):
+        raise wrong_state(obstacle)
+    number = (cursor.final_number or 0) if balance.block_number is None else balance.block_number
     adjustment = Adjustment.objects.create(
         **Holding.of(balance)._asdict(),
         vault_id=balance.vault_id,
@@ -95,6 +91,19 @@ def book_adjustment(*, actor: Actor, balance: AddressBalance, amount: int, note:
         "vault.balance_adjusted", f"vault:{balance.vault_id}", detail | {"note": note}, organisation_id
     )
     return adjustment
+
+
+def find_obstacle(balance: AddressBalance) -> str:
+    """Return why the balance's unexplained part cannot be booked now, or "" if it can."""
+    cursors = ChainCursor.objects.filter(chain_id=balance.chain_id)
+    final = cursors.values_list("final_number", flat=True).first() or 0
+    number = final if balance.block_number is None else balance.block_number
+    if balance.is_due or number > final:
+        return "The difference is not in a final block yet. Try again later."
+    mined = Deposit.objects.filter(Holding.of(balance).select(), state=DepositState.MINED)
+    if mined.filter(block_number__lte=number).exists():
+        return "This address has a deposit that is not confirmed. Confirm or void it first."
+    return ""
 
 
 def _lock_chain(actor: Actor, organisation_id: UUID, chain_id: int, action: str) -> ChainCursor:

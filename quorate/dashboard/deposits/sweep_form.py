@@ -45,7 +45,7 @@ class SweepForm(PaymentForm):
         label="Addresses to empty",
         help_text="The highest balances come first.",
         required=False,
-        widget=forms.CheckboxSelectMultiple(attrs={"class": "q-wrap"}),
+        widget=forms.CheckboxSelectMultiple(attrs={"class": "q-wrap q-senders"}),
         error_messages={"invalid_choice": "A chosen address is no longer in this list."},
     )
     to = forms.ChoiceField(label="Into")
@@ -99,7 +99,11 @@ def _label(row: AddressBalance, asset: NamedToken, has_gas: bool) -> str:
     name = neutral(address.label or address.external_id or f"Index {address.index}")
     amount = f"{format_decimal(row.balance, asset.decimals)} {asset.symbol}"
     return format_html(
-        "<span>{}{}: {}, {}</span>", amount, "" if has_gas else " (lacks gas)", name, address.checksummed
+        '<span>{}{}: {} <span class="q-mono q-quiet">{}</span></span>',
+        amount,
+        "" if has_gas else " (lacks gas)",
+        name,
+        address.checksummed,
     )
 
 
@@ -146,10 +150,14 @@ def sweep_progress(request: HttpRequest, vault_id: str, sweep_id: str) -> HttpRe
     """Show what a sweep has done with each of its addresses."""
     ctx, vault = require_vault_member(request, vault_id, "mpc_key_group.read")
     row = get_or_404(Sweep.objects.filter(vault=vault), sweep_id, "sweep")
+    shown = serialize_sweep(row)
+    indexes = [each["address_index"] for each in shown["senders"]]
+    watched = {each.index: each for each in WatchedAddress.objects.filter(vault=vault, index__in=indexes)}
     return ctx.render(
         "sweep_progress",
         title=f"Sweep of {row.asset} on {display_name(evm_chain(row.chain_id))}",
         vault=vault,
-        sweep=serialize_sweep(row),
+        sweep=shown,
+        rows=[(each, watched.get(each["address_index"])) for each in shown["senders"]],
         coin=coin_symbol(policies.current_policy(vault).book, row.chain_id),
     )

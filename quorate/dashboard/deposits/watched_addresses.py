@@ -23,6 +23,7 @@ from quorate.dashboard.search.query import parse_evm_address
 from quorate.deposits.models import AddressBalance, Deposit
 from quorate.deposits.representation import format_signed
 from quorate.deposits.selectors import IS_HELD, ListedBalances, followed_chains
+from quorate.deposits.settlement import find_obstacle
 from quorate.deposits.totals import load_totals
 from quorate.payments import accounts, addresses
 from quorate.payments.models import WatchedAddress
@@ -98,6 +99,7 @@ def _describe_balance(row: AddressBalance) -> dict[str, str]:
         "amount": f"{format_decimal(max(0, row.balance), row.decimals)} {row.asset or 'coins'}",
         "chain": display_name(evm_chain(row.chain_id)),
         "unexplained": format_signed(row.unexplained, row.decimals) if row.unexplained else "",
+        "obstacle": find_obstacle(row) if row.unexplained else "",
     }
 
 

@@ -154,7 +154,7 @@ def test_the_form_starts_one_sweep_that_funds_and_empties_the_chosen_addresses(p
     deposit(pipeline.sender)
     deposit(allocate(vault, "hostile", "Acme <b>"))
     url = f"{reverse('desk:sweep', args=[vault.pk])}?asset=1-{TOKEN}"
-    assert "1 USDC (lacks gas): Acme <b> , 0x" in visible_text(ada.get(url))
+    assert "1 USDC (lacks gas): Acme <b> 0x" in visible_text(ada.get(url))
     fields = {"senders": customers.addresses[:2], "to": pipeline.sender, "token": "a" * 32}
     fields |= {"gas_from": customers.gas_from, "max_gas": "0,5"}
     for changes, text in (
@@ -171,6 +171,7 @@ def test_the_form_starts_one_sweep_that_funds_and_empties_the_chosen_addresses(p
     for _ in range(3):
         customers.step()
     assert "The sweep is finished. It has moved 2000 USDC" in visible_text(ada.get(progress))
+    assert "Index 101, external id customer-1" in visible_text(ada.get(progress))
     assert Transfer.objects.count() == 3
     page = visible_text(ada.get(reverse("admin:request", args=[pipeline.newest_request().pk])))
     assert "Move 2,000 USDC to this vault's address 0" in page

@@ -101,6 +101,15 @@ def test_an_adjustment_explains_a_final_surplus_once_and_is_no_deposit(ada, held
     assert deposit(held.address.address, 7, number=8).hold_reason == "adjusted"
 
 
+def test_an_adjustment_is_offered_only_where_it_can_be_booked(ada, held):
+    tab = reverse("admin:vault_receive", args=[held.vault_id])
+    ChainCursor.objects.update(final_number=9)
+    assert "Book an adjustment" not in ada.get(tab).text
+    settle(ada, held, "void")
+    find_difference(held, 7)
+    assert "Book an adjustment" in ada.get(tab).text
+
+
 def test_money_that_was_booked_as_an_adjustment_covers_no_later_deposit(vault):
     first = deposit(allocate(vault, "customer"), number=5)
     Adjustment.objects.create(
