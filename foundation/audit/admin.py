@@ -13,14 +13,12 @@ from foundation.audit.read_only_admin import ReadOnlyAdmin
 class PendingEventAdmin(ReadOnlyAdmin):
     list_display = ("id", "actor", "act", "subject")
     ordering = ("id",)
-    show_full_result_count = False
 
 
 @admin.register(AuditCheckpoint)
 class AuditCheckpointAdmin(ReadOnlyAdmin):
     list_display = ("sequence", "made_at")
     ordering = ("-sequence",)
-    show_full_result_count = False
 
 
 @admin.register(CheckpointWitness)
@@ -28,4 +26,3 @@ class CheckpointWitnessAdmin(ReadOnlyAdmin):
     list_display = ("sequence", "node_id", "verdict", "received_at")
     list_filter = ("verdict",)
     ordering = ("-sequence",)
-    show_full_result_count = False

@@ -48,6 +48,8 @@ class AuditRow(models.Model):
         indexes: ClassVar = [
             models.Index(fields=["subject"], name="audit_by_subject"),
             models.Index(fields=["organisation_id"], name="audit_by_organisation"),
+            models.Index(fields=["actor"], name="audit_by_actor"),
+            models.Index(fields=["time"], name="audit_by_time"),
         ]
 
     def __str__(self) -> str:

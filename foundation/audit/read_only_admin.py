@@ -3,17 +3,33 @@
 from typing import TYPE_CHECKING, Any
 
 from django.contrib import admin
+from django.core.paginator import Paginator
 from django.db.models import CharField, Model, QuerySet
 from django.http import HttpRequest
+from django.utils.functional import cached_property
 
 if TYPE_CHECKING:
-    # ModelAdmin is generic only in the type stubs.
+    # These classes are generic only in the type stubs.
     _ModelAdmin = admin.ModelAdmin[Any]
+    _Paginator = Paginator[Any]
 else:
     _ModelAdmin = admin.ModelAdmin
+    _Paginator = Paginator
 
 
 _RECENT_ROWS = 5000
+_PAGES_AHEAD = 50
+
+
+class _BoundedPaginator(_Paginator):
+    """A paginator that counts at most `max_count` rows, because a full count reads the whole table."""
+
+    max_count = 0
+
+    @cached_property
+    def count(self) -> int:
+        rows: Any = self.object_list
+        return int(rows.order_by().values("pk")[: self.max_count].count())
 
 
 class RecentValuesFilter(admin.AllValuesFieldListFilter):
@@ -55,6 +71,15 @@ class ReadOnlyAdmin(_ModelAdmin):
     """
 
     organisation_path = ""
+    # These counts would read the whole table.
+    show_full_result_count = False
+    show_facets = admin.ShowFacets.NEVER
+
+    def get_paginator(self, request: HttpRequest, *arguments: Any, **options: Any) -> _Paginator:
+        paginator, page = _BoundedPaginator(*arguments, **options), request.GET.get("p", "")
+        number = int(page) if page.isdecimal() and len(page) < 10 else 1
+        paginator.max_count = (number + _PAGES_AHEAD) * paginator.per_page
+        return paginator
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         return False

@@ -30,7 +30,6 @@ class KeyPlanAdmin(ReadOnlyAdmin):
 class LetterAdmin(ReadOnlyAdmin):
     organisation_path = "request__organisation"
     list_display = ("request", "member", "purpose", "created_at", "sent_at", "attempts")
-    show_full_result_count = False
 
     @admin.display(description="kind", ordering="kind")
     def purpose(self, row: Letter) -> str:
@@ -45,7 +44,6 @@ class PolicyDraftAdmin(ReadOnlyAdmin):
 @admin.register(SearchTerm)
 class SearchTermAdmin(ReadOnlyAdmin):
     list_display = ("request", "term")
-    show_full_result_count = False
 
 
 @admin.register(SearchProgress)
@@ -74,9 +72,6 @@ class TssRequestAdmin(ReadOnlyAdmin):
     list_filter = (("state", LabelledChoicesFilter), ("type", LabelledChoicesFilter))
     # The column is packed. The request's page shows its content.
     exclude = ("archive",)
-    show_full_result_count = False
-    # The count for each choice of a filter would need a scan of the whole table.
-    show_facets = admin.ShowFacets.NEVER
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
         return super().get_queryset(request).prefetch_related(prefetch_transfers())
@@ -112,8 +107,6 @@ class AuditRowAdmin(ReadOnlyAdmin):
     )
     list_filter = ("act",)
     ordering = ("-sequence",)
-    # Counting all rows of a long log would cost more than showing one page of it.
-    show_full_result_count = False
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         """Show the list, looking up the display names of all actors and subjects on the page together."""

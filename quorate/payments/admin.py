@@ -16,7 +16,6 @@ class AccountAdmin(ReadOnlyAdmin):
 class TransferAdmin(ReadOnlyAdmin):
     organisation_path = "organisation"
     list_display = ("created_at", "id", "account", "nonce", "state", "transaction_hash", "external_id")
-    show_full_result_count = False
 
 
 @admin.register(Attempt)
@@ -31,4 +30,3 @@ class AttemptAdmin(ReadOnlyAdmin):
         "broadcast_at",
         "refusal",
     )
-    show_full_result_count = False

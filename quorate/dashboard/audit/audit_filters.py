@@ -4,8 +4,9 @@ from datetime import UTC, date, datetime, time
 from typing import Any
 
 from django import forms
-from django.db.models import Case, Exists, OuterRef, Q, QuerySet, UUIDField, Value, When
+from django.db.models import Case, OuterRef, Q, QuerySet, Subquery, UUIDField, Value, When
 from django.db.models.functions import Cast, Replace, Substr
+from django.db.models.lookups import Exact
 from django.http import QueryDict
 
 from foundation.audit.models import AuditRow
@@ -17,6 +18,8 @@ from tss.models import Ceremony, TssRequest
 from vaults.models import ApiKey, Group, Member, Node, Organisation, Vault
 
 _DAY_MS = 24 * 3600 * 1000
+# A page compares about this many events with a text or a vault, and then offers the older events.
+_MAX_EXAMINED = 20_000
 
 
 class AuditFilterForm(DateRangeForm):
@@ -47,18 +50,47 @@ class AuditFilterForm(DateRangeForm):
         """Return the organisation's audit rows that match the filters, or none if a filter is invalid."""
         if not self.is_valid():
             return AuditRow.objects.none()
+        return self._filter_without_index(self._select_by_index())
+
+    def load_page(self, before: int | None, size: int) -> tuple[list[AuditRow], int | None]:
+        """Return the matches that follow the row `before`, newest first, and `before` for the next page."""
+        if not self.is_valid():
+            return [], None
+        values = self.cleaned_data
+        # In the order of the sequence, Postgres would read all rows since the period.
+        column = "time" if values["since"] or values["until"] else "sequence"
+        rows = self._select_by_index().order_by(f"-{column}", "-sequence")
+        if before is not None and (start := AuditRow.objects.filter(sequence=before).first()):
+            rows = rows.filter(_beyond(start, column, "lt"))
+        end = next(iter(rows[_MAX_EXAMINED:][:1]), None) if values["text"] or values["vault"] else None
+        if end:
+            rows = rows.filter(_beyond(end, column, "gte"))
+        found = list(self._filter_without_index(rows)[: size + 1])
+        last = found[size - 1] if found[size:] else end
+        return found[:size], last.sequence if last else None
+
+    def _filter_without_index(self, rows: "QuerySet[AuditRow]") -> "QuerySet[AuditRow]":
+        values = self.cleaned_data
+        rows = rows.filter(_mentions(values["text"])) if values["text"] else rows
+        return _filter_by_vault(rows, values["vault"]) if values["vault"] else rows
+
+    def _select_by_index(self) -> "QuerySet[AuditRow]":
         rows, values = current_rows().filter(organisation_id=str(self._organisation.pk)), self.cleaned_data
-        if values["text"]:
-            rows = rows.filter(_mentions(values["text"]))
         if values["person"]:
             rows = rows.filter(_concerns_member(values["person"]))
-        if values["vault"]:
-            rows = _filter_by_vault(rows, values["vault"])
         if values["since"]:
             rows = rows.filter(time__gte=_start_of(values["since"]))
         if values["until"]:
             rows = rows.filter(time__lt=_start_of(values["until"]) + _DAY_MS)
         return rows
+
+
+def _beyond(row: AuditRow, column: str, lookup: str) -> Q:
+    """Compare events with a row by the column and then by their sequence. `lookup` is "lt" or "gte"."""
+    by_sequence, side = Q(**{f"sequence__{lookup}": row.sequence}), lookup[:2]
+    if column == "sequence":
+        return by_sequence
+    return Q(**{f"time__{side}e": row.time}) & (Q(**{f"time__{side}": row.time}) | by_sequence)
 
 
 def _start_of(day: date) -> int:
@@ -98,10 +130,15 @@ def _filter_by_vault(rows: "QuerySet[AuditRow]", vault: Vault) -> "QuerySet[Audi
     ).filter(
         Q(subject__in=subjects)
         | Q(actor__in=rpc_keys)
-        | Exists(TssRequest.objects.filter(vault=vault, pk=OuterRef("of_request")))
-        | Exists(Ceremony.objects.filter(vault=vault, pk=OuterRef("of_ceremony")))
-        | Exists(Transfer.objects.filter(vault=vault, pk=OuterRef("of_transfer")))
+        | _belongs_to(vault, TssRequest.objects.filter(pk=OuterRef("of_request")))
+        | _belongs_to(vault, Ceremony.objects.filter(pk=OuterRef("of_ceremony")))
+        | _belongs_to(vault, Transfer.objects.filter(pk=OuterRef("of_transfer")))
     )
+
+
+def _belongs_to(vault: Vault, subject: "QuerySet[Any]") -> Q:
+    # For EXISTS, Postgres may read all of the vault's rows into a hash table.
+    return Q(Exact(Subquery(subject.order_by().values("vault")[:1], output_field=UUIDField()), vault.pk))
 
 
 def _subject_id(prefix: str) -> Case:

@@ -35,17 +35,17 @@ def log(request: HttpRequest, organisation_id: str) -> HttpResponse:
 
 
 def _render_log(ctx: MemberContext, filters: AuditFilterForm) -> HttpResponse:
-    rows, query = filters.matching_rows(), ctx.request.GET
+    query = ctx.request.GET
     before = query.get("before", "")
-    if before.isdecimal() and len(before) < 19:
-        rows = rows.filter(sequence__lt=int(before))
-    page_rows = list(rows.order_by("-sequence")[: _PAGE_SIZE + 1])
+    rows, last = filters.load_page(
+        int(before) if before.isdecimal() and len(before) < 19 else None, _PAGE_SIZE
+    )
     return ctx.render(
         "audit_log",
         status=400 if filters.errors else 200,
         title="Audit log",
-        events=describe_events(page_rows[:_PAGE_SIZE], for_administrator=ctx.member.role == Role.ADMIN),
-        next=page_rows[_PAGE_SIZE - 1].sequence if len(page_rows) > _PAGE_SIZE else None,
+        events=describe_events(rows, for_administrator=ctx.member.role == Role.ADMIN),
+        next=last,
         filters=filters,
         query=urlencode({name: query[name] for name in filters.fields if query.get(name)}),
         head=selectors.head()[0],
