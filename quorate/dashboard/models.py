@@ -131,6 +131,8 @@ class SearchProgress(models.Model):
     # The requests that are older than the index are indexed down to this id, or all of them if `backfilled`.
     oldest_request_id = models.CharField(max_length=32, blank=True)
     backfilled = models.BooleanField(default=False)
+    # `quorate.dashboard.search.untracked_requests` has passed the requests up to this id.
+    marked_request_id = models.CharField(max_length=32, blank=True, default="", db_default="")
 
     class Meta:
         verbose_name_plural = "search progress rows"

@@ -257,6 +257,11 @@ class Transfer(models.Model):
             models.Index(
                 fields=["account", "nonce"], condition=Q(state__in=OPEN_STATES), name="open_transfer"
             ),
+            models.Index(
+                fields=["vault", "created_at"],
+                condition=Q(state__in=OPEN_STATES, outcome=""),
+                name="unmined_transfer",
+            ),
             models.Index(fields=["included_hash"], name="transfer_by_included_hash"),
         ]
 

@@ -39,7 +39,7 @@ from quorate.dashboard.payments.payment_status import (
     request_status,
 )
 from quorate.dashboard.payments.transfer_details import describe_transfers
-from quorate.dashboard.search import deposit_search, index
+from quorate.dashboard.search import deposit_search, index, untracked_requests
 from quorate.dashboard.search.distinct_values import distinct_values
 from quorate.dashboard.search.query import (
     TermPattern,
@@ -319,7 +319,9 @@ def _select_requests(
     unused = ("manifest", "source_manifest", "policy", "signed_request")
     rows = rows.defer(*unused).prefetch_related(prefetch_transfers())
     if not (text := values.get("text")):
-        return [rows]
+        # The other filters let the transfers fill the page, which limits the requests to read.
+        may_be_rare = values.keys() & {"state", "chain", "asset"}
+        return [*map(rows.filter, untracked_requests.list_conditions(vault.pk))] if may_be_rare else [rows]
     named = TermPattern(tuple(map(identifier_term, find_named_addresses(book, text))))
     return [*match_requests(rows, normalize_query(text)), rows.filter(named.request_condition())]
 

@@ -1,12 +1,12 @@
 """The read-only pages of transfers: the queues of a vault's accounts, and the page of one transfer."""
 
+from collections import Counter
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Any
 
 from django.core.paginator import Page, Paginator
-from django.db.models import Count, Min, OuterRef, QuerySet, Window
-from django.db.models.functions import RowNumber
+from django.db.models import OuterRef, QuerySet
 from django.http import HttpRequest, JsonResponse
 from django.urls import reverse
 
@@ -30,6 +30,8 @@ from wire.policy.address_book import AddressBook
 _QUEUE_SIZE = 20
 # A sweep gives each of its addresses a queue.
 _QUEUES_PER_PAGE = 5
+# A page reads at most this many queued transfers, which is enough for the largest sweep.
+MAX_IN_FLIGHT = 2000
 _GWEI_DECIMALS = 9
 
 
@@ -96,23 +98,35 @@ def select_queued(vault: Vault) -> "QuerySet[Transfer]":
     return Transfer.objects.filter(is_sent, vault=vault, state__in=OPEN_STATES, outcome="")
 
 
+def is_crowded(vault: Vault) -> bool:
+    """Return whether the vault has more queued transfers than a page reads."""
+    return bool(select_queued(vault).order_by("created_at").values("pk")[MAX_IN_FLIGHT:][:1])
+
+
+def count_signed(vault: Vault) -> int:
+    """Return how many of the queued transfers that a page reads are signed."""
+    return sum(state != TransferState.AWAITING_APPROVAL for state in _list_oldest(vault, "state"))
+
+
 def find_queued_accounts(vault: Vault, page: str | None) -> "Page[int]":
     """Return a page of the ids of the accounts with a queue: the longest queue first, and then the oldest."""
-    queues = select_queued(vault).values("account").annotate(size=Count("pk"), since=Min("created_at"))
-    ids = queues.order_by("-size", "since", "account").values_list("account", flat=True)
-    return Paginator(list(ids), _QUEUES_PER_PAGE).get_page(page)
+    ids = [account for account, _ in Counter(_list_oldest(vault, "account")).most_common()]
+    return Paginator(ids, _QUEUES_PER_PAGE).get_page(page)
+
+
+def _list_oldest(vault: Vault, column: str) -> list[Any]:
+    rows = select_queued(vault).order_by("created_at", "account")
+    return list(rows.values_list(column, flat=True)[:MAX_IN_FLIGHT])
 
 
 def load_queues(
     viewer: Viewer, vault: Vault, book: AddressBook, account_ids: list[int]
 ) -> list[AccountQueue]:
     """Return the queues of these accounts, in the same order."""
-    queued = select_queued(vault).filter(account__in=account_ids)
-    rows = queued.annotate(
-        position=Window(RowNumber(), partition_by="account", order_by=("nonce", "created_at")),
-        size=Window(Count("pk"), partition_by="account"),
-    )
-    first = rows.filter(position__lte=_QUEUE_SIZE).select_related("account").order_by("account", "position")
+    queued = select_queued(vault).order_by("nonce", "created_at").values_list("pk", flat=True)
+    ids = {account: list(queued.filter(account=account)[:MAX_IN_FLIGHT]) for account in account_ids}
+    rows = Transfer.objects.filter(pk__in=[pk for own in ids.values() for pk in own[:_QUEUE_SIZE]])
+    first = rows.select_related("account").order_by("account", "nonce", "created_at")
     queues = []
     for account, group in groupby(first.prefetch_related("attempts"), key=lambda each: each.account):
         transfers = list(group)
@@ -120,7 +134,7 @@ def load_queues(
             AccountQueue(
                 account,
                 display_name(evm_chain(account.chain_id)),
-                transfers[0].size,
+                len(ids[account.pk]),
                 transfer_details.describe_transfers(transfers, book),
                 actions.fill_gap_actions(viewer, transfers[-1]),
             )

@@ -11,6 +11,7 @@ from django.http import Http404
 
 from chains.amounts import MAX_DECIMALS, format_decimal
 from chains.evm_networks import display_name, evm_chain
+from quorate.dashboard.payments import transfer_pages
 from quorate.deposits.ledger import read_total
 from quorate.deposits.models import AddressBalance, VaultScan
 from quorate.deposits.selectors import followed_chains
@@ -53,6 +54,8 @@ class VaultBalances:
     lines: list[BalanceLine]
     sources: list[tuple[str, BalanceSnapshot | None]]
     address: str
+    # So many transfers are queued that the lines leave out what they reserve.
+    is_crowded: bool = False
 
 
 @dataclass(frozen=True)
@@ -75,13 +78,15 @@ def load_balances(vault: Vault, address: str, max_age: timedelta) -> VaultBalanc
     snapshots = list(balance_cache.select_snapshots().filter(vault=vault))
     balance_cache.request_refresh(vault, snapshots, max_age)
     address = address and _find_address(vault, address)
-    reserved = _load_reserved(vault, snapshots)
+    is_crowded = transfer_pages.is_crowded(vault)
+    reserved = {} if is_crowded else _load_reserved(vault, snapshots)
     _add_other_addresses(snapshots)
     by_chain = {snapshot.chain_id: snapshot for snapshot in snapshots}
     return VaultBalances(
         [line for snapshot in snapshots for line in _describe_chain(snapshot, address, reserved)],
         [(display_name(evm_chain(chain_id)), by_chain.get(chain_id)) for chain_id in configured_chains()],
         address,
+        is_crowded,
     )
 
 

@@ -15,6 +15,7 @@ from foundation.audit.models import AuditRow, PendingEvent
 from foundation.audit.sequencer import append_pending
 from quorate.dashboard.models import SearchProgress, SearchTerm
 from quorate.dashboard.search.terms import request_terms
+from quorate.dashboard.search.untracked_requests import mark_next_requests
 from quorate.payments.models import Attempt
 from tss.models import TssRequest
 from vaults.models import Vault
@@ -34,7 +35,8 @@ def index_next_requests() -> bool:
         progress, _ = SearchProgress.objects.get_or_create(pk=1, defaults={"audit_sequence": audit.head()[0]})
     more_new = _index_new_requests(progress)
     more_old = not progress.backfilled and _index_old_requests(progress)
-    return more_new or more_old
+    # This comes last, because `index_newest_requests` takes a request with any term for an indexed one.
+    return more_new or more_old or mark_next_requests(progress)
 
 
 def is_up_to_date(visible: Q) -> bool:

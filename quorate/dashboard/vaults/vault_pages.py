@@ -18,7 +18,6 @@ from quorate.dashboard.vaults.freeze_panel import load_freeze_panel
 from quorate.dashboard.vaults.history_panel import load_history_panel
 from quorate.dashboard.views import TemplateAndContext, get_vault_or_404, live_update_response
 from quorate.payments import balance_cache
-from quorate.payments.models import TransferState
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.nodes import backup_status
 from vaults import policies
@@ -114,6 +113,7 @@ def transactions(request: HttpRequest, viewer: Viewer, vault_id: str) -> Templat
         **_tab_context(viewer, vault, "transactions"),
         "queues": transfer_pages.load_queues(viewer, vault, book, list(queued)),
         "queue_page": queued,
+        "is_crowded": bool(queued) and transfer_pages.is_crowded(vault),
         "export_query": urlencode({"vault": vault.pk, **period}),
         "filters": filters,
         "history": page.rows,
@@ -215,7 +215,7 @@ def _live_context(viewer: Viewer, vault: Vault, address: str, max_age: timedelta
         "balances": vault_balances.load_balances(vault, address, max_age),
         "waiting": waiting,
         "more_waiting": more,
-        "unmined": transfer_pages.select_queued(vault).exclude(state=TransferState.AWAITING_APPROVAL).count(),
+        "unmined": transfer_pages.count_signed(vault),
         "latest": payment_history.latest_payments(vault, book, _OVERVIEW_ROWS),
     }
 

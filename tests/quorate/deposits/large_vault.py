@@ -33,6 +33,8 @@ class LargeVault:
         self._add_deposits(numbers)
         self._add_sweeps(numbers[::2])
         analyse()
+        while index_next_requests():
+            pass
 
     def _add_deposits(self, numbers):
         names = {"external_id": "'customer-' || n", "label": "'Customer ' || n", "address": _ADDRESS}

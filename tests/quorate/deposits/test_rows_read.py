@@ -8,9 +8,11 @@ from django.db import connection, transaction
 from django.test import AsyncRequestFactory
 from django.urls import resolve, reverse
 
+from quorate.dashboard.search.index import index_next_requests
 from quorate.deposits.models import AddressBalance, Deposit
+from quorate.payments.models import Transfer
 from quorate.rpc.methods import dispatch
-from tests.foundation.db.query_plans import analyse, count_queries_and_scans, count_rows_read
+from tests.foundation.db.query_plans import analyse, copy_row, count_queries_and_scans, count_rows_read
 from tests.quorate.deposits.large_vault import LargeVault
 from tests.quorate.deposits.recorded import allocate, deposit
 from tests.quorate.payments.fake_chain import TOKEN
@@ -23,6 +25,7 @@ MAIN_CASES = (
     "{tab}?text=customer-77",
     "{tab}?text=0.770001",
     "{tab}?" + DAY,
+    *("{tab}?asset=DAI", "{tab}?chain=10", "{tab}?state=Signed"),
     "{requests}?text=invoice",
     "/deposits?state=Reorged",
     "/deposits?external_id=customer-77",
@@ -132,6 +135,29 @@ def test_the_sweep_form_and_a_pending_nonce_read_few_rows_of_a_large_vault(pipel
     }
     worst = {name: count_rows_read(act).most_common(1)[0] for name, act in cases.items()}
     assert {name: (rows, sql[-300:]) for name, (sql, rows) in worst.items() if rows > 500} == {}
+
+
+def test_pages_read_a_limited_number_of_the_transfers_in_flight(vault, ada, large, monkeypatch):
+    monkeypatch.setattr("quorate.dashboard.payments.transfer_pages.MAX_IN_FLIGHT", 30)
+    large.grow_to(2_000)
+    Transfer.objects.update(state="Broadcast", outcome="")
+    analyse()
+    connection.cursor().execute("SET LOCAL enable_seqscan = off; SET LOCAL random_page_cost = 0.1")
+    for name, text in (("vault", "Too many payments"), ("transfers", "Only the queues of the oldest")):
+        fetch = partial(ada.get, reverse(f"admin:{name}", args=[vault.pk]))
+        assert [sql[-400:] for sql, rows in count_rows_read(fetch).items() if rows > 500] == []
+        assert text in fetch().text
+
+
+def test_a_filter_finds_a_request_without_a_transfer_before_and_after_it_is_indexed(vault, ada, large):
+    large.grow_to(2)
+    tab, ids = reverse("admin:transfers", args=[vault.pk]), [f"{n:032}" for n in (8, 9)]
+    for n in (8, 9):
+        index_next_requests()
+        changes = {"id": "lpad(n::text, 32, '0')", "digest": "lpad(n::text, 64, '0')"}
+        copy_row("tss_tssrequest", f"{1:032}", range(n, n + 1), **changes)
+    rows = ada.get(tab, {"state": "Signed", "chain": "1"}).context["history"]
+    assert sorted(row.source.pk for row in rows) == ids
 
 
 def test_a_list_makes_no_query_for_each_internal_deposit(pipeline, vault):
