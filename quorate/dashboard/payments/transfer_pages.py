@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Any
+from uuid import UUID
 
 from django.core.paginator import Page, Paginator
 from django.db.models import OuterRef, QuerySet
@@ -119,12 +120,22 @@ def _list_oldest(vault: Vault, column: str) -> list[Any]:
     return list(rows.values_list(column, flat=True)[:MAX_IN_FLIGHT])
 
 
+def _list_queued_ids(vault: Vault, account_ids: list[int]) -> dict[int, list[UUID]]:
+    """Return the ids of each account's first queued transfers in their order, with one query."""
+    queued = select_queued(vault).order_by("nonce", "created_at").values("pk")
+    rows = Transfer.objects.order_by().values_list("nonce", "created_at", "pk", "account")
+    parts = (rows.filter(pk__in=queued.filter(account=each)[:MAX_IN_FLIGHT]) for each in account_ids)
+    ids: dict[int, list[UUID]] = {each: [] for each in account_ids}
+    for _, _, pk, account in sorted(rows.none().union(*parts, all=True)):
+        ids[account].append(pk)
+    return ids
+
+
 def load_queues(
     viewer: Viewer, vault: Vault, book: AddressBook, account_ids: list[int]
 ) -> list[AccountQueue]:
     """Return the queues of these accounts, in the same order."""
-    queued = select_queued(vault).order_by("nonce", "created_at").values_list("pk", flat=True)
-    ids = {account: list(queued.filter(account=account)[:MAX_IN_FLIGHT]) for account in account_ids}
+    ids = _list_queued_ids(vault, account_ids)
     rows = Transfer.objects.filter(pk__in=[pk for own in ids.values() for pk in own[:_QUEUE_SIZE]])
     first = rows.select_related("account").order_by("account", "nonce", "created_at")
     queues = []

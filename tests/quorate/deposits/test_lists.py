@@ -83,3 +83,12 @@ def test_held_deposits_have_a_filter_and_their_form_names_the_customer_and_the_b
 def test_the_sweep_form_reveals_a_lookalike_label(vault, ada):
     deposit(allocate(vault, "customer-1", "Tre\u0430sury"))
     assert "[U+0430]" in ada.get(reverse("desk:sweep", args=[vault.pk]), {"asset": f"1-{TOKEN}"}).text
+
+
+@pytest.mark.embedded
+def test_each_account_has_its_own_queue(pipeline, vault, ada):
+    address = allocate(vault, "customer")
+    for sender in (pipeline.sender, address, address):
+        pipeline.create(**{"from": sender})
+    queues = ada.get(reverse("admin:transfers", args=[vault.pk])).context["queues"]
+    assert [[line.transfer.nonce for line in each.lines] for each in queues] == [[0, 1], [0]]
