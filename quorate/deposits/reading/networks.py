@@ -16,8 +16,8 @@ class ReadingRules:
     * `has_block_bloom` means that a header's bloom filter is that of the receipts of the block's own
       transactions, and `has_receipt_blooms` that each receipt has the filter of its own logs.
     * `has_data_fee` means that senders also pay the `l1Fee` and the operator fee of their receipts.
-    * `has_receipt_root` means that a header's `receiptsRoot` is tested to be that of its own receipts in
-      Ethereum's encoding.
+    * `has_receipt_root` means that a header's `receiptsRoot` is known to be that of its own receipts, as
+      `receipt_root.py` encodes them.
     """
 
     coin_contract: str = ""
@@ -32,6 +32,7 @@ class ReadingRules:
 
 _ETHEREUM, _WITH_DATA_FEE = ReadingRules(), ReadingRules(has_data_fee=True)
 _WITH_RECEIPT_ROOT = ReadingRules(has_receipt_root=True)
+_OP_STACK = ReadingRules(has_data_fee=True, has_receipt_root=True)
 # A header has the bloom filter of the earlier blocks that it settles (ACP-194).
 _AVALANCHE = ReadingRules(has_block_bloom=False)
 # The ERC-20 contract of CELO moves the coin through a precompile, so no traced call has a value.
@@ -49,24 +50,24 @@ RULES: Mapping[int, ReadingRules] = {
     chain_id: rules
     for chain_ids, rules in (
         ((1, 11155111, 17000, 560048, 31337, 1337), _WITH_RECEIPT_ROOT),  # Ethereum and the local chains
-        ((42161, 421614), _ETHEREUM),  # Arbitrum One
+        ((42161, 421614), _WITH_RECEIPT_ROOT),  # Arbitrum One
         ((43114, 43113), _AVALANCHE),
-        ((8453, 84532), _WITH_DATA_FEE),  # Base
+        ((8453, 84532), _OP_STACK),  # Base
         ((80094, 80069), _ETHEREUM),  # Berachain
         ((81457, 168587773), _WITH_DATA_FEE),  # Blast
-        ((56, 97), _ETHEREUM),  # BNB Smart Chain
+        ((56, 97), _WITH_RECEIPT_ROOT),  # BNB Smart Chain
         ((42220, 11142220), _CELO),
         ((100, 10200), _ETHEREUM),  # Gnosis
-        ((57073, 763373), _WITH_DATA_FEE),  # Ink
-        ((59144, 59141), _ETHEREUM),  # Linea
+        ((57073, 763373), _OP_STACK),  # Ink
+        ((59144, 59141), _WITH_RECEIPT_ROOT),  # Linea
         ((5000, 5003), _WITH_DATA_FEE),  # Mantle
         ((143, 10143), _ETHEREUM),  # Monad
-        ((10, 11155420), _WITH_DATA_FEE),  # OP Mainnet
+        ((10, 11155420), _OP_STACK),  # OP Mainnet
         ((137, 80002), _ETHEREUM),  # Polygon
         ((534352, 534351), _WITH_DATA_FEE),  # Scroll
         ((146, 57054), _ETHEREUM),  # Sonic
-        ((130, 1301), _WITH_DATA_FEE),  # Unichain
-        ((480, 4801), _WITH_DATA_FEE),  # World Chain
+        ((130, 1301), _OP_STACK),  # Unichain
+        ((480, 4801), _OP_STACK),  # World Chain
         ((324, 300), _ZKSYNC),
     )
     for chain_id in chain_ids

@@ -9,6 +9,8 @@ from mpc.message_hash import hash_message
 from quorate.payments.provider import parse_quantity
 
 _HASH_SIZE, _BLOOM_SIZE = 32, 256
+# On the OP Stack, the root covers these fields of a deposit transaction since the Canyon upgrade.
+_DEPOSIT_FIELDS = ("depositNonce", "depositReceiptVersion")
 
 
 class EncodedReceipt(NamedTuple):
@@ -28,10 +30,12 @@ def encode_receipt(fields: Any, logs: Sequence[Any], bloom: int) -> EncodedRecei
             (_bytes(log["address"]), tuple(map(_bytes, log["topics"])), _bytes(log.get("data") or "0x"))
             for log in logs
         )
+        names = _DEPOSIT_FIELDS if fields.get("depositReceiptVersion") else ()
+        extra = [rlp.encode_integer(parse_quantity(fields[name])) for name in names]
     except (LookupError, TypeError, ValueError):
         return None
     body = rlp.encode_integer(status), rlp.encode_integer(total), bloom.to_bytes(_BLOOM_SIZE), entries
-    return EncodedReceipt(prefix + rlp.encode(body), used, total) if len(prefix) <= 1 else None
+    return EncodedReceipt(prefix + rlp.encode((*body, *extra)), used, total) if len(prefix) <= 1 else None
 
 
 def matches_root(receipts: Sequence[EncodedReceipt | None], root: str) -> bool:

@@ -2,11 +2,14 @@
 
 import pytest
 
+from chains.decoders import rlp
 from quorate.deposits.reading import networks
 from quorate.deposits.reading.blocks import read_transactions
 from quorate.deposits.reading.logs import LogReader
+from quorate.deposits.reading.receipt_root import encode_receipt, matches_root
 from quorate.payments.provider import RpcProvider
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN
+from tests.live.differential.anvil import anvil
 from tests.quorate.payments.fake_chain import ETHER, TOKEN, transfer_log
 
 RECEIPT, RECEIPTS, BLOCK = "eth_getTransactionReceipt", "eth_getBlockReceipts", "eth_getBlockByNumber"
@@ -21,7 +24,7 @@ def funded(exchange):
 
 @pytest.fixture
 def without_root(monkeypatch):
-    monkeypatch.setitem(networks.RULES, 1, networks.RULES[56])
+    monkeypatch.setitem(networks.RULES, 1, networks.ReadingRules())
 
 
 def pay(exchange, to=CUSTOMER, **fields):
@@ -145,3 +148,12 @@ def test_the_receipts_of_blocks_of_any_size_match_their_root(exchange):
         assert (len(block.transactions), block.lacks_proof()) == (size, True)
         LogReader(provider, block).add_events()
         assert not block.lacks_proof()
+
+
+def test_the_receipt_of_a_deposit_transaction_of_the_op_stack_matches_its_root(tmp_path):
+    with anvil(tmp_path / "op.log", "--optimism") as chain:
+        account, gas = bytes.fromhex(CUSTOMER[2:]), rlp.encode_integer(50_000)
+        raw = rlp.encode((b"\1" * 32, account, account, b"\1", b"", gas, b"", b""))
+        receipt = chain.ask("eth_sendRawTransactionSync", f"0x7e{raw.hex()}")
+        root = chain.ask(BLOCK, receipt["blockNumber"], False)["receiptsRoot"]
+    assert matches_root([encode_receipt(receipt, [], 0)], root), receipt
