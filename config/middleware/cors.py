@@ -1,6 +1,6 @@
-"""CORS middleware that lets pages of any origin use the wallet API and read all responses, including errors.
+"""CORS middleware that lets pages of any origin use the wallet API and rooms, and read all responses.
 
-This is safe because the API uses no cookie that a page could misuse, only a token that the page must have.
+This is safe because neither uses a cookie that a page could misuse, only a token or a ticket.
 Without these headers, Dynamic's client in a browser reports "Network Error" whatever the response was.
 """
 
@@ -11,6 +11,8 @@ from config.middleware.asgi_types import WALLETS_PREFIX, App, Message, Receive, 
 # This matches a comma-separated list of header names, as browsers send it.
 _HEADER_LIST = re.compile(rb"[a-z0-9-]+(?: *, *[a-z0-9-]+)*", re.IGNORECASE)
 _MAX_HEADER_LIST_BYTES = 4096
+# Creating a room is left out, because the relay's token does not belong in a page.
+_ROOM_PREFIX = "/relay/v1/rooms/"
 _CORS_HEADERS = (
     (b"access-control-allow-origin", b"*"),
     (b"access-control-expose-headers", b"x-request-id, retry-after, x-ignored-parameters"),
@@ -18,13 +20,15 @@ _CORS_HEADERS = (
 
 
 class CorsMiddleware:
-    """ASGI middleware that handles preflight requests and adds CORS headers for the wallet API."""
+    """ASGI middleware that handles preflight requests and adds CORS headers for the wallet API and rooms."""
 
     def __init__(self, app: App) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or not is_under(scope, WALLETS_PREFIX):
+        if scope["type"] != "http" or not (
+            is_under(scope, WALLETS_PREFIX) or scope["path"].startswith(_ROOM_PREFIX)
+        ):
             await self._app(scope, receive, send)
             return
         request_headers = dict(scope["headers"])

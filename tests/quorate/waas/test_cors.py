@@ -1,5 +1,7 @@
 """CORS for the wallet API: preflight requests, and the headers that let a page read a response."""
 
+from uuid import uuid4
+
 import pytest
 
 from tests.quorate.waas.wallet_environment import WalletTestEnvironment
@@ -53,3 +55,13 @@ def test_wallet_api_errors_allow_any_origin_but_v2_responses_do_not(
     assert (
         "access-control-allow-origin" not in send(SignedApiRequest("GET", "/v2/nothing", "", b"", {})).headers
     )
+
+
+@pytest.mark.parametrize(("method", "status"), [("OPTIONS", 204), ("POST", 404)])
+def test_a_page_may_use_a_room_without_cookies_but_may_not_create_one(method: str, status: int) -> None:
+    headers = {"Origin": "https://shop.example", "Access-Control-Request-Method": "POST"}
+    room = send(SignedApiRequest(method, f"/relay/v1/rooms/{uuid4()}/purpose", "", b"", headers))
+    assert (room.status, room.headers["access-control-allow-origin"]) == (status, "*")
+    assert "access-control-allow-credentials" not in room.headers
+    creation = send(SignedApiRequest(method, "/relay/v1/rooms", "", b"", headers))
+    assert "access-control-allow-origin" not in creation.headers
