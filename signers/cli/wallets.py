@@ -3,6 +3,7 @@
 import json
 import time
 from base64 import b64decode
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
@@ -22,6 +23,7 @@ from signers.store.engine.opening import open_database
 from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
 from signers.wallets.signer import WalletSigner
 from signers.workflow.node import create_node
+from wire.wallets.signer_proof import make_signer_proof
 from wire.wallets.wallet_order import DOMAIN
 
 _CONNECTIONS = 8
@@ -49,7 +51,9 @@ def wallet_signer(context: CliContext, coordinator: str) -> None:
             domain=DOMAIN,
             holder=node.identity.node_id,
         )
-        WalletSigner(keys, transport, HttpRelay(url), context.state / "wallets.toml").run(
+        public_keys = node.identity.signing_key + node.identity.encryption_key
+        prove_party = partial(make_signer_proof, public_keys, node.identity.sign)
+        WalletSigner(keys, transport, HttpRelay(url), context.state / "wallets.toml", prove_party).run(
             time.sleep, ensure_lock
         )
 

@@ -15,7 +15,7 @@ from signers.rooms import key_export, signing
 from signers.rooms.errors import TIMED_OUT, UNKNOWN_ROOM, CeremonyFailed
 from signers.rooms.join_room import JoinedRoom, RoomJoinParams
 from signers.rooms.key_store import BOUND, NEW, RUNNING, RoomKey, RoomKeyStore
-from signers.rooms.keygen_reshare import DealingRun
+from signers.rooms.keygen_reshare import DealingRun, HelloNotes
 from signers.rooms.pre_dealing import exchange_certificates, find_dealer, verify_source_set
 from signers.rooms.relay_client import Relay
 
@@ -33,9 +33,16 @@ class RoomCeremonies:
     In the methods, `party_ids` lists the parties that must be in the room. It may omit this party's own ID.
     """
 
-    def __init__(self, keys: RoomKeyStore, now: Callable[[], int], *, allow_single: bool = False) -> None:
+    def __init__(
+        self,
+        keys: RoomKeyStore,
+        now: Callable[[], int],
+        *,
+        allow_single: bool = False,
+        hello_notes: HelloNotes | None = None,
+    ) -> None:
         self.keys = keys
-        self._now, self._allow_single = now, allow_single
+        self._now, self._allow_single, self._hello_notes = now, allow_single, hello_notes
         self._lock = threading.Lock()
         self._busy: set[str] = set()
 
@@ -264,6 +271,7 @@ class RoomCeremonies:
                 share=share,
                 imported=imported,
                 first_round=first_round,
+                hello_notes=self._hello_notes,
             )
             return run.finish()
         except CeremonyFailed as error:

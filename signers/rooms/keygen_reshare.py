@@ -7,7 +7,7 @@ unusable until this party finds the certificate in the room (R25). The share tha
 modified.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
@@ -25,6 +25,8 @@ from signers.rooms.join_room import JoinedRoom, to_ceremony_failure
 from signers.rooms.key_store import BOUND, RUNNING, RoomKey, RoomKeyStore
 from wire.ceremonies.envelope import MAX_ENVELOPE
 
+# A function from the session ID and the party ID to the notes of that party's hello.
+HelloNotes = Callable[[bytes, str], bytes]
 _MAX_STATE = (ROUND_ACTIVATED + 1) * 100 * (MAX_BODY + 4) + 2 * MAX_STATEMENT_BYTES
 
 
@@ -86,6 +88,7 @@ class DealingRun:
         share: KeyShare | None,
         imported: tuple[bytes, ...],
         first_round: int,
+        hello_notes: HelloNotes | None = None,
     ) -> None:
         """Start the protocol and store its first checkpoint.
 
@@ -98,9 +101,10 @@ class DealingRun:
         dealt = share if any(dealer.index == index for dealer in context.dealers) else None
         self._channel = joined_room.open_channel(context.session_id(), context.protocol)
         self._checkpoint, self._round = DealingCheckpoint(context, source, first_round, b"", ()), first_round
+        notes = hello_notes(context.session_id(), party.name) if hello_notes else b""
         with self._convert_errors():
             self._machine, step = Dealing.start(
-                context, index, party.sign, source=source, share=dealt, imported=imported
+                context, index, party.sign, source=source, share=dealt, imported=imported, notes=notes
             )
             room = {"room": joined_room.params.room_id, "relay": joined_room.connection.relay.url}
             self._save_checkpoint(step, state=RUNNING, started_at=now, **room)

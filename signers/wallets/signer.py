@@ -18,6 +18,7 @@ from signers.coordinator.transport import HttpTransport, TransportError, parse_r
 from signers.errors import NodeError, RefusalError
 from signers.rooms.errors import CeremonyFailed
 from signers.rooms.key_store import NEW, RoomKey, RoomKeyStore
+from signers.rooms.keygen_reshare import HelloNotes
 from signers.rooms.relay_client import Relay
 from signers.store.engine.database import LockTakenOver
 from signers.wallets.authorization import authorize_ceremony, require_wallet_owner, verify_token
@@ -42,8 +43,15 @@ _REPORT_TIMEOUT_S = 60.0
 class WalletSigner:
     """The main loop of the wallet signer. `keys` is a thread-safe key store for the domain `wallet`."""
 
-    def __init__(self, keys: RoomKeyStore, transport: HttpTransport, relay: Relay, rules_path: Path) -> None:
-        self._wallet_shares = WalletShares(keys, relay, _CEREMONY_TIMEOUT_S)
+    def __init__(
+        self,
+        keys: RoomKeyStore,
+        transport: HttpTransport,
+        relay: Relay,
+        rules_path: Path,
+        prove_party: HelloNotes,
+    ) -> None:
+        self._wallet_shares = WalletShares(keys, relay, _CEREMONY_TIMEOUT_S, prove_party)
         self._records = WalletRecords(keys.database)
         self._transport, self._rules_path = transport, rules_path
         self._lock = threading.Lock()

@@ -19,6 +19,7 @@ from signers.rooms.ceremonies import RoomCeremonies
 from signers.rooms.errors import CeremonyFailed
 from signers.rooms.join_room import RoomJoinParams
 from signers.rooms.key_store import BOUND, NEW, READY, RoomKey, RoomKeyStore
+from signers.rooms.keygen_reshare import HelloNotes
 from signers.rooms.relay_client import Relay
 from signers.threads import run_concurrently
 from wire.wallets.room import RoomRequest
@@ -35,9 +36,11 @@ class WalletShares:
     They are stored as keys of the domain `wallet`, with the wallet ID as each key's owner.
     """
 
-    def __init__(self, keys: RoomKeyStore, relay: Relay, timeout_s: float) -> None:
+    def __init__(
+        self, keys: RoomKeyStore, relay: Relay, timeout_s: float, hello_notes: HelloNotes | None = None
+    ) -> None:
         self.keys, self._relay, self._timeout_s = keys, relay, timeout_s
-        self._ceremonies = RoomCeremonies(keys, lambda: time.time_ns() // 1_000_000)
+        self._ceremonies = RoomCeremonies(keys, lambda: time.time_ns() // 1_000_000, hello_notes=hello_notes)
 
     def create_party(self, wallet_id: str = "") -> RoomKey:
         """Create a party that has no share yet. Other parties list it by its party ID."""
