@@ -95,6 +95,7 @@ nav:
       - api/bitcoin.md
       - api/webhooks.md
       - api/wallets.md
+      - api/browser-wallet.md
   - Reference:
       - reference/settings.md
       - reference/limits.md

@@ -1,8 +1,9 @@
-"""The build of the TypeScript client, with the project's own Node.js and the locked npm packages.
+"""The build of the TypeScript packages, with the project's own Node.js and the locked npm packages.
 
-`python -m bin._typescript` writes the tarball to dist/.
+`python -m bin._typescript` writes the tarballs to dist/.
 """
 
+import json
 import os
 import shutil
 import subprocess
@@ -14,18 +15,19 @@ from bin import _node
 from bin._bootstrap import ENVIRONMENTS, ROOT, file_lock
 
 SOURCE = ROOT / "client" / "typescript"
+WALLET = ROOT / "client" / "wallet"
 _NODE = ROOT / ENVIRONMENTS["node"]
 
 
-def provide_packages() -> Path:
-    """Return a node_modules folder with the client's locked packages, which the first call installs."""
-    folder, lock = _NODE / "typescript", (SOURCE / "package-lock.json").read_bytes()
+def provide_packages(source: Path = SOURCE) -> Path:
+    """Return a node_modules folder with the locked packages of `source`, which the first call installs."""
+    folder, lock = _NODE / source.name, (source / "package-lock.json").read_bytes()
     stamp = folder / "installed.json"
     with file_lock("typescript.lock"):
         if not stamp.exists() or stamp.read_bytes() != lock:
             folder.mkdir(exist_ok=True)
             stamp.unlink(missing_ok=True)
-            _node.install_packages(_NODE, SOURCE, folder)
+            _node.install_packages(_NODE, source, folder)
             stamp.write_bytes(lock)
     return folder / "javascript" / "node_modules"
 
@@ -40,16 +42,18 @@ def run_npm(folder: Path, *arguments: str | Path) -> None:
     )
 
 
-def build(destination: Path) -> Path:
+def build(destination: Path, source: Path = SOURCE) -> Path:
     """Compile and pack a copy of the sources, and return the tarball in the folder `destination`."""
     destination.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as temporary:
         copy = Path(temporary, "client")
-        shutil.copytree(SOURCE, copy, ignore=shutil.ignore_patterns("node_modules", "dist"))
-        (copy / "node_modules").symlink_to(provide_packages())
+        shutil.copytree(source, copy, ignore=shutil.ignore_patterns("node_modules", "dist"))
+        (copy / "node_modules").symlink_to(provide_packages(source))
         run_npm(copy, "pack", "--ignore-scripts=false", "--pack-destination", destination)
-    return destination / f"quorate-client-{product.VERSION}.tgz"
+    name = json.loads((source / "package.json").read_text())["name"]
+    return destination / f"{name}-{product.VERSION}.tgz"
 
 
 if __name__ == "__main__":
     build(ROOT / "dist")
+    build(ROOT / "dist", WALLET)

@@ -65,6 +65,12 @@ def chromium() -> Programs:
 
 
 @cache
+def firefox() -> Programs:
+    """Locate Firefox, for the tests of the browser wallet."""
+    return _provide("firefox-esr", "firefox-esr", "PATH")
+
+
+@cache
 def pipx() -> Programs:
     """Locate pipx, with which the manual installs the packages."""
     return _provide("pipx", "pipx", "PATH")

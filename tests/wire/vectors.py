@@ -10,10 +10,13 @@ from collections.abc import Iterable, Mapping
 from hashlib import sha256, shake_256
 from pathlib import Path
 
+import pytest
+
 from mpc import pop
 from mpc.curves import curve_named
 from mpc.dealing import Dealing
 from mpc.encoding import encode_fields, tagged_hash
+from mpc.errors import ProtocolAbort
 from mpc.protocol import Outgoing
 from mpc.schemes import start
 from mpc.session import PairSetup
@@ -27,7 +30,7 @@ from mpc.signing import (
     Tweak,
 )
 from mpc.xpub import ExtendedPublicKey
-from tests.mpc.ceremony import Ceremony, make_context, signer, signing_key
+from tests.mpc.ceremony import Ceremony, make_context, reshare, signer, signing_key
 from tests.wire.builders import (
     EXPECTED,
     anchor,
@@ -44,6 +47,7 @@ from tests.wire.builders import (
 )
 from tests.wire.builders import signing_key as identity_key
 from tests.wire.passkey_builders import authenticator, vote, with_passkeys
+from tests.wire.room_vectors import room_vectors
 from wire.audit_checkpoint import link_hash
 from wire.ceremonies.ceremony_context import session_context, signing_context
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
@@ -64,6 +68,9 @@ ABOUT = [
     "keygen, signing.sets: whole KeyGens, with all bodies by round and participant, and everybody's shares.",
     "signing.runs: holders 1 and 2 of these sets sign with each protocol.",
     "erase: an intent of that type, and its proof.",
+    "refresh: a reshare of `keygen` to the same holders, in the same form.",
+    "refusals: participant 1 of that run gets participant 2's body with the lowest bit of one byte flipped.",
+    "room: a wallet's room, and what party 1 makes of each list of envelopes while it waits for round 0.",
     "drawn: each participant's random values in order. KeyGen: dealing seed, receiving seed, nonce.",
     "FROST: 32 bytes for each item.",
     "ECDSA: for each item 64 bytes for r and 64 for phi; salt, nonce, 64 bytes for the scalar of E; x, its",
@@ -74,6 +81,7 @@ ABOUT = [
 
 def make() -> dict[str, Json]:
     """Return all vectors by subject."""
+    keygen = Ceremony(make_context(2, 3))
     return {
         "about": ABOUT,
         "hashes": _hashes(),
@@ -81,10 +89,13 @@ def make() -> dict[str, Json]:
         "documents": _documents(),
         "signed": _signed(),
         "sessions": _sessions(),
-        "keygen": _keygen(Ceremony(make_context(2, 3))),
+        "keygen": _keygen(keygen),
         "signing": _signing(),
         "children": _children(),
         "erase": _erase(),
+        "refresh": _keygen(reshare(keygen, 2, (1, 2, 3)), "refresh"),
+        "refusals": _refusals(keygen),
+        "room": room_vectors(),
     }
 
 
@@ -214,15 +225,45 @@ class _RecordedRandom:
         return self.values[-1]
 
 
-def _keygen(ceremony: Ceremony) -> Json:
-    """Run the ceremony to its end, and return its vectors."""
+def _start(ceremony: Ceremony, name: str) -> dict[int, _RecordedRandom]:
     context, drawn = ceremony.context, {}
     for index in context.indices:
-        drawn[index] = _RecordedRandom(f"keygen {index}")
+        drawn[index] = _RecordedRandom(f"{name} {index}")
         ceremony.machines[index], step = Dealing.start(
-            context, index, ceremony.signer(index), random=drawn[index], notes=b"notes"
+            context,
+            index,
+            ceremony.signer(index),
+            source=ceremony.source,
+            share=ceremony.held.get(index),
+            random=drawn[index],
+            notes=b"notes",
         )
         ceremony.sent.setdefault(0, {})[index] = step.outgoing[0].body
+    return drawn
+
+
+def _refusals(keygen: Ceremony) -> Json:
+    places = {
+        "keygen": [(0, 0), (0, 32), (1, 0), (1, 32), (1, 97), (1, 228), (2, 0), (2, 32), (2, 40), (3, 40)],
+        "refresh": [(0, 0), (1, 32), (1, 65), (1, 66), (2, 40), (3, 0), (3, 40)],
+    }
+    refusals = []
+    for name, flips in places.items():
+        ceremony = Ceremony(keygen.context) if name == "keygen" else reshare(keygen, 2, (1, 2, 3))
+        _start(ceremony, name)
+        for number, offset in flips:
+            bodies = dict(ceremony.run_until(number).inbox(1, number))
+            bodies[2] = bytes(byte ^ (at == offset) for at, byte in enumerate(bodies[2]))
+            with pytest.raises(ProtocolAbort) as caught:
+                ceremony.machines[1].receive(bodies)
+            place = {"run": name, "round": number, "byte": offset}
+            refusals.append({**place, "code": caught.value.code, "blamed": caught.value.index})
+    return refusals
+
+
+def _keygen(ceremony: Ceremony, name: str = "keygen") -> Json:
+    """Run the ceremony to its end, and return its vectors."""
+    context, drawn = ceremony.context, _start(ceremony, name)
     ceremony.run_until(4)
     certificate = ceremony.certificate
     return {

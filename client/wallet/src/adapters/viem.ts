@@ -1,0 +1,44 @@
+/** An EVM wallet as a viem account. */
+import {
+  bytesToHex,
+  getAddress,
+  type Hex,
+  hashTypedData,
+  hexToBytes,
+  keccak256,
+  type LocalAccount,
+  serializeSignature,
+  serializeTransaction,
+} from "viem";
+import { toAccount } from "viem/accounts";
+import type { Wallet } from "../client.js";
+import { requireArgument } from "../errors.js";
+import type { Signature } from "../mpc/signing.js";
+import type { CallOptions } from "../types.js";
+
+function toViemSignature({ signature, recoveryId }: Signature) {
+  const [r, s] = [bytesToHex(signature.subarray(0, 32)), bytesToHex(signature.subarray(32))];
+  return { r, s, yParity: recoveryId, v: BigInt(27 + recoveryId) };
+}
+
+/** `options` apply to every signature of the account. */
+export function toViemAccount(wallet: Wallet, options?: CallOptions): LocalAccount {
+  requireArgument(wallet.chain === "evm", `A viem account needs an evm wallet, not ${wallet.chain}.`);
+  const signHash = async (hash: Hex) => toViemSignature(await wallet.signDigest(hexToBytes(hash), options));
+  return toAccount({
+    address: getAddress(wallet.address),
+    sign: async ({ hash }) => serializeSignature(await signHash(hash)),
+    signTypedData: async (data) => serializeSignature(await signHash(hashTypedData(data))),
+    async signMessage({ message }) {
+      const toBytes = (raw: Hex | Uint8Array) => (typeof raw === "string" ? hexToBytes(raw) : raw);
+      const content = typeof message === "string" ? message : toBytes(message.raw);
+      return serializeSignature(toViemSignature(await wallet.signMessage(content, options)));
+    },
+    async signTransaction(transaction, settings) {
+      const serialize = settings?.serializer ?? serializeTransaction;
+      // EIP-4844: the signature does not cover the blobs that travel beside a transaction.
+      const unsigned = await serialize({ ...transaction, sidecars: false } as typeof transaction);
+      return serialize(transaction, await signHash(keccak256(unsigned)));
+    },
+  });
+}

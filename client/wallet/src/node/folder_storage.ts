@@ -1,0 +1,65 @@
+/** Storage in a folder. It uses SQLite, because Node.js has no other lock that a crash releases. */
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { xchacha20poly1305 } from "@noble/ciphers/chacha.js";
+import { sha256 } from "@noble/hashes/sha2.js";
+import { randomBytes } from "@noble/hashes/utils.js";
+import { requireArgument } from "../errors.js";
+import { pause } from "../http.js";
+import { concat, toHex, utf8 } from "../mpc/encoding.js";
+import type { WalletStorage } from "../wallets/call.js";
+import { field } from "../wire/json.js";
+
+const NONCE_SIZE = 24;
+const SQLITE_BUSY = 5;
+const LOCK_POLL_MS = 50;
+const SETUP = `PRAGMA busy_timeout = 10000; PRAGMA synchronous = EXTRA; PRAGMA secure_delete = ON;
+  CREATE TABLE IF NOT EXISTS users (name TEXT PRIMARY KEY, sealed BLOB NOT NULL)`;
+
+/** `key` has 32 secret bytes, which encrypt the shares. Keep it outside the folder. */
+export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
+  requireArgument(key instanceof Uint8Array && key.length === 32, "The storage key must have 32 bytes.");
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  function query(sql: string, ...values: (string | Uint8Array)[]) {
+    const database = new DatabaseSync(join(folder, "wallets.sqlite3"));
+    try {
+      database.exec(SETUP);
+      return database.prepare(sql).all(...values)[0];
+    } finally {
+      database.close();
+    }
+  }
+  return {
+    async read(name) {
+      const sealed = query("SELECT sealed FROM users WHERE name = ?", name)?.sealed as Uint8Array | undefined;
+      if (!sealed) return undefined;
+      const cipher = xchacha20poly1305(key, sealed.subarray(0, NONCE_SIZE), utf8(name));
+      return cipher.decrypt(sealed.subarray(NONCE_SIZE));
+    },
+    async write(name, value) {
+      const nonce = randomBytes(NONCE_SIZE);
+      const sealed = concat(nonce, xchacha20poly1305(key, nonce, utf8(name)).encrypt(value));
+      query("REPLACE INTO users VALUES (?, ?)", name, sealed);
+    },
+    async withLock(name, signal, work) {
+      const lock = new DatabaseSync(join(folder, `${toHex(sha256(utf8(name)))}.lock`));
+      try {
+        while (!tryLock(lock)) await pause(LOCK_POLL_MS, signal);
+        return await work();
+      } finally {
+        lock.close();
+      }
+    },
+  };
+}
+
+function tryLock(database: DatabaseSync): boolean {
+  try {
+    database.exec("BEGIN EXCLUSIVE");
+    return true;
+  } catch (error) {
+    if (field(error, "errcode") === SQLITE_BUSY) return false;
+    throw error;
+  }
+}

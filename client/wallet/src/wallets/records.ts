@@ -1,0 +1,73 @@
+/** What the device stores for one user. All of it is one value, so every change is atomic. */
+import { base64 } from "@scure/base";
+import { WalletError } from "../errors.js";
+import { certificateHash, parseCertificate } from "../mpc/certificate.js";
+import type { DealingState } from "../mpc/dealing.js";
+import { type Bytes, toHex, utf8 } from "../mpc/encoding.js";
+import { type KeyShare, matchesStatement } from "../mpc/keyshare.js";
+import type { Pairs } from "../mpc/pairs.js";
+import type { RoomParams } from "../rooms/session_params.js";
+import type { Chain } from "../types.js";
+
+export interface ShareSet {
+  certificate: Bytes;
+  index: number;
+  secretShare: Bytes;
+  pairs?: Pairs;
+  /** 1 once the wallet signer has failed a check (R31). A digit keeps the stored size the same. */
+  banned: number;
+  backup?: string;
+}
+
+/** An unfinished create or refresh. `envelope` carries `state.body`, and is sent again unchanged (R23). */
+export interface Checkpoint {
+  room: RoomParams;
+  shareSetId: string;
+  sourceCertificate?: Bytes;
+  state: DealingState;
+  envelope: Bytes;
+}
+
+export interface WalletRecord {
+  /** Empty until the coordinator has assigned an id. */
+  id: string;
+  chain: Chain;
+  party: Bytes;
+  /** A draft's address is withheld, because its backup or its activation is still missing. */
+  isDraft: boolean;
+  isRestored: boolean;
+  exported: boolean;
+  /** Every set that the wallet signer might use, newest first. */
+  sets: ShareSet[];
+  checkpoint?: Checkpoint;
+}
+
+export const statementOf = (set: ShareSet) => parseCertificate(set.certificate).statement;
+export const hashOf = (set: ShareSet) => toHex(certificateHash(statementOf(set)));
+
+export function shareOf(set: ShareSet): KeyShare {
+  const share = { index: set.index, statement: statementOf(set), secretShares: [set.secretShare] };
+  if (!matchesStatement(share)) throw new WalletError("storage_failed", "The stored share is invalid.");
+  return share;
+}
+
+/** Keep only the set that the wallet signer has just used, and its successors, as the signer does (R26). */
+export function eraseSuperseded(wallet: WalletRecord, usedHash: string): void {
+  const isSuccessor = (set: ShareSet) => toHex(statementOf(set).context.previousCertificateHash) === usedHash;
+  wallet.sets = wallet.sets.filter((set) => hashOf(set) === usedHash || isSuccessor(set));
+}
+
+export function encodeRecords(wallets: WalletRecord[]): Bytes {
+  const replace = (_name: string, value: unknown) =>
+    value instanceof Uint8Array ? { base64: base64.encode(value) } : value;
+  return utf8(JSON.stringify({ v: 1, wallets }, replace));
+}
+
+export function parseRecords(data: Bytes): WalletRecord[] {
+  const { v, wallets } = JSON.parse(new TextDecoder().decode(data), (_name, value) =>
+    typeof value?.base64 === "string" ? base64.decode(value.base64) : value,
+  );
+  if (v !== 1)
+    throw new WalletError("storage_failed", "A newer version stored the wallets. Reload the page.");
+  return wallets;
+}

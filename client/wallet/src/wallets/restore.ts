@@ -1,0 +1,55 @@
+/** Restoring a wallet from its backups, which a refresh completes (R30). */
+import { readBackup } from "../backups/contents.js";
+import { type BackupFile, parseFile } from "../backups/file_format.js";
+import { toWalletError, WalletError } from "../errors.js";
+import { equal } from "../mpc/encoding.js";
+import { attempt } from "../mpc/errors.js";
+import type { RestoreOptions } from "../types.js";
+import type { Call } from "./call.js";
+import { hashOf, statementOf, type WalletRecord } from "./records.js";
+import { listBackups, refresh } from "./share_change.js";
+
+export async function restore(call: Call, { walletId, password, files }: RestoreOptions) {
+  call.report({ step: "restoring" });
+  const texts = files ?? (await listBackups(call, walletId));
+  const parsed = texts.flatMap((text) => attempt(() => parseFile(text)) ?? []);
+  for (const restored of await openNewest(call, parsed, walletId, password)) merge(call, restored);
+  await call.save();
+  return refresh(call, call.wallet(walletId), password);
+}
+
+/** Open the backups of the last two epochs, because the newest set may never have been activated. */
+async function openNewest(call: Call, files: BackupFile[], walletId: string, password: string) {
+  const opened: WalletRecord[] = [];
+  let failure = new WalletError("bad_backup", `No intact backup of wallet ${walletId} was found.`);
+  let newestEpoch = 0;
+  for (const file of files.toSorted((left, right) => right.epoch - left.epoch)) {
+    if (file.epoch < newestEpoch - 1) break;
+    call.signal.throwIfAborted();
+    try {
+      opened.push(await readBackup(file, walletId, password));
+      newestEpoch ||= file.epoch;
+    } catch (error) {
+      failure = toWalletError(error);
+    }
+  }
+  if (!opened.length) throw failure;
+  return opened;
+}
+
+/** Add a restored set. An old backup must neither remove a newer share nor lift a ban. */
+function merge(call: Call, restored: WalletRecord): void {
+  const wallet = call.wallets.find(({ id }) => id === restored.id);
+  if (!wallet) {
+    call.wallets.push(restored);
+    return;
+  }
+  if (!equal(wallet.party, restored.party)) {
+    throw new WalletError("bad_backup", "The backup is of another key than this device has for the wallet.");
+  }
+  const known = wallet.sets.map(hashOf);
+  wallet.sets.push(...restored.sets.filter((set) => !known.includes(hashOf(set))));
+  wallet.sets.sort((left, right) => statementOf(right).context.epoch - statementOf(left).context.epoch);
+  wallet.exported ||= restored.exported;
+  Object.assign(wallet, { isDraft: false, isRestored: true, checkpoint: undefined });
+}

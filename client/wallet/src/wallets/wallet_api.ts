@@ -1,0 +1,93 @@
+/** The coordinator's wallet API (docs/api/wallets.md). Everything that it returns is only a claim. */
+import { base64urlnopad } from "@scure/base";
+import { ceremonyFailed, WalletError } from "../errors.js";
+import { bestEffort, requestJson } from "../http.js";
+import { attempt } from "../mpc/errors.js";
+import type { ClientOptions } from "../types.js";
+import { asList, asText, field, isUuid, parseJson } from "../wire/json.js";
+
+export function requireId(value: unknown): string {
+  if (!isUuid(value)) throw ceremonyFailed("bad_response", "The coordinator's response lacks a valid id.");
+  return value;
+}
+
+export class WalletApi {
+  /** The environment and the token's subject, which keep the users of one browser apart. */
+  user = "";
+  openRoomId = "";
+  private token = "";
+  private isTokenSpent = false;
+
+  constructor(
+    private readonly options: ClientOptions,
+    private readonly signal: AbortSignal,
+  ) {}
+
+  async logIn(): Promise<void> {
+    const token = await this.options.getToken();
+    const claims = attempt(() => base64urlnopad.decode(/^[\w-]+\.([\w-]+)\.[\w-]+$/.exec(token)?.[1] ?? ""));
+    const subject = asText(field(parseJson(new TextDecoder().decode(claims)), "sub"));
+    const user = `${this.options.environmentId}/${subject}`;
+    if (!subject || (this.user && this.user !== user)) {
+      throw new WalletError(
+        "unauthorized",
+        "getToken must return a JWT with the same sub throughout a call.",
+      );
+    }
+    [this.token, this.user] = [token, user];
+  }
+
+  async startCeremony(path: string, body: object, idempotencyKey: string = crypto.randomUUID()) {
+    // By default, the wallet signer accepts a token for one ceremony (R32).
+    if (this.isTokenSpent) await this.logIn();
+    this.isTokenSpent = true;
+    const response = await this.post(path, body, { "X-Idempotency-Key": idempotencyKey });
+    this.openRoomId = requireId(field(response, "roomId"));
+    const walletId = requireId(field(response, "walletId"));
+    return { roomId: this.openRoomId, walletId, shareSetId: field(response, "shareSetId") };
+  }
+
+  async cancelCeremony(): Promise<void> {
+    const roomId = this.openRoomId;
+    this.openRoomId = "";
+    if (roomId)
+      await bestEffort((signal) => this.request(`waas/ceremonies/${roomId}`, { method: "DELETE" }, signal));
+  }
+
+  /** Return the id of the active share set of each of the user's wallets, by wallet id. */
+  async activeShareSets(): Promise<Map<string, string>> {
+    const wallets = asList(field(await this.request("users", {}), "verifiedCredentials"));
+    const setId = (wallet: unknown) => field(wallet, "walletProperties", "shareSetId");
+    return new Map(
+      wallets.filter(setId).map((each) => [requireId(field(each, "id")), requireId(setId(each))]),
+    );
+  }
+
+  /** Store a backup, and return its location for `register`. */
+  async storeBackup(walletId: string, file: string): Promise<object> {
+    const body = { encryptedAccountCredentials: [file], passwordEncrypted: true };
+    const id = field(await this.post(`${walletId}/keyShares/backup`, body), "keyShareIds", 0);
+    return { location: "dynamic", externalKeyShareId: requireId(id), passwordEncrypted: true };
+  }
+
+  /** Attach backups to a share set. This also activates a pending set. */
+  async register(walletId: string, shareSetId: string, locations: object[]): Promise<void> {
+    await this.post(`${walletId}/keyShares/backup/locations`, { shareSetId, locations });
+  }
+
+  async listBackups(walletId: string): Promise<string[]> {
+    const shares = asList(field(await this.post(`${walletId}/keyShares/recover`, {}), "keyShares"));
+    return shares.map((share) => asText(field(share, "encryptedAccountCredential")));
+  }
+
+  private post(path: string, body: object, extraHeaders = {}): Promise<unknown> {
+    const headers = { ...extraHeaders, "Content-Type": "application/json" };
+    return this.request(`waas/${path}`, { method: "POST", body: JSON.stringify(body), headers });
+  }
+
+  private request(path: string, request: RequestInit, signal = this.signal): Promise<unknown> {
+    const { url, environmentId } = this.options;
+    const headers = { ...request.headers, Authorization: `Bearer ${this.token}` };
+    return requestJson(`${url}/api/v0/sdk/${environmentId}/${path}`, { ...request, headers }, signal);
+  }
+}

@@ -1,0 +1,25 @@
+// What the Python test passes to a script, and the tokens of the application that the script plays.
+import { randomUUID, sign } from "node:crypto";
+
+export const settings = JSON.parse(process.env.WALLET_TEST);
+export const password = "correct horse battery";
+
+export function token(user) {
+  const claims = {
+    iss: settings.issuer,
+    sub: user,
+    jti: randomUUID(),
+    exp: Math.floor(Date.now() / 1000) + 7200,
+  };
+  const parts = [{ alg: "EdDSA" }, { ...claims, environment_id: settings.client.environmentId }];
+  const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+  return `${signed}.${sign(null, Buffer.from(signed), settings.issuerKey).toString("base64url")}`;
+}
+
+/** Return the user's wallets as the coordinator lists them. */
+export async function listedWallets(user) {
+  const { url, environmentId } = settings.client;
+  const headers = { Authorization: `Bearer ${token(user)}`, Connection: "close" };
+  const response = await fetch(`${url}/api/v0/sdk/${environmentId}/users`, { headers });
+  return (await response.json()).verifiedCredentials;
+}

@@ -1,0 +1,56 @@
+"""The TypeScript wallet in Node.js, against honest, failing and cheating counterparts."""
+
+import json
+import subprocess
+import sys
+from dataclasses import replace
+
+import pytest
+
+from product import ROOT
+from quickstart.nodes import DemoNode
+
+pytestmark = pytest.mark.campaign
+
+ATTACK_TESTS = ("*_cheating", "keygen_*", "reshare_*", "pair_setup", "oblivious_transfer", "export")
+
+
+@pytest.mark.parametrize("script", ["lifecycle", "lying_coordinator", "bans"])
+def test_the_device_keeps_its_promises(project, application, script):
+    project.run(f"{script}.mjs", **application)
+
+
+def test_the_adapters_work_with_their_libraries(vite_project, application):
+    vite_project.run("adapters.mjs", **application)
+
+
+def test_each_cheating_peer_of_the_python_tests_gets_the_same_verdict(project, tmp_path):
+    files = sorted(file for name in ATTACK_TESTS for file in ROOT.glob(f"tests/mpc/test_{name}.py"))
+    plugin = ("-p", "tests.live.browser_wallet.attack_recorder", f"--attacks={tmp_path / 'attacks'}")
+    command = [sys.executable, "-m", "pytest", "-q", "-n0", "-m", "not campaign", *plugin, *files]
+    subprocess.run(command, cwd=ROOT, check=True)
+    project.run("attacks.mjs", attacks=tmp_path / "attacks")
+
+
+def test_a_backup_opens_in_the_python_device_and_in_the_recovery_program(
+    project, application, coordinator, tmp_path
+):
+    wallet = json.loads(project.run("one_backup.mjs", **application))
+    own, signers, passwords = tmp_path / "user.quorate", tmp_path / "signer.quorate", tmp_path / "passwords"
+    own.write_text(wallet["backup"])
+    DemoNode("wallets", coordinator.folder / "wallets").back_up(signers)
+    passwords.touch(mode=0o600)
+    passwords.write_text(f"{wallet['password']}\n{signers.with_suffix('.password').read_text()}")
+    recover = (sys.executable, ROOT / "verifier/quorate_recover.py", "reveal", own, signers)
+    printed = subprocess.check_output(
+        [*recover, "--passwords", passwords, "--path", "m/44/60/0/0/0"], text=True
+    )
+    assert wallet["address"] in printed
+    assert wallet["privateKey"] in printed
+
+    passwords.write_text(wallet["password"])
+    first, second = (replace(coordinator.user("found"), token=token) for token in wallet["tokens"])
+    DemoNode("found", first.device).run_command("restore", str(own), "--backup-password-file", str(passwords))
+    first.finish_ceremony(first.request(f"{wallet['id']}/refresh"))
+    room = second.request(f"{wallet['id']}/signMessage", {"message": "hello"})
+    assert second.run_party("--room", room["roomId"], "--message", "hello")["address"] == wallet["address"]
