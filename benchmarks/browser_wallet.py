@@ -1,6 +1,6 @@
-"""Benchmark of an ECDSA wallet on loopback: the TypeScript wallet, the Python device and the WASM peer.
+"""Benchmark of an ECDSA wallet on loopback: the TypeScript wallet and the Python device.
 
-    .venv-dev/bin/python -m benchmarks.browser_wallet [--runs N] [--wasm]
+    .venv-dev/bin/python -m benchmarks.browser_wallet [--runs N]
 
 Run `bin/test` once before, which installs Node.js. Results are medians in milliseconds. The processor time is
 that of the device alone, and is not available in browsers.
@@ -16,7 +16,6 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from benchmarks import wasm_peer
 from bin._wallet_example import install_example
 from tests.live.browser_wallet.project import WalletProject, add_application, browser_settings
 from tests.live.wallets.wallet_stack import Phone, running_wallet_stack
@@ -49,7 +48,6 @@ def report(device: str, timings: Timings) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--runs", type=int, default=3, help="wallets for each result (default 3)")
-    parser.add_argument("--wasm", action="store_true", help="also fetch and measure the WASM peer")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as name, running_wallet_stack(Path(name)) as stack:
         report("python", measure_python(Phone(stack), options.runs))
@@ -60,9 +58,6 @@ def main() -> None:
             result = json.loads(project.run(SCRIPT.name, browser=browser, runs=options.runs, **application))
             report(device, result["timings"])
         print(f"page and worker: {result['gzipped']} bytes gzipped")
-        if options.wasm:
-            peer = wasm_peer.measure_peer(wasm_peer.install(Path(name, "wasm")), 2, 2, options.runs)
-            print(f"wasm peer, processor time: create {peer['keygen']:.0f}, sign {peer['sign']:.0f}")
 
 
 if __name__ == "__main__":

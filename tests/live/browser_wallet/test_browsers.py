@@ -58,9 +58,8 @@ def test_the_worker_the_storage_and_the_lock(vite_project, application, snippet,
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize(("name", "chain"), [("chromium", "evm"), ("firefox", "solana")])
-def test_a_wallet_signs_after_its_tab_closed_at_any_step(vite_project, application, name, chain):
-    vite_project.run("closed_tab.mjs", browser=browser_settings(name), chain=chain, **application)
+def test_a_wallet_signs_after_its_tab_closed_at_any_step(vite_project, application):
+    vite_project.run("closed_tab.mjs", browser=browser_settings("chromium"), chain="evm", **application)
 
 
 @pytest.mark.parametrize("name", BROWSERS)

@@ -21,6 +21,10 @@ def test_the_wallet_passes_the_published_vectors(project):
     project.run("vectors.mjs", vectors=FILE)
 
 
+def test_the_protocol_code_refuses_invalid_parameters(project):
+    project.run("parameters.mjs", vectors=FILE)
+
+
 def test_a_live_signature_recovers_to_the_wallets_address(project, application):
     signed = json.loads(project.run("one_signature.mjs", **application))
     digest = hash_message("keccak256", personal_sign_message(b"hello"))

@@ -70,6 +70,7 @@ test("the EIP-1193 provider pays, signs, switches chains and refuses the rest", 
   const invalid = [
     { chainId: "0x1" },
     { value: 7 },
+    { nonce: "0xffffffffffffffff" },
     { blobs: [] },
     { type: "0x4" },
     { data: "0x1" },
@@ -78,6 +79,7 @@ test("the EIP-1193 provider pays, signs, switches chains and refuses the rest", 
   for (const [code, method, ...params] of [
     [4100, "personal_sign", "0x00", to],
     [4100, "eth_sendTransaction", { from: to }],
+    [-32602, "eth_signTypedData_v4", address, "{"],
     [4200, "eth_sign"],
     [4902, "wallet_switchEthereumChain", { chainId: "0x1" }],
     [-32601, "eth_nothing"],
@@ -99,5 +101,6 @@ test("a Solana signer signs messages, and each adapter refuses the other chain",
     code: "cancelled",
   });
   assert.throws(() => toSolanaSigner(wallet), { code: "invalid_argument" });
+  assert.throws(() => toEip1193Provider(wallet, []), { code: "invalid_argument" });
   assert.throws(() => toViemAccount(solana), { code: "invalid_argument" });
 });

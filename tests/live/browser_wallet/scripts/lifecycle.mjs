@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { folderStorage } from "quorate-wallet/node";
 import { device, intercepting, memoryBackups, noBackup } from "./devices.mjs";
 import { fromHex, internal, toHex } from "./internals.mjs";
-import { listedWallets, password, token } from "./settings.mjs";
+import { listedWallets, password, settings, token } from "./settings.mjs";
 
 const { decryptFile, encryptFile, parseFile } = await internal("backups/file_format");
 const { ED25519 } = await internal("mpc/curves");
@@ -178,11 +178,12 @@ test("a refresh can be cancelled at each step, and concurrent calls take turns",
     });
     await assertSigns(wallet);
   }
+  await wallet.refresh(noBackup);
   const turns = [];
   const refresh = (name) =>
     wallet.refresh({ ...noBackup, onProgress: ({ step }) => step !== "waiting" && turns.push(name) });
   await Promise.all([refresh("a"), refresh("b")]);
-  assert.match(turns.join(""), /^(a+b+|b+a+)$/);
+  assert.match(turns.join(""), /^(a{6}b{6}|b{6}a{6})$/);
   await assertSigns(wallet);
 });
 
@@ -225,4 +226,30 @@ test("invalid input is refused, and users and storage keys are kept apart", asyn
   await assert.rejects(device({ getToken: () => new Promise(() => {}), timeoutMs: 1 }).listWallets(), {
     code: "timed_out",
   });
+});
+
+test("cleared storage, newer storage and malformed restores have their own errors", async () => {
+  const [phone, invalid] = [device(), { code: "invalid_argument" }];
+  const wallet = await phone.createWallet({ chain, ...noBackup });
+  await assert.rejects(wallet.status("x"), /must be an object/);
+  await assert.rejects(phone.restoreWallet({ walletId: "x", password }), invalid);
+  await assert.rejects(phone.restoreWallet({ walletId: wallet.id, password, files: "x" }), invalid);
+  assert.throws(() => device({ storage: {} }), invalid);
+  assert.throws(() => folderStorage("devices", randomBytes(16)), invalid);
+  await phone.setRecords([]);
+  await assert.rejects(wallet.signMessage("hello"), { code: "no_share" });
+  await phone.storage.write(
+    `${settings.client.environmentId}/${phone.user}`,
+    Buffer.from('{"v":2,"wallets":[]}'),
+  );
+  await assert.rejects(phone.listWallets(), /newer version/);
+});
+
+test("a restore never mixes two keys under one id", async () => {
+  const phone = device();
+  const { id: walletId } = await phone.createWallet({ chain, password });
+  const records = await phone.records();
+  records[0].party[0] ^= 1;
+  await phone.setRecords(records);
+  await assert.rejects(phone.restoreWallet({ walletId, password }), { code: "bad_backup" });
 });
