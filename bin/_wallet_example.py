@@ -66,7 +66,7 @@ def main() -> None:
     shutil.rmtree(project, ignore_errors=True)
     install_example(project)
     os.chdir(project)
-    os.execv(NODE, [NODE, "server/main.ts", json.dumps({**settings, "port": options.port})])  # noqa: S606
+    os.execv(NODE, (NODE, "server/main.ts", json.dumps({**settings, "port": options.port})))  # noqa: S606
 
 
 if __name__ == "__main__":
