@@ -58,6 +58,14 @@ def check_not_promoted(
         )
         if change.target.group_id != intent.target.group_id or is_past:
             continue
+        # Main could otherwise be retired later, when only the erased nodes could show the conflict.
+        if change.history and intent.history and change.history.after == intent.history.after:
+            raise RefusalError(
+                "may_be_main",
+                f"this node approved RoleChange request {change.request_id}, which can still make this group"
+                " the Main group: complete a PolicyChange, which need not change anything, and a Refresh of"
+                " the Main group, and then create a new Erase request",
+            )
         decision = store.requests.own_decision(change.digest().hex(), store.card().node_id)
         is_open = change.expires > intent.not_before and (decision is None or decision.decision == APPROVE)
         if is_open or change.not_before > approved_at:

@@ -9,6 +9,7 @@ from signers.checks.proved_history import DISPUTED_SOURCE
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
 from signers.workflow import governance_status, request_status
+from signers.workflow.event_notices import advise_on_late_promotion
 from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 
 _CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY, KEY_GEN_FROM_KEY_GROUP, RESHARE)
@@ -73,7 +74,8 @@ def lift_change(context: CliContext, request: str, yes: bool) -> None:
         if not yes:
             click.confirm("Allow this node again to sign requests that this change would forbid?", abort=True)
         node.lift_restriction(change)
-    click.echo(sanitize(f"Lifted the restriction of request {change.request_id}."))
+    lifted = sanitize(f"Lifted the restriction of request {change.request_id}.")
+    click.echo(lifted + advise_on_late_promotion(change))
 
 
 @changes.command("accept")

@@ -14,7 +14,7 @@ from signers.store.tables.pending_changes import PendingChange
 from signers.store.tables.requests import NOTICE, RequestRecord
 from signers.workflow import request_status
 from signers.workflow.approval_notification import MAX_NOTIFICATION_BYTES, truncate
-from wire.intents.intent import Intent
+from wire.intents.intent import ROLE_CHANGE, Intent
 from wire.policy.vault_policy import VaultPolicy
 from wire.votes.freeze import SignedFreeze
 
@@ -74,6 +74,16 @@ def notify_vault_frozen(store: NodeStore, freeze: SignedFreeze) -> None:
     store.notices.add(HolderNotice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.now()))
 
 
+def advise_on_late_promotion(change: PendingChange) -> str:
+    """Return how to keep a proved RoleChange from retiring Main much later, or "" for another change."""
+    if change.parsed_intent.history is None or change.parsed_intent.type != ROLE_CHANGE:
+        return ""
+    return (
+        " The RoleChange can still take effect. Keep the promoted group as it is until the Main group has"
+        " completed a PolicyChange, which need not change anything, and then a Refresh."
+    )
+
+
 def notify_change_not_verified(store: NodeStore, change: PendingChange, reason: str) -> None:
     """Tell the holder that a change which this node approved has ended without a proof of its success."""
     text = (
@@ -81,7 +91,7 @@ def notify_change_not_verified(store: NodeStore, change: PendingChange, reason: 
         f" {store.vault_names.label(change.vault_id)},"
         f" but {reason}. Your node still allows only requests that are allowed both before and after this"
         " change. Ask the other holders whether they approved it. If it really failed, or you no longer"
-        f" want it, run `changes lift {change.request_id}` on your node."
+        f" want it, run `changes lift {change.request_id}` on your node.{advise_on_late_promotion(change)}"
     )
     if store.notices.add(HolderNotice(f"{EVENT} unverified {change.digest}", text, store.now())):
         store.log("change_not_verified", text)

@@ -4,6 +4,7 @@ from contextlib import closing
 
 import pytest
 
+from signers.workflow.event_notices import advise_on_late_promotion
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, invent_set
 from tests.signers.holder_actions import change_policy
@@ -183,3 +184,15 @@ def test_a_holder_without_its_share_does_not_vote_for_the_promotion_of_its_group
     world.store("s").shares.erase(share.session_id)
     promotion = world.ask.role_change(SIGNING)
     assert [code_after_sync(world, promotion, name) for name in "ts"] == ["", "no_share"]
+
+
+def test_a_group_is_not_erased_until_its_withheld_promotion_would_be_a_conflict(world):
+    world.approve(promotion := world.ask.role_change(SIGNING), "a")
+    node = world.nodes["a"]
+    node.withdraw(node.store.requests.get(promotion.digest), "")
+    (pending,) = node.store.pending_changes.all()
+    assert "can still take effect" in advise_on_late_promotion(pending)
+    node.lift_restriction(pending)
+    assert code_after_sync(world, world.ask.erase(SIGNING), "a") == "may_be_main"
+    complete(world, change_policy(world), "ab")
+    assert code_after_sync(world, world.ask.erase(SIGNING), "a") == ""
