@@ -6,6 +6,7 @@ The blocks' addresses are looked up in an index, so the cost does not grow with 
 import uuid
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 from typing import Any
 
 from django.db.models import Q
@@ -185,9 +186,19 @@ class Matcher:
         sums = _Sums()
         for movement in movements:
             for address in self._watched.get(movement.sender, ()):
-                if asset := self._get_assets(address.vault).get(movement.token):
+                listed = self._get_assets(address.vault).get(movement.token)
+                if asset := listed or self._unproven_assets.get((address.pk, movement.token)):
                     sums[address, asset] += movement.amount
         return +sums
+
+    @cached_property
+    def _unproven_assets(self) -> dict[tuple[int, str], NamedToken]:
+        """Return the tokens of outflows that still need their proof, even if they left the address book."""
+        chain = evm_chain(self.chain_id)
+        return {
+            (row.address_id, row.token.lower()): NamedToken(chain, row.token, row.asset, row.decimals)
+            for row in Outflow.objects.filter(self.select_rows(), lacks_proof=True)
+        }
 
     def _get_assets(self, vault: Vault) -> dict[str, NamedToken]:
         """Return a vault's assets by their contracts. The network's coin contract stands for the coin."""

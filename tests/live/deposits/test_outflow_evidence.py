@@ -10,7 +10,9 @@ from quorate.deposits.reading.receipt_root import encode_receipt, matches_root
 from quorate.payments.provider import RpcProvider
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN
 from tests.live.differential.anvil import anvil
+from tests.quorate.payments.conftest import BOOK
 from tests.quorate.payments.fake_chain import ETHER, TOKEN, transfer_log
+from tests.tss.request_helpers import overwrite_policy
 
 RECEIPT, RECEIPTS, BLOCK = "eth_getTransactionReceipt", "eth_getBlockReceipts", "eth_getBlockByNumber"
 
@@ -157,3 +159,16 @@ def test_the_receipt_of_a_deposit_transaction_of_the_op_stack_matches_its_root(t
         receipt = chain.ask("eth_sendRawTransactionSync", f"0x7e{raw.hex()}")
         root = chain.ask(BLOCK, receipt["blockNumber"], False)["receiptsRoot"]
     assert matches_root([encode_receipt(receipt, [], 0)], root), receipt
+
+
+@pytest.mark.parametrize("mode", ["selective"])
+def test_a_payment_is_proved_although_its_token_has_left_the_address_book(exchange):
+    exchange.call("issue", 10**6)
+    exchange.call("transfer", 10**6, to=CUSTOMER, sender=exchange.address)
+    exchange.send(CUSTOMER)
+    exchange.scan(1)
+    other = BOOK["tokens"][0] | {"contract": CUSTOMER}
+    overwrite_policy(exchange.pipeline.coordinator, book=BOOK | {"tokens": [other]})
+    exchange.confirm()
+    exchange.retry(4)
+    assert exchange.deposits("state", "hold_reason") == [("Confirmed", None)] * 2
