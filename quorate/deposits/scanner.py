@@ -14,14 +14,14 @@ from uuid import UUID
 from foundation.runtime import db_clock
 from quorate.deposits import differences, evidence, retries
 from quorate.deposits.confirmation import hold_unreadable
+from quorate.deposits.delegations import may_change_delegation
 from quorate.deposits.leased_chain import LeasedChain
-from quorate.deposits.matching import Matcher, find_watched
+from quorate.deposits.matching import Matcher
 from quorate.deposits.models import TraceGap, VaultScan
 from quorate.deposits.poisoning import mark_lookalikes
 from quorate.deposits.reading.blocks import BlockContents, read_transactions
 from quorate.deposits.reading.logs import LogReader
 from quorate.deposits.reading.networks import get_rules
-from quorate.deposits.reading.signatures import list_authorities
 from quorate.deposits.reading.traces import add_internal_calls
 from quorate.deposits.recording import Recorder
 from quorate.deposits.selection import Selection, list_tokens
@@ -197,8 +197,7 @@ class Scanner:
         blocks = Selection(self._chain, self._tokens, range(first, first + len(blocks))).add_details(blocks)
         self._chain.note_uncompared(first)
         # A delegation may have ended again before the balances are compared.
-        fields, chain_id = (each for block in blocks for each in block.fields.values()), self._chain.chain_id
-        if any(find_watched({address for each in fields for address in list_authorities(each, chain_id)})):
+        if may_change_delegation(self._chain, blocks):
             self._chain.note_delegation()
         return blocks
 

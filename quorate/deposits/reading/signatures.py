@@ -54,8 +54,8 @@ def verify_terms(fields: Any, chain_id: int) -> SignedTerms | None:
     )
 
 
-def list_authorities(fields: Any, chain_id: int) -> Iterator[str]:
-    """Yield the addresses whose delegation a transaction may set or end (EIP-7702)."""
+def list_authorities(fields: Any, chain_id: int) -> Iterator[tuple[str, int]]:
+    """Yield each address whose delegation a transaction may set or end (EIP-7702), with the signed nonce."""
     entries = fields.get("authorizationList")
     for entry in entries if isinstance(entries, list) else ():
         with suppress(*_MALFORMED):
@@ -64,7 +64,7 @@ def list_authorities(fields: Any, chain_id: int) -> Iterator[str]:
                 digest = hash_message("keccak256", _AUTHORIZATION_PREFIX + rlp.encode(tuple(signed)))
                 signature = r.rjust(32, b"\0") + s.rjust(32, b"\0") + parity.rjust(1, b"\0")
                 key = PublicKey.from_signature_and_message(signature, digest, hasher=None)
-                yield f"0x{evm_account(key.format()).hex()}"
+                yield f"0x{evm_account(key.format()).hex()}", int.from_bytes(signed[2])
 
 
 def _parse(fields: Any) -> tuple[EvmTransaction, bytes]:

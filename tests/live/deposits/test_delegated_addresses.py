@@ -10,7 +10,7 @@ from mpc.message_hash import hash_message
 from quorate.dashboard.deposits.scan_usage import describe_usage
 from quorate.deposits.models import ChainCursor
 from quorate.payments.models import WatchedAddress
-from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS
+from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, fail
 from tests.quorate.payments.fake_chain import ETHER
 
 KEY = PrivateKey(b"\1" * 32)
@@ -75,3 +75,16 @@ def test_a_delegation_between_two_passes_is_noticed_and_the_selective_reading_re
     exchange.send(CUSTOMER)
     exchange.confirm()
     assert not exchange.calls[TRACE_METHODS[0]]
+
+
+@pytest.mark.parametrize(("nonce", "has_state"), [(0, True), (5, True), (0, False)])
+def test_a_stranger_cannot_turn_on_the_full_reading_with_a_void_authorization(exchange, nonce, has_state):
+    delegate(exchange, FORWARDER, 0)
+    delegate(exchange, NOBODY, 1)
+    exchange.confirm()
+    watch()
+    if not has_state:
+        exchange.distortions["eth_getTransactionCount"] = fail("missing trie node")
+    delegate(exchange, FORWARDER, nonce)
+    exchange.confirm()
+    assert ("delegates" in describe_usage()) != has_state
