@@ -1529,9 +1529,16 @@ def is_mere_settlement(intent: Mapping[str, Any], policy_text: str) -> bool:
 
 
 def required_votes(
-    intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[str, Any], only_settles: bool = False
+    intent: Mapping[str, Any],
+    holders: Sequence[str],
+    policy: Mapping[str, Any],
+    only_settles: bool = False,
+    people: Sequence[str] = (),
 ) -> list[RequiredVote]:
-    """Return all votes that the request must win. `holders` are the node ids of the target group."""
+    """Return all votes that the request must win.
+
+    `holders` are the node ids of the target group, and `people` those of them that are not service signers.
+    """
     everyone = RequiredVote("target", holders, len(holders))
     if intent["type"] in (*FIRST_TYPES, "Refresh"):
         return [everyone]
@@ -1558,7 +1565,9 @@ def required_votes(
     if intent["type"] in ("PolicyChange", "Sign", "Export", "Erase"):
         return [source]
     if intent["type"] == "RoleChange":
-        return [source, RequiredVote("target", holders, intent["target"]["threshold"])]
+        threshold = intent["target"]["threshold"]
+        voters = people if "history" in intent and len(people) >= threshold else holders
+        return [source, RequiredVote("target", voters, threshold)]
     return [source, everyone]
 
 
@@ -1787,7 +1796,9 @@ def check_request(
     by_passkey = check_passkeys(by_kind[1], intent, digest, cards)
     decisions = merge_decisions(check_approvals(by_kind[0], intent, digest, keys), by_passkey, cards)
     only_settles = is_mere_settlement(intent, document["policy"])
-    votes = required_votes(intent, [member.node_id for member in roster(target)], policy, only_settles)
+    holders = [member.node_id for member in roster(target)]
+    people = [each["card"]["node_id"] for each in target["holders"] if each["card"]["kind"] != "service"]
+    votes = required_votes(intent, holders, policy, only_settles, people)
     check_votes(votes, decisions, is_open, report)
 
     if anchor is None:

@@ -46,7 +46,7 @@ def check_not_promoted(
 ) -> None:
     """Refuse to erase a group that may be Main by now, through a RoleChange that the coordinator withholds.
 
-    At least t holders of a promoted group approve the RoleChange, so at least t nodes keep their shares.
+    At least t holders of a promoted group approve the RoleChange, and the honest ones keep their shares.
     `approved_at` is the time of the first approval of a completed Erase. Raises RefusalError may_be_main.
     """
     for change, _ in load_approved_changes(store, intent, ROLE_CHANGE):

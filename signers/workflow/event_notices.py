@@ -104,7 +104,8 @@ def notify_group_erased(store: NodeStore, intent: Intent, policy: VaultPolicy) -
         f" Erase request {intent.request_id}. Your node no"
         f" longer uses its shares of group {intent.target.group_id}, and will erase them at"
         f" {format_utc(store.now() + policy.erase_grace)}. Confirm this with a holder of the Main group,"
-        " then destroy the backups that contain these shares."
+        " then destroy the backups that contain these shares. Keep this node until the Main group has"
+        " completed its next Refresh."
     )
     store.notices.add(HolderNotice(f"{EVENT} erase {intent.digest().hex()}", text, store.now()))
     store.log("group_retired", text)

@@ -441,3 +441,16 @@ def test_a_duplicate_mistimed_or_malformed_passkey_vote_is_refused() -> None:
         assert caught.value.what == f"approvals (of passkeys){part}"
     with pytest.raises(Fault, match="more: is not supported"):
         check(vote() | {"more": 1})
+
+
+@pytest.mark.parametrize(
+    ("people", "is_proved", "voters"), [("ab", True, 2), ("ab", False, 3), ("a", True, 2)]
+)
+def test_only_people_vote_for_a_proved_promotion_of_their_group_if_they_are_enough(people, is_proved, voters):
+    target = replace(manifest("a", "b"), holders=(*map(card, people), card("v", kind="service")))
+    asked = replace(intent("RoleChange"), history=HistoryLink(bytes(32)) if is_proved else None)
+    _, found = required_votes(
+        asked.to_json(), target.node_ids, policy().to_json(), people=target.node_ids[:-1]
+    )
+    _, counted = votes(asked, target, policy())
+    assert tuple(found.node_ids) == counted.node_ids == target.node_ids[:voters]

@@ -72,7 +72,10 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
     if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
         return (source,)
     if intent.type == ROLE_CHANGE:
-        return (source, RequiredVote(TARGET, manifest.node_ids, manifest.threshold))  # R16
+        # R16: only the approvers refuse a withheld Erase of the group, so they must have t shares themselves.
+        people = tuple(each.node_id for each in manifest.holders if each.kind != "service")
+        voters = people if intent.history and len(people) >= manifest.threshold else manifest.node_ids
+        return (source, RequiredVote(TARGET, voters, manifest.threshold))
     return (source, everyone)
 
 

@@ -71,8 +71,8 @@ def request_warnings(documents: ParsedDocuments) -> Iterable[str]:
         )
     if intent.replaces:
         yield (
-            "A replaced node can never rejoin. Its shares in other groups stay usable until those groups"
-            " are changed too."
+            "A replaced node can never rejoin. It also loses its vote in the vault's other groups, but keeps"
+            " its shares there until those groups are changed too."
         )
     if intent.retires:
         old = documents.current_roster or (manifest if intent.replaces else None)
