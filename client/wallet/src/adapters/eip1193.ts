@@ -4,6 +4,7 @@ import {
   type Chain,
   createWalletClient,
   type Hex,
+  isAddress,
   isHex,
   numberToHex,
   RpcRequestError,
@@ -160,6 +161,13 @@ function parseTransaction(given: Record<string, unknown>, chain: Chain) {
   const [nonce, type] = [quantity(given, "nonce"), quantity(given, "type")];
   requireArgument((type ?? 0) < TYPES.length, "The transaction's type must be 0, 1 or 2.");
   requireArgument((nonce ?? 0) <= Number.MAX_SAFE_INTEGER, "The nonce is too large.");
+  // viem takes an empty recipient for a contract creation, which would burn the value.
+  const hasTarget = (given.to ?? null) === null ? data !== "0x" : isAddress(asText(given.to));
+  requireArgument(hasTarget, "to must be an address. Omit it only to deploy the code in data.");
+  const hasFeeCaps = given.maxFeePerGas || given.maxPriorityFeePerGas;
+  const feesFit = hasFeeCaps ? !given.gasPrice && (type ?? 2n) === 2n : !given.gasPrice || type !== 2n;
+  requireArgument(feesFit, "Use gasPrice only with types 0 and 1, and the other fees only with type 2.");
+  requireArgument(type !== 0n || !given.accessList, "A transaction of type 0 cannot have an accessList.");
   return {
     ...Object.fromEntries(QUANTITIES.map((name) => [name, quantity(given, name)])),
     to: given.to,

@@ -21,16 +21,22 @@ function toViemSignature({ signature, recoveryId }: Signature) {
   return { r, s, yParity: recoveryId, v: BigInt(27 + recoveryId) };
 }
 
+/** viem's own parser pads half a byte, and drops the first two digits if the prefix is missing. */
+function toBytes(raw: Hex | Uint8Array): Uint8Array {
+  if (typeof raw !== "string") return raw;
+  requireArgument(/^0x([0-9a-fA-F]{2})*$/.test(raw), "Hex data must start with 0x, and have whole bytes.");
+  return hexToBytes(raw);
+}
+
 /** `options` apply to every signature of the account. */
 export function toViemAccount(wallet: Wallet, options?: CallOptions): LocalAccount {
   requireArgument(wallet.chain === "evm", `A viem account needs an evm wallet, not ${wallet.chain}.`);
-  const signHash = async (hash: Hex) => toViemSignature(await wallet.signDigest(hexToBytes(hash), options));
+  const signHash = async (hash: Hex) => toViemSignature(await wallet.signDigest(toBytes(hash), options));
   return toAccount({
     address: getAddress(wallet.address),
     sign: async ({ hash }) => serializeSignature(await signHash(hash)),
     signTypedData: async (data) => serializeSignature(await signHash(hashTypedData(data))),
     async signMessage({ message }) {
-      const toBytes = (raw: Hex | Uint8Array) => (typeof raw === "string" ? hexToBytes(raw) : raw);
       const content = typeof message === "string" ? message : toBytes(message.raw);
       return serializeSignature(toViemSignature(await wallet.signMessage(content, options)));
     },

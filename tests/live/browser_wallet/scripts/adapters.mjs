@@ -28,6 +28,12 @@ test("a viem account signs any message", async () => {
   }
 });
 
+test("a viem account refuses malformed hex", async () => {
+  const [account, invalid] = [toViemAccount(wallet), { code: "invalid_argument" }];
+  for (const raw of ["abcd", "0x1"]) await assert.rejects(account.signMessage({ message: { raw } }), invalid);
+  await assert.rejects(account.sign({ hash: `0x${"1".repeat(63)}` }), invalid);
+});
+
 test("the EIP-1193 provider pays, signs, switches chains and refuses the rest", async (context) => {
   const anvil = await startAnvil();
   context.after(anvil.stop);
@@ -75,6 +81,12 @@ test("the EIP-1193 provider pays, signs, switches chains and refuses the rest", 
     { type: "0x4" },
     { data: "0x1" },
     { data: "0x01", input: "0x02" },
+    { to: "", value: "0x1" },
+    { to: undefined, value: "0x1" },
+    { type: "0x0", accessList: [{ address: to, storageKeys: [] }] },
+    { type: "0x1", maxFeePerGas: "0xffffffff" },
+    { type: "0x2", gasPrice: "0x1" },
+    { gasPrice: "0x1", maxPriorityFeePerGas: "0x1" },
   ];
   for (const [code, method, ...params] of [
     [4100, "personal_sign", "0x00", to],
@@ -86,7 +98,9 @@ test("the EIP-1193 provider pays, signs, switches chains and refuses the rest", 
     [-32601, "eth_nothing"],
     ...invalid.map((fields) => [-32602, "eth_sendTransaction", { to, ...fields }]),
   ])
-    await assert.rejects(provider.request({ method, params }), { code });
+    await context.test(`${method} refuses ${JSON.stringify(params)}`, () =>
+      assert.rejects(provider.request({ method, params }), { code }),
+    );
   await client.switchChain({ id: 5 });
   await assert.rejects(client.signTypedData(data), { code: -32602 });
   assert.deepEqual(events, [{ chainId: "0x7a69" }, "0x5"]);
