@@ -66,7 +66,9 @@ export function createClient(device: Device, onClose = () => {}): WalletClient {
   ): Promise<Result<Name>> {
     refuseUnknown(options, ["signal", "onProgress"]);
     const signal = AbortSignal.any([closed.signal, options.signal ?? closed.signal]);
-    return (await device(name, parameters, { ...options, signal })) as Result<Name>;
+    // Without a worker, the device would sign whatever the caller's buffer holds later.
+    const copies = parameters.map((each) => (each instanceof Uint8Array ? Uint8Array.from(each) : each));
+    return (await device(name, copies, { ...options, signal })) as Result<Name>;
   }
   const split = ({ signal, onProgress, ...rest }: CallOptions = {}) =>
     [{ signal, onProgress }, rest] as const;

@@ -20,6 +20,8 @@ const SETUP = `PRAGMA busy_timeout = 10000; PRAGMA synchronous = EXTRA; PRAGMA s
 /** `key` has 32 secret bytes, which encrypt the shares. Keep it outside the folder. */
 export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
   requireArgument(key instanceof Uint8Array && key.length === 32, "The storage key must have 32 bytes.");
+  // The caller may wipe its buffer, which would leave the shares encrypted under zeros.
+  const ownKey = Uint8Array.from(key);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   function query(sql: string, ...values: (string | Uint8Array)[]) {
     const database = new DatabaseSync(join(folder, "wallets.sqlite3"));
@@ -34,12 +36,12 @@ export function folderStorage(folder: string, key: Uint8Array): WalletStorage {
     async read(name) {
       const sealed = query("SELECT sealed FROM users WHERE name = ?", name)?.sealed as Uint8Array | undefined;
       if (!sealed) return undefined;
-      const cipher = xchacha20poly1305(key, sealed.subarray(0, NONCE_SIZE), utf8(name));
+      const cipher = xchacha20poly1305(ownKey, sealed.subarray(0, NONCE_SIZE), utf8(name));
       return cipher.decrypt(sealed.subarray(NONCE_SIZE));
     },
     async write(name, value) {
       const nonce = randomBytes(NONCE_SIZE);
-      const sealed = concat(nonce, xchacha20poly1305(key, nonce, utf8(name)).encrypt(value));
+      const sealed = concat(nonce, xchacha20poly1305(ownKey, nonce, utf8(name)).encrypt(value));
       query("REPLACE INTO users VALUES (?, ?)", name, sealed);
     },
     async withLock(name, signal, work) {

@@ -13,15 +13,27 @@ export async function restore(call: Call, { walletId, password, files }: Restore
   call.report({ step: "restoring" });
   const texts = files ?? (await listBackups(call, walletId));
   const parsed = texts.flatMap((text) => attempt(() => parseFile(text)) ?? []);
-  for (const restored of await openNewest(call, parsed, walletId, password)) merge(call, restored);
+  const { opened, failure } = await openNewest(call, parsed, walletId, password);
+  const earlierWallets = [...call.wallets];
+  for (const restored of opened) merge(call, restored);
   await call.save();
-  return refresh(call, call.wallet(walletId), password);
+  const wallet = call.wallet(walletId);
+  return refresh(call, wallet, password).catch(async (error) => {
+    if (toWalletError(error).code !== "no_share") throw error;
+    // The backups are outdated. A wallet that came only from them must not be listed, because it cannot sign.
+    if (wallet.sets.every(({ backup = "" }) => texts.includes(backup))) call.wallets = earlierWallets;
+    await call.save();
+    throw failure;
+  });
 }
 
 /** Open the backups of the last two epochs, because the newest set may never have been activated. */
 async function openNewest(call: Call, files: BackupFile[], walletId: string, password: string) {
   const opened: WalletRecord[] = [];
-  let failure = new WalletError("bad_backup", `No intact backup of wallet ${walletId} was found.`);
+  let failure = new WalletError(
+    "bad_backup",
+    `No intact and current backup of wallet ${walletId} was found.`,
+  );
   let newestEpoch = 0;
   for (const file of files.toSorted((left, right) => right.epoch - left.epoch)) {
     if (file.epoch < newestEpoch - 1) break;
@@ -30,11 +42,11 @@ async function openNewest(call: Call, files: BackupFile[], walletId: string, pas
       opened.push(await readBackup(file, walletId, password));
       newestEpoch ||= file.epoch;
     } catch (error) {
-      failure = toWalletError(error);
+      if (!opened.length) failure = toWalletError(error);
     }
   }
   if (!opened.length) throw failure;
-  return opened;
+  return { opened, failure };
 }
 
 /** Add a restored set. An old backup must neither remove a newer share nor lift a ban. */

@@ -253,3 +253,35 @@ test("a restore never mixes two keys under one id", async () => {
   await phone.setRecords(records);
   await assert.rejects(phone.restoreWallet({ walletId, password }), { code: "bad_backup" });
 });
+
+test("an outdated backup or password leaves no wallet that cannot sign", async () => {
+  const [backups, newPassword] = [memoryBackups(), `${password}x`];
+  const phone = device({ backups });
+  const wallet = await phone.createWallet({ chain, password });
+  await wallet.refresh({ newPassword });
+  const laptop = device({ user: phone.user, backups });
+  const restore = (options) => laptop.restoreWallet({ walletId: wallet.id, password, ...options });
+  await assert.rejects(restore(), { code: "wrong_password" });
+  await assert.rejects(restore({ files: backups.files.slice(0, 1) }), { code: "bad_backup" });
+  assert.deepEqual([await laptop.listWallets(), await laptop.listMissingWallets()], [[], [wallet.id]]);
+  await assertSigns(await restore({ password: newPassword }));
+  // Only the coordinator says that a share is outdated, so a device keeps the shares that it already had.
+  await assert.rejects(phone.restoreWallet({ walletId: wallet.id, password }), { code: "wrong_password" });
+  assert.equal((await phone.listWallets()).length, 1);
+});
+
+test("the caller can reuse a digest's buffer while the wallet signs", async () => {
+  const wallet = await device().createWallet({ chain: "bitcoin-taproot", ...noBackup });
+  const digest = Buffer.alloc(32, 1);
+  const signing = wallet.signDigest(digest);
+  digest.fill(2);
+  assert.ok(schnorr.verify((await signing).signature, Buffer.alloc(32, 1), wallet.publicKey));
+});
+
+test("the caller can wipe its copy of the storage key", async () => {
+  const [folder, key] = [`devices/${crypto.randomUUID()}`, Buffer.alloc(32, 1)];
+  const storage = folderStorage(folder, key);
+  key.fill(0);
+  await storage.write("name", Uint8Array.of(7));
+  assert.deepEqual(await folderStorage(folder, Buffer.alloc(32, 1)).read("name"), Uint8Array.of(7));
+});
