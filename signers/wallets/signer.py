@@ -138,7 +138,7 @@ class WalletSigner:
         """Run the ceremony with the user's parties. Return the new certificate, or b"" if there is none."""
         order = request.order
         if order.operation.makes_shares and (new_keys := self._wallet_shares.resume(order)):
-            return new_keys[0].certificate
+            return self._confirm_shares(order, new_keys)
         old, new = self._select_parties(order)
         if order.recipient in {key.party_id for key in old}:
             raise RefusalError("export_refused", "the private key cannot be exported to the wallet signer")
@@ -147,12 +147,18 @@ class WalletSigner:
         self._report(request.ceremony_id, "joined", server_ids=ids, new_server_ids=new_ids)
         if order.operation.makes_shares:
             new_keys = self._wallet_shares.make_shares(RoomInvitation(order, (*ids, *new_ids)), [*old, *new])
-            return new_keys[0].certificate
+            return self._confirm_shares(order, new_keys)
         if order.operation is WalletOperation.SIGN:
             self._wallet_shares.sign(order, old, request.message)
         else:
             self._wallet_shares.export(order, old)
         return b""
+
+    def _confirm_shares(self, order: WalletOrder, new_keys: list[RoomKey]) -> bytes:
+        """Return the certificate of `new_keys`. For a new wallet, also send it to the user's device."""
+        if order.operation is WalletOperation.CREATE:
+            self._wallet_shares.send_receipt(order, new_keys[0])
+        return new_keys[0].certificate
 
     def _select_parties(self, order: WalletOrder) -> tuple[list[RoomKey], list[RoomKey]]:
         """Return the server's parties for `order` as two lists: its current parties, and those that join.

@@ -3,6 +3,7 @@
 Each share is a separate party in the room and runs in its own thread.
 """
 
+import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -11,6 +12,7 @@ from typing import TypeVar
 
 from chains.wallet_chains import WalletChain, get_wallet_chain
 from mpc.certificate import Certificate, Statement
+from mpc.protocol import BROADCAST
 from mpc.signing import Signature
 from mpc.xprv import ExtendedPrivateKey
 from mpc.xpub import ExtendedPublicKey
@@ -20,7 +22,8 @@ from signers.rooms.errors import CeremonyFailed
 from signers.rooms.join_room import RoomJoinParams
 from signers.rooms.key_store import BOUND, NEW, READY, RoomKey, RoomKeyStore
 from signers.rooms.keygen_reshare import HelloNotes
-from signers.rooms.relay_client import Relay
+from signers.rooms.relay_client import Relay, RoomConnection
+from signers.rooms.room_channel import RoomChannel
 from signers.threads import run_concurrently
 from wire.wallets.room import RoomRequest
 from wire.wallets.room_session import is_bound_to_room
@@ -28,6 +31,7 @@ from wire.wallets.wallet_order import ROLE, RoomInvitation, WalletOperation, Wal
 
 T = TypeVar("T")
 _BUSY_TIMEOUT_S = 10.0
+_ROUND_RECEIPT = 4
 
 
 class WalletShares:
@@ -41,6 +45,7 @@ class WalletShares:
     ) -> None:
         self.keys, self._relay, self._timeout_s = keys, relay, timeout_s
         self._ceremonies = RoomCeremonies(keys, lambda: time.time_ns() // 1_000_000, hello_notes=hello_notes)
+        self._erase_lock = threading.Lock()
 
     def create_party(self, wallet_id: str = "") -> RoomKey:
         """Create a party that has no share yet. Other parties list it by its party ID."""
@@ -76,6 +81,17 @@ class WalletShares:
                 lambda: self._run_dealing(invitation, key, private_key if key == keys[0] else b"")
             ),
         )
+
+    def send_receipt(self, order: WalletOrder, key: RoomKey) -> None:
+        """Tell the other parties of a new wallet that `key` has its certificate, and is therefore usable."""
+        context, deadline = certified_statement(key).context, time.monotonic() + self._timeout_s
+        connection = RoomConnection(self._relay, order.room_id, self.keys.load_party(key), deadline)
+        roster = tuple(member.node_id for member in context.participants)
+        channel = RoomChannel(connection, roster, context.session_id(), context.protocol)
+        # After a restart, the room may have expired, or may already have the receipt.
+        with suppress(CeremonyFailed):
+            receipt = channel.seal(_ROUND_RECEIPT, {BROADCAST: key.certificate})
+            connection.send_and_wait(-1, receipt, lambda _: True, "the receipt was not sent")
 
     def resume(self, order: WalletOrder) -> list[RoomKey]:
         """Finish the order's ceremony if it was interrupted, and return the shares that it created here.
@@ -150,16 +166,11 @@ class WalletShares:
 
         This is safe, because all its parties have signed that they hold their shares (R26).
         """
-        active_ids = {key.key_id for key in self.find_shares(wallet_id, share_set)}
-
-        def is_successor(key: RoomKey) -> bool:
-            if key.certificate:
-                return certified_statement(key).context.previous_certificate_hash.hex() == share_set
-            return not key.source or key.source in active_ids
-
-        for key in self.keys.owned_by(wallet_id):
-            if active_ids and key.key_id not in active_ids and not is_successor(key):
-                self.keys.delete(key)
+        # Without the lock, two successors of one set could erase each other.
+        with self._erase_lock:
+            if active := self.find_shares(wallet_id, share_set):
+                for key in _superseded(self.keys.owned_by(wallet_id), active):
+                    self.keys.delete(key)
 
     def _run_dealing(self, invitation: RoomInvitation, key: RoomKey, private_key: bytes) -> RoomKey:
         """Run the dealing that the order's operation requires, for one party."""
@@ -182,6 +193,24 @@ class WalletShares:
     def _join_params(self, order: WalletOrder) -> RoomJoinParams:
         # The encoded order binds the session to the operation, wallet, share set, message and room (R32).
         return RoomJoinParams(self._relay, order.room_id, self._timeout_s, order.encode())
+
+
+def _superseded(keys: Sequence[RoomKey], active: Sequence[RoomKey]) -> list[RoomKey]:
+    """Return the keys of a wallet that the share set of the `active` keys has replaced."""
+    statement = certified_statement(active[0])
+    # The coordinator can create a second key under a wallet's ID. That key replaces no share of the first.
+    kept_ids = {key.key_id for key in active} | {
+        key.key_id
+        for key in keys
+        if key.certificate and certified_statement(key).curves[0].root_key != statement.curves[0].root_key
+    }
+
+    def is_successor(key: RoomKey) -> bool:
+        if key.certificate:
+            return certified_statement(key).context.previous_certificate_hash == statement.certificate_hash()
+        return not key.source or key.source in kept_ids
+
+    return [key for key in keys if key.key_id not in kept_ids and not is_successor(key)]
 
 
 def _retry_while_busy(function: Callable[[], T]) -> T:

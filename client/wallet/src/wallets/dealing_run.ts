@@ -5,7 +5,7 @@ import { parseCertificate } from "../mpc/certificate.js";
 import { at, get } from "../mpc/collections.js";
 import { Dealing, ROUND_ACTIVATED, ROUND_HELLO } from "../mpc/dealing.js";
 import { parseHello } from "../mpc/dealing_messages.js";
-import type { Bytes } from "../mpc/encoding.js";
+import { type Bytes, equal } from "../mpc/encoding.js";
 import { BROADCAST } from "../mpc/protocol.js";
 import { sessionId } from "../mpc/session.js";
 import { roomParty } from "../rooms/party.js";
@@ -16,6 +16,8 @@ import { CHAINS } from "./chains.js";
 import { acceptInvitation, requireSet } from "./invitation.js";
 import { type Checkpoint, type ShareSet, shareOf, type WalletRecord } from "./records.js";
 import { requireId } from "./wallet_api.js";
+
+const ROUND_RECEIPT = 4;
 
 /**
  * Start or resume a dealing, and return the certified set. Until `release` sends this device's `activated`
@@ -46,7 +48,14 @@ export async function deal(call: Call, wallet: WalletRecord) {
     pairs,
     banned: 0,
   };
-  return { set, shareSetId: checkpoint.shareSetId, release: () => connection.send(checkpoint.envelope) };
+  async function release(): Promise<void> {
+    if (!wallet.isDraft) return connection.send(checkpoint.envelope);
+    // If the relay dropped this signature, the signer could never use its share, and there is no older set.
+    const receipts = await connection.exchange(ROUND_RECEIPT, [checkpoint.envelope]);
+    if (!equal(get(receipts, peer.index), set.certificate))
+      throw ceremonyFailed("disagreement", "The wallet signer has stored another certificate.");
+  }
+  return { set, shareSetId: checkpoint.shareSetId, release };
 }
 
 async function begin(call: Call, wallet: WalletRecord): Promise<Checkpoint> {

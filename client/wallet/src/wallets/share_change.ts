@@ -62,7 +62,7 @@ async function abandon(call: Call, wallet: WalletRecord, failure: WalletError): 
 
 async function finishCreate(call: Call, wallet: WalletRecord, password?: string): Promise<void> {
   const { set, shareSetId, release } = await deal(call, wallet);
-  // No old set is at stake, and the coordinator returns only the backups of a wallet with an active set.
+  // No old set is at stake. A restore shows the address, so no backup may precede the signer's receipt.
   await release();
   const locations = password ? await backUp(call, wallet, set, password, shareSetId) : [];
   call.report({ step: "activating" });

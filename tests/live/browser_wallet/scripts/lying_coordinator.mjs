@@ -2,10 +2,12 @@
 import assert from "node:assert/strict";
 import { randomBytes, randomUUID } from "node:crypto";
 import { test } from "node:test";
-import { changing, device, intercepting, noBackup } from "./devices.mjs";
+import { changing, device, intercepting, memoryBackups, noBackup } from "./devices.mjs";
 import { internal } from "./internals.mjs";
+import { password } from "./settings.mjs";
 
 const { roomParty } = await internal("rooms/party");
+const { parseEnvelope } = await internal("wire/envelope");
 const ROOM = /rooms\/[^/]+$/;
 const [phone, stranger] = [device(), roomParty(randomBytes(64)).id];
 const create = (client = phone) => client.createWallet({ chain: "solana", ...noBackup });
@@ -130,4 +132,22 @@ test("a relay that withholds messages causes a timeout", async () => {
     intercepting(withhold, () => impatient.signMessage("hello")),
     { code: "timed_out" },
   );
+});
+
+test("a new wallet has no address and no backup until the signer confirms its own share", async () => {
+  const [backups, controller] = [memoryBackups(), new AbortController()];
+  const [laptop, options] = [device({ backups }), { chain: "solana", password }];
+  let isDropped = false;
+  const dropLastSignature = ({ url, body, forward }) => {
+    if (url.endsWith("locations")) return Response.json({});
+    if (isDropped) controller.abort();
+    isDropped ||= body.envelopes?.some((each) => parseEnvelope(Buffer.from(each, "base64")).round === 3);
+    return isDropped ? forward({ ...body, envelopes: [], wait_ms: 0 }) : forward();
+  };
+  await assert.rejects(
+    intercepting(dropLastSignature, () => laptop.createWallet({ ...options, signal: controller.signal })),
+    { code: "cancelled" },
+  );
+  assert.deepEqual([await laptop.listWallets(), backups.files], [[], []]);
+  await (await laptop.createWallet(options)).signMessage("hello");
 });
