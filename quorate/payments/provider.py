@@ -62,8 +62,8 @@ _RATE_LIMIT_TEXT = re.compile(
     re.IGNORECASE,
 )
 # These codes mean an internal error or overload (EIP-1474, HTTP), unless the text is about the transaction:
-# anvil and Hardhat give verdicts with -32603, and Besu gives them with -32005.
-_PROVIDER_CODES = frozenset({-32603, -32005, 429})
+# anvil and Hardhat give verdicts with -32603, and Besu gives them with -32005. -32046 is Cloudflare's.
+_PROVIDER_CODES = frozenset({-32603, -32005, -32046, 429})
 _VERDICT_TEXT = re.compile(r"\b(EVM|VM|gas|funds|balance|nonce|opcode|transaction|known)\b", re.IGNORECASE)
 # This call runs no code and moves nothing, so only the provider can make it fail.
 _HARMLESS_CALL = {"from": f"0x{bytes(20).hex()}", "to": f"0x{'11' * 20}", "data": "0x"}

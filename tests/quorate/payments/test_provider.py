@@ -131,6 +131,7 @@ def fail_for_call(*error, times=100):
         (("daily quota used", -32005), ProviderUnavailable),
         (("upstream timed out, try again", -32603), ProviderUnavailable),
         (("internal error", -32603), ProviderUnavailable),
+        (("Cannot fulfill request", -32046), ProviderUnavailable),
         (("header not found",), ProviderUnavailable),
         (("EVM error OutOfFunds", -32603), ProviderRefusal),
         (("Transaction gas limit cap exceeded", -32005), ProviderRefusal),
