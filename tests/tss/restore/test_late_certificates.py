@@ -110,7 +110,8 @@ def test_new_holders_alone_can_restore_the_line_of_their_share_set(coordinator):
 def test_a_new_holder_joins_although_an_earlier_share_set_of_another_group_is_lost(coordinator, monkeypatch):
     add_nodes(coordinator, *NEW, "Fred")
     dump, load = transaction.savepoint(), entries._load_entry
-    withheld = coordinator.succeed("Refresh", current_main_group(coordinator)).digest
+    coordinator.succeed("Refresh", current_main_group(coordinator))
+    withheld = current_main_group(coordinator).share_sets.get(active=True).certificate_hash
     with monkeypatch.context() as patch:
         patch.setattr(entries, "_load_entry", lambda *where: None if where[1] == withheld else load(*where))
         group_id = deal_group(coordinator, *NEW).target_group_id
