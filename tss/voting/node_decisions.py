@@ -30,7 +30,7 @@ from vaults.actors import Actor
 from vaults.models import Node
 from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
-from wire.history.proofs import has_proofs
+from wire.history.proofs import has_proofs, needs_target_proof, needs_vote_proof
 from wire.holders.holder_card import HolderCard
 from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON
 from wire.votes import approval as wire_approval
@@ -108,6 +108,8 @@ def _verify_decision(
     # R9: the key comes from the request's roster, not from the node's current card.
     if not approval.verify(require_voter_card(voter).signing_key):
         raise _report_bad_signature(voter, approval)
+    if approval.proof or approval.target_proof:
+        _check_needs_proofs(voter, approval)
     if timezone.now() >= voter.request.expires_at:
         expiry.expire_request(voter.request_id)
     elif approval.decision == wire_approval.APPROVE:
@@ -121,6 +123,17 @@ def _verify_decision(
         signed=approval.to_json(),
         early=early,
     )
+
+
+def _check_needs_proofs(voter: Voter, decision: wire_approval.NodeApproval) -> None:
+    """Raise ItemRefused for a needless share proof, which would make the request's export fail to verify."""
+    intent, target = parse_intent(voter.request.intent), parse_manifest(voter.request.manifest)
+    if (
+        decision.decision != wire_approval.APPROVE
+        or (decision.proof and not needs_vote_proof(intent, decision.node_id))
+        or (decision.target_proof and not needs_target_proof(intent, target, decision.node_id))
+    ):
+        raise ItemRefused("bad_share_proof", "the decision has a share proof that it does not need")
 
 
 def _check_counts_in_entry(voter: Voter, approval: wire_approval.NodeApproval) -> None:

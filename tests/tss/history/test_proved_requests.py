@@ -162,6 +162,20 @@ def test_an_approval_without_its_share_proof_is_refused(keyed, kind):
     assert reload_request(request).state == "Rejected"
 
 
+@pytest.mark.parametrize(
+    ("params", "fields"),
+    [
+        ({"type": "Refresh"}, {"proof": b"x"}),
+        ({"type": "Refresh"}, {"target_proof": b"x"}),
+        ({"type": "PolicyChange", "policy": {"erase_grace": 1000}}, {"decision": "reject", "proof": b"x"}),
+    ],
+)
+def test_a_decision_with_a_needless_share_proof_is_refused(keyed, params, fields):
+    request, a = keyed.request(**params), keyed.signers[0]
+    assert decision_refusal(a, a.decision(request, **fields)) == "bad_share_proof"
+    assert not request.approvals.exists()
+
+
 def test_an_approval_that_would_not_count_in_the_entry_is_refused(keyed):
     request, a = keyed.request(type="Refresh"), keyed.signers[0]
     assert decision_refusal(a, a.decision(request, time=intent(request).not_before - 1)) == "bad_time"
