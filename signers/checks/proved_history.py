@@ -325,6 +325,11 @@ class ProvedHistory:
         )
 
 
+def parse_entries(store: NodeStore, vault_id: str) -> list[Entry]:
+    """Return a vault's stored entries without verifying them, for warnings and for display."""
+    return [*map(parse_entry, store.history.get(list(store.history.entries(vault_id))))]
+
+
 def parse_entry(documents: HistoryDocuments) -> Entry:
     """Return the facts of a stored entry, without verifying it."""
     intent = Intent.parse(documents.intent.encode())

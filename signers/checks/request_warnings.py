@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from signers.checks import decision_facts
 from signers.checks.checked_request import Verdict
 from signers.checks.double_payments import find_double_payments
-from signers.checks.proved_history import parse_entry
+from signers.checks.proved_history import parse_entries
 from signers.checks.requesters import load_requester
 from signers.errors import format_utc, sanitize
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
@@ -145,8 +145,8 @@ def _warn_of_unconfirmed_sets(store: NodeStore, intent: Intent) -> Iterator[str]
 
 def _is_confirmed(store: NodeStore, intent: Intent, set_hash: bytes) -> bool:
     """Return whether a set is filed and in use. In a proved vault, it also needs an entry."""
-    entries = store.history.get(list(store.history.entries(intent.vault_id)))
-    is_proved = intent.history is None or any(parse_entry(each).set_hash == set_hash for each in entries)
+    entries = parse_entries(store, intent.vault_id)
+    is_proved = intent.history is None or any(each.set_hash == set_hash for each in entries)
     has_ended = (group_id := store.anchors.group_of(set_hash)) and store.anchors.is_out_of_use(
         intent.vault_id, group_id
     )

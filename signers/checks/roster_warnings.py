@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable, Iterator
 
-from signers.checks.proved_history import parse_entry
+from signers.checks.approvals import list_replaced_dealers
+from signers.checks.proved_history import parse_entries
 from signers.checks.removed_holders import list_removed_receivers
 from signers.errors import sanitize
 from signers.store.store import NodeStore
@@ -27,6 +28,12 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
             f"FORMER HOLDER: {_name(store, removed)} would get a key share after having left a group of this"
             " vault. Approve only if the other holders confirm that this is still wanted."
         )
+    if replaced := list_replaced_dealers(store, intent):
+        yield (
+            f"REPLACED NODE: the vote of {_name(store, replaced)} does not count, because of a replacement in"
+            " another group. If too few other holders are left, and that node was not stolen, every"
+            f" participant must run `changes accept {intent.digest().hex()}` before approving."
+        )
     if intent.type == RECOVERY and not intent.target.certificate_hash:
         yield (
             "CHECK THE NEW HOLDERS: they prove no earlier share, and your node may have missed that one of"
@@ -50,7 +57,7 @@ def _has_outdated_source(store: NodeStore, intent: Intent) -> bool:
 
     Only a dealing needs every holder, so only a later dealing shows that all of them know of such a change.
     """
-    stored = [*map(parse_entry, store.history.get(list(store.history.entries(intent.vault_id))))]
+    stored = parse_entries(store, intent.vault_id)
     entries, source = {each.digest: each for each in stored}, intent.source
     dealings = (each for each in stored if source and each.set_hash == source.certificate_hash)
     known = {each.digest for dealing in dealings for each in list_chain(entries, dealing.link.after)}

@@ -5,7 +5,7 @@ verified.
 """
 
 from signers.checks.history_effects import describe_conflict
-from signers.checks.proved_history import parse_entry
+from signers.checks.proved_history import parse_entries
 from signers.checks.request_warnings import is_restored
 from signers.errors import format_utc
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
@@ -65,8 +65,7 @@ def history_status(store: NodeStore, vault_id: str) -> str:
 def list_sides(store: NodeStore, vault_id: str) -> list[str]:
     """Return a line for each side of the vault's conflict. This verifies nothing: it is for display."""
     status = store.history.status(vault_id)
-    stored = store.history.get(list(store.history.entries(vault_id))) if status and status.conflict else []
-    state = compute_state(map(parse_entry, stored))
+    state = compute_state(parse_entries(store, vault_id) if status and status.conflict else [])
     applied = status.applied if status else ""
     return [_describe_side(side, applied) for side in state.sides] if state else []
 

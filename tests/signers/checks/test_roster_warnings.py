@@ -1,10 +1,13 @@
 """The warnings about former holders, and about an Erase after a promotion or a settlement."""
 
 from contextlib import closing
+from dataclasses import replace
 from itertools import permutations
 
 import pytest
 
+from signers.checks.approvals import list_replaced_dealers, load_exclusions
+from signers.checks.decision_facts import record_acceptance
 from signers.checks.roster_warnings import list_roster_warnings
 from tests.signers.history_node import HistoryNode
 from tests.wire.history.entry_builders import (
@@ -117,3 +120,19 @@ def test_a_removal_ends_when_a_settlement_overrules_it(node):
     assert former_holders(node) == "bc"
     node.add(change_policy(winning, ROOT).settling(losing))
     assert former_holders(node) == ""
+
+
+@pytest.mark.parametrize(
+    ("built", "counts"),
+    [(reshare(ROOT, ROOT, "ax"), True), (new_group(ROOT, ROOT, "new", "xy"), False)],
+)
+def test_r6_an_acceptance_lets_a_replaced_node_vote_only_on_a_repair(node, built, counts):
+    intent = built.intent
+    replaced = {intent.eligible[1]}
+    for node_id in (*replaced, "outsider"):
+        node.store.anchors.revoke(intent.vault_id, node_id)
+    assert warnings(node, built) == ["REPLACED NODE"] * counts
+    assert load_exclusions(node.store, intent).revoked == {*replaced, "outsider"}
+    record_acceptance(node.store, intent.digest().hex())
+    assert load_exclusions(node.store, intent).revoked == {"outsider", *(() if counts else replaced)}
+    assert list_replaced_dealers(node.store, replace(intent, history=None)) == []

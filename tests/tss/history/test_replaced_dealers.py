@@ -1,0 +1,63 @@
+"""A node that was replaced in one group can repair its other groups, if all participants accept that."""
+
+import pytest
+
+from signers.workflow.request_status import full_description
+from tests.tss.real_vaults import SIGN, coordinator, current_main_group
+from tests.tss.restore.helpers import add_nodes, change_policy, deal_group, only, run_with_consent, sync
+from vaults.actors import Actor
+from vaults.models import Group
+from vaults.services import HolderChoice
+from vaults.services.group_changes import replace_holder
+
+__all__ = ["coordinator"]
+
+pytestmark = pytest.mark.slow
+
+
+def node_ids(coordinator, *names):
+    return [coordinator.nodes[name].identity.node_id for name in names]
+
+
+def ask_reshare(coordinator, group, *names, **fields):
+    holders = [*map(HolderChoice, node_ids(coordinator, *names))]
+    return coordinator.ask("Reshare", group, holders=holders, threshold=2, **fields)
+
+
+def replace_alice(coordinator, group, *staying):
+    alice, frank = node_ids(coordinator, "Alice", "Frank")
+    replace_holder(actor=Actor.system("test"), holder=group.holders.get(node=alice), new_tss_node_id=frank)
+    run_with_consent(coordinator, ask_reshare(coordinator, group, "Frank", *staying))
+
+
+@pytest.mark.parametrize("type", ["Reshare", "Recovery"])
+def test_r6_a_replaced_node_deals_for_another_group_only_after_an_acceptance(coordinator, type):
+    add_nodes(coordinator, "Dave", "Erin", "Frank")
+    dealt = deal_group(coordinator, "Alice", "Dave", "Erin", type="RecoveryGroup")
+    main, spare = current_main_group(coordinator), Group.objects.get(pk=dealt.target_group_id)
+    if type == "Reshare":
+        replace_alice(coordinator, spare, "Dave", "Erin")
+    else:
+        replace_alice(coordinator, main, "Bob", "Carol")
+    other = "Bob" if type == "Reshare" else "Dave"
+    dealers = node_ids(coordinator, "Alice", other)
+
+    def ask():
+        if type == "Reshare":
+            return ask_reshare(coordinator, main, other, "Frank", source_node_ids=dealers)
+        target = coordinator.group(other, "Frank", type="MainGroup")
+        return coordinator.ask(type, target, source_group_id=str(spare.id), source_node_ids=dealers)
+
+    with only(coordinator, "Alice", other, "Frank"):
+        refused, store = coordinator.run(ask()), coordinator.nodes[other].store
+        assert refused.state == "Failed"
+        assert "missing_approval" in refused.state_reason
+        assert "REPLACED NODE" in full_description(store, store.requests.get(refused.digest))
+        request = ask()
+        sync(coordinator)
+        for node in coordinator.nodes.values():
+            node.accept_change(request.digest)
+        run_with_consent(coordinator, request)
+        coordinator.succeed("Sign", current_main_group(coordinator), batch=SIGN)
+        change_policy(coordinator, 1000)
+        assert store.anchors.revoked(str(coordinator.vault.id)) == {dealers[0]}
