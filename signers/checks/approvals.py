@@ -12,11 +12,14 @@ from signers.store.store import NodeStore
 from signers.store.tables.requests import PEER
 from wire.codec.canonical_json import Json
 from wire.holders.holder_card import HolderCard
-from wire.intents.intent import RECOVERY, RESHARE, Intent
+from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 from wire.votes.approval import APPROVE, WITHDRAW, NodeApproval
 from wire.votes.passkey_approval import PasskeyApproval
 from wire.votes.vote_checks import complete_voters, holder_cards, verify_passkey
 from wire.votes.webauthn_assertion import PasskeyError
+
+# A repair can need any of these: a conflict needs a settlement first, and an undecided set a new group.
+_REPAIR_TYPES = (*GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE)
 
 
 def verify_approvers(store: NodeStore, request: CheckedRequest, decisions: Iterable[Json]) -> frozenset[str]:
@@ -73,19 +76,20 @@ def record_vetoes(
 def load_exclusions(store: NodeStore, intent: Intent) -> Exclusions:
     """Return the holders whose approvals of the request do not count on this node."""
     revoked = store.anchors.revoked(intent.vault_id)
-    if (dealers := list_replaced_dealers(store, intent)) and decision_facts.is_accepted(store, intent):
-        revoked -= {*dealers}
+    if (voters := list_replaced_voters(store, intent)) and decision_facts.is_accepted(store, intent):
+        revoked -= {*voters}
     return Exclusions(store.vetoes(intent.digest().hex()), revoked)
 
 
-def list_replaced_dealers(store: NodeStore, intent: Intent) -> list[str]:
+def list_replaced_voters(store: NodeStore, intent: Intent) -> list[str]:
     """Return the replaced nodes that may vote and deal in this request if the holder accepts that (R6).
 
     A node that was replaced in another group may have the last share with which this group can be repaired.
     """
-    if intent.history is None or intent.type not in (RESHARE, RECOVERY):
+    if intent.history is None or intent.type not in _REPAIR_TYPES:
         return []
-    return sorted(store.anchors.revoked(intent.vault_id).intersection(intent.eligible))
+    voters = {*intent.eligible} - {each.old for each in intent.replaces}
+    return sorted(voters & store.anchors.revoked(intent.vault_id))
 
 
 def _is_valid(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, HolderCard]) -> bool:

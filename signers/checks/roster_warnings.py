@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from signers.checks.approvals import list_replaced_dealers
+from signers.checks.approvals import list_replaced_voters
 from signers.checks.proved_history import parse_entries
 from signers.checks.removed_holders import list_removed_receivers
 from signers.errors import sanitize
@@ -28,7 +28,7 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
             f"FORMER HOLDER: {_name(store, removed)} would get a key share after having left a group of this"
             " vault. Approve only if the other holders confirm that this is still wanted."
         )
-    if replaced := list_replaced_dealers(store, intent):
+    if replaced := list_replaced_voters(store, intent):
         yield (
             f"REPLACED NODE: the vote of {_name(store, replaced)} does not count, because of a replacement in"
             " another group. If too few other holders are left, and that node was not stolen, every"

@@ -90,8 +90,8 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
     later requests. Ask the other holders first, and compare the digest with them.
 
     This also lets your node take part in a request that it has refused with `disputed_source`, in the
-    Recovery by a group that the operator has reinstated, in a settlement that lacks holders, or in a Reshare
-    or Recovery that needs the share of a replaced node.
+    Recovery by a group that the operator has reinstated, in a settlement that lacks holders, or in a change
+    that needs the share of a replaced node.
     """
     text = "".join(request.split()).lower()
     with context.unlock_node() as node:

@@ -72,7 +72,7 @@ def required_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> t
     if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
         return (source,)
     if intent.type == ROLE_CHANGE:
-        # R16: only the approvers refuse a withheld Erase of the group, so they must have t shares themselves.
+        # R16: only the approvers refuse a withheld Erase of the group, and a service signer may not.
         people = tuple(each.node_id for each in manifest.holders if each.kind != "service")
         voters = people if intent.history and len(people) >= manifest.threshold else manifest.node_ids
         return (source, RequiredVote(TARGET, voters, manifest.threshold))

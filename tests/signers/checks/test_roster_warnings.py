@@ -6,10 +6,11 @@ from itertools import permutations
 
 import pytest
 
-from signers.checks.approvals import list_replaced_dealers, load_exclusions
+from signers.checks.approvals import list_replaced_voters, load_exclusions
 from signers.checks.decision_facts import record_acceptance
 from signers.checks.roster_warnings import list_roster_warnings
 from tests.signers.history_node import HistoryNode
+from tests.wire.builders import node_ids
 from tests.wire.history.entry_builders import (
     change_policy,
     erase,
@@ -19,7 +20,7 @@ from tests.wire.history.entry_builders import (
     recover,
     reshare,
 )
-from wire.intents.intent import HistoryLink
+from wire.intents.intent import HistoryLink, NodeReplacement
 
 ROOT = first_key(history=HistoryLink())
 SIGNING, SPARE = new_group(ROOT, ROOT, "signing", "de"), new_group(ROOT, ROOT, "spare", "fg", "recovery")
@@ -124,7 +125,14 @@ def test_a_removal_ends_when_a_settlement_overrules_it(node):
 
 @pytest.mark.parametrize(
     ("built", "counts"),
-    [(reshare(ROOT, ROOT, "ax"), True), (new_group(ROOT, ROOT, "new", "xy"), False)],
+    [
+        (reshare(ROOT, ROOT, "ax"), True),
+        (new_group(ROOT, ROOT, "new", "xy"), True),
+        (change_policy(ROOT, ROOT), True),
+        (promote(ROOT, ROOT, SIGNING), True),
+        (erase(ROOT, ROOT, SIGNING), False),
+        (reshare(ROOT, ROOT, "ax", replaces=(NodeReplacement(*node_ids("b", "x")),)), False),
+    ],
 )
 def test_r6_an_acceptance_lets_a_replaced_node_vote_only_on_a_repair(node, built, counts):
     intent = built.intent
@@ -135,4 +143,4 @@ def test_r6_an_acceptance_lets_a_replaced_node_vote_only_on_a_repair(node, built
     assert load_exclusions(node.store, intent).revoked == {*replaced, "outsider"}
     record_acceptance(node.store, intent.digest().hex())
     assert load_exclusions(node.store, intent).revoked == {"outsider", *(() if counts else replaced)}
-    assert list_replaced_dealers(node.store, replace(intent, history=None)) == []
+    assert list_replaced_voters(node.store, replace(intent, history=None)) == []

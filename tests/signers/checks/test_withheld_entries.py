@@ -90,3 +90,22 @@ def test_r6_a_replacement_disables_no_recovery_group(world, role, revoked):
     world.run(world.ask.share_to(NEW, "af", role=role))
     withheld.release("f")
     assert world.store("f").anchors.revoked(VAULT) == set(ids(world, revoked))
+
+
+def test_r6_holders_can_settle_and_repair_despite_a_revocation_that_no_entry_records(world):
+    world.run(world.ask.reshare("ab"))
+    world.names = list("abx")
+    with Withholding(world, "") as withheld:
+        losing = complete(world, change_policy(world, erase_grace=1000), "ab")
+    complete(world, change_policy(world, erase_grace=2000), "ab")
+    withheld.release("ab")
+    world.store("b").anchors.revoke(VAULT, world.node_id("a"))
+    request = settlement(world, world.mailbox.tip, losing.intent.digest())
+    assert code_after_sync(world, request, "b") == "locks_vault"
+    world.nodes["b"].accept_change(request.digest)
+    complete(world, request, "ab")
+    announce(world, "abx")
+    assert not status(world, "b").conflict
+    repair = world.ask.reshare("bx")
+    world.nodes["b"].accept_change(repair.digest)
+    assert world.run(repair).state == SUCCEEDED
