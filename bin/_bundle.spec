@@ -1,4 +1,5 @@
 # PyInstaller's description of the node's bundle: one folder with a launcher and the command line.
+import os
 import re
 import sys
 from importlib.metadata import distribution
@@ -8,6 +9,7 @@ ROOT = Path(SPECPATH).resolve().parent
 sys.path.insert(0, str(ROOT))
 from product import VERSION
 from signers.bundle_entry import LAUNCHER
+from signers.platforms.macos_desktop import BUNDLE_ID
 
 
 def project_files(*patterns):
@@ -40,12 +42,14 @@ analysis = Analysis(
 # These lists of installed files depend on the folder of the build.
 analysis.datas = [entry for entry in analysis.datas if Path(entry[0]).name != "RECORD"]
 modules = PYZ(analysis.pure)
+identity = os.environ.get("CODESIGN_IDENTITY") or None
 programs = [
-    EXE(modules, analysis.scripts, exclude_binaries=True, name=name, console=console, upx=False)
+    EXE(modules, analysis.scripts, exclude_binaries=True, name=name, console=console, upx=False,
+        codesign_identity=identity)
     for name, console in ((LAUNCHER, False), ("quorate-signer", True))
 ]
 folder = COLLECT(*programs, analysis.binaries, analysis.datas, name=LAUNCHER, upx=False)
 if sys.platform == "darwin":
     # The node has no window, so it gets no icon in the Dock.
     properties = {"CFBundleExecutable": LAUNCHER, "LSUIElement": True, "LSBackgroundOnly": False}
-    BUNDLE(folder, name=f"{LAUNCHER}.app", bundle_identifier="quorate.signer", version=VERSION, info_plist=properties)
+    BUNDLE(folder, name=f"{LAUNCHER}.app", bundle_identifier=BUNDLE_ID, version=VERSION, info_plist=properties)

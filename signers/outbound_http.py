@@ -1,4 +1,4 @@
-"""How the node reaches HTTP servers: through HTTPS_PROXY unless NO_PROXY applies, and with a URL's login.
+"""How the node reaches HTTP servers: with the proxy and the CAs of the system or the environment.
 
 A proxy only opens a tunnel (CONNECT, RFC 9110 section 9.3.6), and the node verifies the server's certificate
 through it. No error from this module contains a password.
@@ -6,6 +6,7 @@ through it. No error from this module contains a password.
 
 import os
 import ssl
+import urllib.request
 from base64 import b64encode
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -16,7 +17,9 @@ from urllib.parse import unquote_to_bytes, urlsplit
 import urllib3
 from urllib3.util import Url, parse_url
 
+from signers.ca_paths import CA_FILES, CA_FOLDER
 from signers.errors import NodeError
+from signers.platforms import desktop
 
 # These environment variables decide whether the node can reach a server. OpenSSL reads the last two.
 NETWORK_VARIABLES = ("https_proxy", "HTTPS_PROXY", "no_proxy", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR")
@@ -36,12 +39,37 @@ def find_proxy(url: str) -> Proxy | None:
     Addresses on this machine, the only ones that may use plain HTTP, are always reached directly.
     """
     parts, address = urlsplit(url), _read_variable("https_proxy")
-    if not address or parts.scheme != "https" or is_loopback(url):
+    if parts.scheme != "https" or is_loopback(url):
         return None
     exceptions = _read_variable("no_proxy").lower().replace(",", " ").split()
     if any(_matches(entry, (parts.hostname or "").rstrip("."), parts.port or 443) for entry in exceptions):
         return None
-    return _parse_proxy(address if "://" in address else f"http://{address}")
+    if address:
+        return _parse_proxy(address)
+    # Windows and macOS may name a kind of proxy that the node cannot use, such as SOCKS.
+    with suppress(NodeError):
+        if (system := urllib.request.getproxies().get("https")) and not urllib.request.proxy_bypass(
+            parts.netloc
+        ):
+            return _parse_proxy(system)
+    return None
+
+
+def is_overridden(name: str) -> bool:
+    """Return whether one of the `NETWORK_VARIABLES` is set, other than to a default of the bundle."""
+    return os.environ.get(name, "") not in ("", os.devnull, CA_FOLDER, *CA_FILES)
+
+
+def new_system_context() -> ssl.SSLContext | None:
+    """Return a TLS context in which the operating system verifies certificates, or None if OpenSSL does.
+
+    Threads must not share it, because truststore turns OpenSSL's own checks off during each handshake.
+    """
+    if not desktop.VERIFIES_CERTIFICATES or is_overridden("SSL_CERT_FILE") or is_overridden("SSL_CERT_DIR"):
+        return None
+    import truststore
+
+    return truststore.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
 
 def split_login(url: str, header: str) -> tuple[str, dict[str, str]]:
@@ -58,9 +86,14 @@ def split_login(url: str, header: str) -> tuple[str, dict[str, str]]:
 
 def open_pool(url: str, tls: ssl.SSLContext | None = None) -> urllib3.PoolManager:
     """Return a new urllib3 pool for requests to `url`, without retries. Raises NodeError bad_proxy."""
+    tls = new_system_context() or tls
     if proxy := find_proxy(url):
         return urllib3.ProxyManager(
-            proxy.url.url, proxy_headers=proxy.headers, retries=False, ssl_context=tls
+            proxy.url.url,
+            proxy_headers=proxy.headers,
+            proxy_ssl_context=new_system_context(),
+            retries=False,
+            ssl_context=tls,
         )
     return urllib3.PoolManager(retries=False, ssl_context=tls)
 
@@ -102,7 +135,9 @@ def _matches(entry: str, host: str, port: int) -> bool:
 
 def _parse_proxy(address: str) -> Proxy:
     with suppress(ValueError):  # its text may quote the password
-        bare_url, headers = split_login(address, "Proxy-Authorization")
+        bare_url, headers = split_login(
+            address if "://" in address else f"http://{address}", "Proxy-Authorization"
+        )
         url = parse_url(bare_url)
         # A path, query or fragment is usually the rest of a password with a character that is not escaped.
         has_rest = (url.path or "/") != "/" or url.query is not None or url.fragment is not None

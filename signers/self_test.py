@@ -4,6 +4,7 @@ Each check gets an empty private folder, and returns what it found or raises. No
 """
 
 import secrets
+from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
@@ -18,6 +19,7 @@ from mpc.session import KEYGEN, Participant, SessionContext, Sign, pair_setup_fo
 from mpc.signing import SIGN_ECDSA, Signature, SigningContext, SigningItem
 from signers.errors import NodeError
 from signers.input_files import read_private_file
+from signers.outbound_http import open_pool
 from signers.platforms import desktop, files
 from signers.platforms.program import hold_lock
 from signers.store.engine.encryption import write_new_private_file
@@ -124,7 +126,13 @@ def _sign_with_new_key(digest: bytes) -> Signature:
     return steps[1].signatures[0]
 
 
-CHECKS = {
+def check_connection(url: str, folder: Path) -> str:
+    with open_pool(url) as pool:
+        status = pool.request("HEAD", url, timeout=20, redirect=False).status
+    return f"{url} responded with HTTP status {status}"
+
+
+CHECKS: dict[str, Callable[[Path], str]] = {
     "locks": _check_locks,
     "permissions": _check_permissions,
     "durability": _check_durability,

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from subprocess import Popen
 
 import click
 
@@ -15,10 +16,12 @@ from signers.backups.automatic import AutomaticBackups
 from signers.backups.password import correct_typed_password
 from signers.cli.context import CliContext, pass_context
 from signers.cli.join import join_coordinator, parse_invitation
+from signers.desktop.standby import start_standby, wait_for_crash
 from signers.errors import NodeError
 from signers.platforms import program
 from signers.store.engine import encryption
 from signers.store.engine.opening import DATABASE_FILE
+from signers.workflow.machine_binding import bind_to_next_machine
 from signers.workflow.node import SignerNode
 
 
@@ -31,8 +34,9 @@ from signers.workflow.node import SignerNode
     type=click.IntRange(0, 65535),
     help="The page's port at 127.0.0.1. If it is taken, the page uses a free port and shows a warning.",
 )
+@click.option("--standby", is_flag=True, hidden=True, help="Start only when the standard input is closed.")
 @pass_context
-def app(context: CliContext, no_browser: bool, port: int) -> None:
+def app(context: CliContext, no_browser: bool, port: int, standby: bool) -> None:
     """Run the node, its page and its backups on a laptop.
 
     Opens the page in the browser, where a wizard sets up a new node. From then on, the app starts at login.
@@ -40,18 +44,25 @@ def app(context: CliContext, no_browser: bool, port: int) -> None:
     """
     if context.database:
         raise click.UsageError("`app` cannot be used with --database. Use `unit` for such a node.")
+    if standby:
+        wait_for_crash()
     # Imported here, so that the other commands do not load Jinja2.
     from signers.desktop.process import run_app
 
-    run_app(_NodeFolder(context, port), context.sibling_path(".app"), port, open_browser=not no_browser)
+    folder = _NodeFolder(context, port)
+    run_app(folder, context.sibling_path(".app"), port, open_browser=not no_browser)
+    if folder.standby:
+        folder.standby.kill()
+        folder.standby.wait()
 
 
-@dataclass(frozen=True)
+@dataclass
 class _NodeFolder:
     """The implementation of `signers.desktop.process.NodeFolder`."""
 
     context: CliContext
     port: int
+    standby: Popen[bytes] | None = None
 
     def is_enrolled(self) -> bool:
         if not (self.context.state / DATABASE_FILE).exists():
@@ -83,6 +94,7 @@ class _NodeFolder:
                 key = self.context.new_unattended_secret()
                 with store.database.transaction():
                     node = backup_restore.restore_node(contents, store, key, self.context.state)
+                    bind_to_next_machine(store)
                     backups = AutomaticBackups(node)
                     backups.set_password(correct_typed_password(secret.value))
                     backups.set_confirmed(not backups.password_file.exists())
@@ -96,6 +108,9 @@ class _NodeFolder:
                 if not node.store.database.lock():
                     message = "another process is already running this node: stop it, or disable its units"
                     raise NodeError("already_running", message)
+            if not node.store.shares.all():
+                bind_to_next_machine(node.store)
+        self.standby = start_standby([*self._list_arguments(), "--standby"])
 
         @contextmanager
         def open_node() -> Iterator[SignerNode]:
@@ -105,6 +120,9 @@ class _NodeFolder:
         return open_node
 
     def set_start_at_login(self, enabled: bool) -> None:
+        program.set_start_at_login(self.context.state, self._list_arguments() if enabled else None)
+
+    def _list_arguments(self) -> list[str]:
+        """Return the arguments for a start that the holder has not asked for."""
         options = self.context.with_explicit_state().to_arguments()
-        arguments = (*options, "app", "--no-browser", "--port", str(self.port))
-        program.set_start_at_login(self.context.state, arguments if enabled else None)
+        return [*options, "app", "--no-browser", "--port", str(self.port)]

@@ -14,6 +14,7 @@ import product
 from signers import __version__
 from signers.cli.context import CliContext, ErrorReportingGroup
 from signers.errors import NodeError
+from signers.network_overrides import apply_overrides
 from signers.platforms import processes
 
 # The sections of `--help`. Every command is listed in exactly one of them.
@@ -140,7 +141,8 @@ def _without_api(_arguments: tuple[str, ...]) -> None:
     "--state",
     type=click.Path(path_type=Path, file_okay=False),
     envvar="QUORATE_NODE_STATE",
-    help="The node's folder, called DIR in this help. Default: ~/.quorate/node.",
+    help="The node's folder, called DIR in this help. Default: ~/.quorate/node. A new node on Windows is in"
+    " %LOCALAPPDATA% instead of ~.",
 )
 @click.option(
     "--password-file",
@@ -195,6 +197,9 @@ def main(
         key_command=key_command if "key_command" in chosen else "",
         database=database,
     )
+    # The app does this itself, because it must show an error in the browser.
+    if ctx.invoked_subcommand != "app" and ctx.obj.state.absolute().name:
+        apply_overrides(ctx.obj.sibling_path(".app"))
 
 
 def _is_from_command_line(ctx: click.Context, name: str) -> bool:

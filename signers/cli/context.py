@@ -1,5 +1,6 @@
 """The state that all commands share: the node's folder, the secret that unlocks it, and error reporting."""
 
+import logging
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -33,7 +34,7 @@ class CliContext:
     @property
     def state(self) -> Path:
         """The node's state folder."""
-        return self.folder or Path.home() / ".quorate" / "node"
+        return self.folder or desktop.find_default_folder() / "node"
 
     def sibling_path(self, suffix: str) -> Path:
         """Return a path next to the state folder, such as DIR.key, for data that must stay outside it."""
@@ -119,6 +120,11 @@ class CliContext:
             raise NodeError(
                 "not_initialised", f"there is no node in {self.state}: run `init` or `join` first"
             )
+        if create and self.folder is None and not (self.state / DATABASE_FILE).exists():
+            try:
+                desktop.exclude_from_backups(self.state, self.sibling_path(".backups"))
+            except OSError as error:
+                logging.getLogger("quorate.app").warning("event=not_excluded_from_backups detail=%s", error)
         store = open_store(self.state, self.database)
         try:
             yield store

@@ -15,6 +15,7 @@ from signers.cli.context import CliContext
 from signers.cli.systemd_unit import unit
 from signers.coordinator.transport import TransportError, check_url
 from signers.errors import NodeError, sanitize
+from signers.invitation_links import unwrap_link
 from signers.platforms import files
 from signers.store.engine import encryption
 from signers.store.engine.opening import DATABASE_FILE
@@ -70,11 +71,12 @@ def join(ctx: click.Context, url: str, code: str | None, kind: str, ask_password
 
 def parse_invitation(link: str) -> tuple[str, str]:
     """Return the coordinator's URL and the enrolment code. A link gives nothing else. Raises NodeError."""
-    if not (match := _INVITATION.fullmatch(link.strip().strip("<>"))):
+    if not (match := _INVITATION.fullmatch(unwrap_link(link))):
         raise NodeError(
             "bad_invitation",
             "this is not a key holder's invitation link: copy the whole text of the link, which starts with"
-            " https:// and ends with node= and a code",
+            " https:// and ends with node= and a code. If your mail service has changed the link, open it,"
+            ' set up your account, and choose "Show a new link for my node"',
         )
     return check_url(match[1]), match[2]
 

@@ -16,9 +16,11 @@ from signers.cli.arguments import kind_option
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, RefusalError, format_utc, sanitize
 from signers.platforms import desktop
+from signers.store.engine.encryption import PASSWORD
 from signers.store.identity import Fingerprint
 from signers.store.store import NodeStore, clock
 from signers.store.tables.anchors import holders_of
+from signers.workflow.machine_binding import allow_move
 from signers.workflow.node import create_node
 from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import SIGN
@@ -286,6 +288,9 @@ def change_password(
         new = new_options.new_unattended_secret() if new_key_store else new_options.new_secret()
         if new_key_store and new == old:
             raise click.UsageError("DIR.key already has this key. Rename it, and give it with --key-file.")
+        # A password is the first step of a deliberate move, because a key store stays on its computer.
+        if new.kind == PASSWORD:
+            allow_move(store)
         store.save_keyring(store.keyring().reseal(old, new))
         store.log("password_changed", "the node's data key was encrypted with a new password or key")
     click.echo("Changed the password or key that unlocks this node.")

@@ -1,19 +1,22 @@
 """The `self-test` command."""
 
 import tempfile
+from functools import partial
 from pathlib import Path
 
 import click
 
 from signers.cli.context import CliContext, pass_context
+from signers.coordinator.transport import check_url
 from signers.errors import NodeError, sanitize
 from signers.platforms import files
-from signers.self_test import CHECKS
+from signers.self_test import CHECKS, check_connection
 
 
 @click.command("self-test")
+@click.option("--coordinator", default="", help="Also connect to this URL, to test the proxy and the CAs.")
 @pass_context
-def self_test(context: CliContext) -> None:
+def self_test(context: CliContext, coordinator: str) -> None:
     """Check that this computer can run a node.
 
     Tests locks, file permissions, durable writes, the key store and one signature, in a temporary folder on
@@ -21,7 +24,10 @@ def self_test(context: CliContext) -> None:
     """
     state = context.state.absolute()
     failed = []
-    for name, check in CHECKS.items():
+    checks = dict(CHECKS)
+    if coordinator:
+        checks["connection"] = partial(check_connection, check_url(coordinator))
+    for name, check in checks.items():
         try:
             parent = next((path for path in (state, *state.parents) if path.exists()), state)
             with tempfile.TemporaryDirectory(prefix="self-test-", dir=parent) as temporary:

@@ -22,7 +22,7 @@ import urllib3
 from urllib3.connection import HTTPConnection, HTTPSConnection, ProxyConfig
 from urllib3.util import parse_url, wait_for_read
 
-from signers.outbound_http import Proxy, find_proxy
+from signers.outbound_http import Proxy, find_proxy, new_system_context
 from signers.platforms import processes
 
 _CONNECT_S = 5.0
@@ -34,7 +34,7 @@ class HttpConnectionPool:
 
     def __init__(self, url: str, limit: int = 1) -> None:
         self._url = parse_url(url)
-        self._proxy = find_proxy(url)
+        find_proxy(url)  # This reports an invalid HTTPS_PROXY before the first request.
         self._idle: deque[client.HTTPConnection] = deque(maxlen=limit)
         self._sockets: WeakSet[socket] = WeakSet()
         self._sockets_lock = Lock()
@@ -144,12 +144,13 @@ class HttpConnectionPool:
 
     def _connect(self) -> socket:
         """Open a socket to the origin, with verified TLS for https. Raises urllib3's errors."""
-        if self._proxy:
-            return self._connect_through(self._proxy)
+        # A laptop's proxy changes with its network.
+        if proxy := find_proxy(self._url.url):
+            return self._connect_through(proxy)
         host, port = self._url.host or "", self._url.port
         if self._url.scheme == "https":
             connection: HTTPConnection = HTTPSConnection(
-                host, port, timeout=_CONNECT_S, cert_reqs="CERT_REQUIRED"
+                host, port, timeout=_CONNECT_S, cert_reqs="CERT_REQUIRED", ssl_context=new_system_context()
             )
         else:
             connection = HTTPConnection(host, port, timeout=_CONNECT_S)
@@ -168,7 +169,8 @@ class HttpConnectionPool:
             timeout=_CONNECT_S,
             cert_reqs="CERT_REQUIRED",
             proxy=proxy.url,
-            proxy_config=ProxyConfig(None, False, None, None),
+            ssl_context=new_system_context(),
+            proxy_config=ProxyConfig(new_system_context(), False, None, None),
         )
         port = self._url.port or client.HTTPS_PORT
         connection.set_tunnel(self._url.host or "", port, proxy.headers, proxy.url.scheme or "http")

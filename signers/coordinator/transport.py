@@ -368,7 +368,8 @@ def classify_network_error(error: Exception) -> tuple[bool, str]:
         case urllib3.exceptions.SSLError(args=[ssl.SSLCertVerificationError(), *_]):
             return (
                 True,
-                f"the TLS connection failed: {error}. For a private CA, set SSL_CERT_FILE to its PEM file",
+                f"the TLS connection failed: {error}. Add a private CA to this computer's trusted"
+                " certificates, or set SSL_CERT_FILE to its PEM file",
             )
         case urllib3.exceptions.SSLError():
             return True, f"the TLS connection failed: {error}"

@@ -7,13 +7,16 @@ through a private folder, and never sends anything to a port, which another prog
 
 import hmac
 import logging
+import os
 import secrets
+import subprocess
 import time
 import webbrowser
 from contextlib import suppress
 from pathlib import Path
 
 from signers.errors import NodeError
+from signers.platforms import desktop, processes
 from signers.store.engine import encryption
 from signers.web.rendering import PageRenderer
 
@@ -62,11 +65,25 @@ class Launcher:
         return False
 
     def open_browser(self) -> None:
-        if not webbrowser.open(self._page_file.as_uri()):
+        """Open the page in the holder's browser. The program for .html files may be an editor."""
+        with suppress(OSError, ValueError):
+            if "BROWSER" not in os.environ and (command := desktop.find_browser_command(self._page_file)):
+                processes.ChildProcess(command, subprocess.DEVNULL)
+                return
+        # Windows cannot open a file URL with percent-encoded letters.
+        if not webbrowser.open(str(self._page_file) if os.name == "nt" else self._page_file.as_uri()):
             log.warning("event=no_browser detail=no browser was found: open %s yourself", self._page_file)
 
-    def show_error(self, error: str) -> None:
-        """Show why the app cannot run, to a holder who has no terminal."""
+    def show_error(self, error: str, *, always: bool = True) -> None:
+        """Show why the app cannot run, to a holder who has no terminal.
+
+        The system repeats a start that has failed, so those starts show each error only once a day.
+        """
+        shown, text = self.log_file.with_name("last-error"), f"{time.strftime('%Y-%m-%d')} {error!a}"
+        with suppress(OSError):
+            if not always and shown.exists() and shown.read_text() == text:
+                return
+            shown.write_text(text)
         with suppress(NodeError, OSError):
             self._write_page(url="", error=error, log=str(self.log_file))
             self.open_browser()

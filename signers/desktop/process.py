@@ -18,6 +18,7 @@ from signers.desktop.launcher import POLL_S, TICKET_PATH, Launcher
 from signers.desktop.node_page import AppControls, DesktopPage
 from signers.desktop.welcome import WelcomePage
 from signers.errors import NodeError
+from signers.network_overrides import apply_overrides, keep_overrides
 from signers.platforms.program import hold_lock
 from signers.store.engine.opening import ensure_private_folder
 from signers.threads import start_thread
@@ -53,6 +54,8 @@ def run_app(node_folder: NodeFolder, app_folder: Path, port: int, *, open_browse
     try:
         with suppress(StopSignal), raise_on_stop_signal():
             ensure_private_folder(app_folder)
+            apply_overrides(app_folder)
+            keep_overrides(app_folder)
             if open_browser:
                 launcher.request_file.touch()
             # The lock is tried again and again, because the other process may be about to end.
@@ -69,7 +72,7 @@ def run_app(node_folder: NodeFolder, app_folder: Path, port: int, *, open_browse
             raise NodeError("already_running", "the running app does not respond: restart the computer")
     except Exception as error:
         log.error("event=app_failed detail=%s", describe_error(error))
-        launcher.show_error(describe_error(error))
+        launcher.show_error(describe_error(error), always=open_browser)
         raise
 
 

@@ -4,7 +4,7 @@ Each of these names is a module with the same interface on every platform:
 
 * `files` has locks, private files and durable writes.
 * `processes` starts and stops processes, breaks their connections, and parses command lines.
-* `desktop` has the key store and the start at login.
+* `desktop` has the key store, the start at login, the node's default place, the machine's id and the browser.
 
 Their functions raise OSError, and the callers choose the error code.
 """

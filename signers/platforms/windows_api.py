@@ -42,6 +42,7 @@ LocalFree = _bind("kernel32.LocalFree", LPVOID, LPVOID, checked=False)
 LockFile = _bind("kernel32.LockFile", BOOL, HANDLE, DWORD, DWORD, DWORD, DWORD, checked=False)
 MoveFileEx = _bind("kernel32.MoveFileExW", BOOL, LPCWSTR, LPCWSTR, DWORD)
 OpenProcess = _bind("kernel32.OpenProcess", HANDLE, DWORD, BOOL, DWORD)
+SetDllDirectory = _bind("kernel32.SetDllDirectoryW", BOOL, LPCWSTR)
 SetErrorMode = _bind("kernel32.SetErrorMode", DWORD, DWORD, checked=False)
 TerminateJobObject = _bind("kernel32.TerminateJobObject", BOOL, HANDLE, DWORD)
 
@@ -53,6 +54,10 @@ GetAce = _bind("advapi32.GetAce", BOOL, LPVOID, DWORD, LPVOID)
 GetSecurityInfo = _bind("advapi32.GetSecurityInfo", DWORD, HANDLE, DWORD, DWORD, *[LPVOID] * 5, checked=False)
 GetTokenInformation = _bind("advapi32.GetTokenInformation", BOOL, HANDLE, DWORD, LPVOID, DWORD, LPVOID)
 OpenProcessToken = _bind("advapi32.OpenProcessToken", BOOL, HANDLE, DWORD, LPVOID)
+
+AssocQueryString = _bind(
+    "shlwapi.AssocQueryStringW", DWORD, DWORD, DWORD, LPCWSTR, LPCWSTR, LPVOID, LPVOID, checked=False
+)
 
 CryptProtectData = _bind("crypt32.CryptProtectData", BOOL, *[LPVOID] * 5, DWORD, LPVOID)
 CryptUnprotectData = _bind("crypt32.CryptUnprotectData", BOOL, *[LPVOID] * 5, DWORD, LPVOID)

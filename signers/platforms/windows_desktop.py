@@ -1,10 +1,11 @@
-"""The Data Protection API (DPAPI) and the start at login on Windows, as a task of the Task Scheduler."""
+"""The desktop of Windows, with the Data Protection API (DPAPI) and the Task Scheduler."""
 
 import ctypes
 import os
 import subprocess
 import sys
 import tempfile
+import winreg
 from collections.abc import Callable, Sequence
 from ctypes import byref
 from ctypes.wintypes import DWORD, LPVOID
@@ -17,7 +18,10 @@ from signers.platforms.system_tools import run_tool
 
 assert sys.platform == "win32"  # noqa: S101 - mypy skips the rest of the module on other platforms
 
+VERIFIES_CERTIFICATES = True
+
 _UI_FORBIDDEN = 1
+_IS_PROTOCOL, _EXECUTABLE = 0x1000, 2  # ASSOCF_IS_PROTOCOL and ASSOCSTR_EXECUTABLE
 # By default, a task has a low priority, does not run on battery, and is stopped after three days. Only an
 # administrator may create a logon trigger that names no user.
 _TASK = """\
@@ -32,6 +36,7 @@ _TASK = """\
     <StopIfGoingOnBatteries>false</StopIfGoingOnBatteries>
     <ExecutionTimeLimit>PT0S</ExecutionTimeLimit>
     <Priority>5</Priority>
+    <RestartOnFailure><Interval>PT1M</Interval><Count>255</Count></RestartOnFailure>
   </Settings>
   <Actions Context="Holder">
     <Exec><Command>"{program}"</Command><Arguments>{arguments}</Arguments></Exec>
@@ -92,3 +97,25 @@ def remove_login_item(name: str) -> None:
 def _run_schtasks(*arguments: str) -> None:
     # Without a full path, Windows would look in the working folder first.
     run_tool(str(Path(os.environ["SYSTEMROOT"], "System32", "schtasks.exe")), *arguments)
+
+
+def find_default_folder() -> Path:
+    """Return a folder that does not roam with the profile, unless an older release has created the node."""
+    local = Path(os.environ.get("LOCALAPPDATA") or Path.home() / "AppData/Local", ".quorate")
+    older = Path.home() / ".quorate"
+    return older if (older / "node").exists() and not (local / "node").exists() else local
+
+
+def exclude_from_backups(*folders: Path) -> None:
+    """Do nothing, because the default folder is outside the roaming profile."""
+
+
+def read_machine_id() -> str:
+    with winreg.OpenKey(winreg.HKEY_LOCAL_MACHINE, r"SOFTWARE\Microsoft\Cryptography") as key:
+        return str(winreg.QueryValueEx(key, "MachineGuid")[0])
+
+
+def find_browser_command(page: Path) -> list[str]:
+    program = ctypes.create_unicode_buffer(1024)
+    failed = api.AssocQueryString(_IS_PROTOCOL, _EXECUTABLE, "http", "open", program, byref(DWORD(1024)))
+    return [] if failed else [program.value, str(page)]

@@ -182,6 +182,11 @@ class CeremonyRunner(NodePart):
             for session_id in self._ceremonies.to_abandon(ceremony):
                 self.lifecycle.abandon(session_id)
 
+    def leave_all(self, code: str, message: str) -> None:
+        """Leave every session to which the node is not bound, in the caller's transaction."""
+        for record in self._store.sessions.active():
+            self._abort_or_wait(record, code, message)
+
     def _abort_or_wait(self, record: SessionRecord, code: str, message: str) -> None:
         """Abort a session, or set it to waiting if the node is bound to it, in the caller's transaction."""
         if self._ceremonies.stage(record) in (PREPARED, ACTIVATED):

@@ -38,6 +38,7 @@ from signers.workflow.decisions import RequestDecisions
 from signers.workflow.event_loop import NodeEventLoop
 from signers.workflow.group_erasure import EraseHandler
 from signers.workflow.introduction_exchange import IntroductionExchange
+from signers.workflow.machine_binding import check_machine
 from signers.workflow.not_frozen_exchange import NotFrozenExchange
 from signers.workflow.notifier import HolderNotifier
 from signers.workflow.outbox import CARD_DELIVERED, SyncOutbox
@@ -449,6 +450,7 @@ class SignerNode:
         """
         back_off, event_loop = BackOff(), NodeEventLoop(self)
         _ = self.transport
+        check_machine(self.store, self.runner)
         decision_facts.record_older_decisions(self.store, again=True)
         while True:
             began = time.monotonic()

@@ -7,6 +7,7 @@ from contextlib import closing
 
 import pytest
 
+from bin import _debian
 from bin._bootstrap import BootstrapError
 from bin._bundle import pack
 from bin._wine import WINE_ONLY_DLL
@@ -20,12 +21,35 @@ from tests.waiting import wait_for
 pytestmark = pytest.mark.timeout(1800)
 
 
-def install(platform, folder):
+def install(platform, folder, *options):
     """Build a bundle, compare its hash, and return the unpacked folder."""
-    digest, name = subprocess.check_output([ROOT / "bin/bundle", platform, "--to", folder], text=True).split()
+    digest, name = subprocess.check_output(
+        [ROOT / "bin/bundle", platform, "--to", folder, *options], text=True
+    ).split()
     assert hashlib.sha256((folder / name).read_bytes()).hexdigest() == digest
     shutil.unpack_archive(folder / name, folder / "Zoë's programs")
     return folder / "Zoë's programs/Quorate Signer"
+
+
+def make_signing_certificate(folder):
+    if not shutil.which("osslsigncode"):
+        _debian.install(["osslsigncode"])
+    file = folder / "team.pem"
+    options = "req -x509 -newkey rsa:2048 -nodes -subj /CN=Team -addext extendedKeyUsage=codeSigning"
+    subprocess.run(["openssl", *options.split(), "-keyout", file, "-out", file], check=True)
+    return file
+
+
+def check_restart(app_folder, start):
+    """Check that the app runs again after a crash. `start` returns the function that kills it."""
+
+    def count_starts():
+        return (app_folder / "app.log").read_text().count("event=started")
+
+    before, kill = count_starts(), start()
+    wait_for(lambda: count_starts() == before + 1, "the start", 300)
+    kill()
+    wait_for(lambda: count_starts() == before + 2, "the restart", 300)
 
 
 def join_and_quit(home, process):
@@ -59,6 +83,10 @@ def test_the_linux_bundle_passes_its_self_test_joins_and_installs_a_user_unit(tm
         join_and_quit(computer.home, process)
         (unit,) = computer.home.glob(".config/systemd/user/*.service")
         assert f'ExecStart="{folder}/Quorate Signer"' in unit.read_text()
+        check_restart(
+            computer.state.with_suffix(".app"), lambda: computer.run([folder / "Quorate Signer"]).kill
+        )
+        computer.close()
         key_command = """sh -c 'env > "$HOME/env"; cat "$HOME/.quorate/node.key"'"""
         assert computer.run([folder / "quorate-signer", "--key-command", key_command, "keys"]).wait() == 0
     environment = (computer.home / "env").read_text()
@@ -68,7 +96,10 @@ def test_the_linux_bundle_passes_its_self_test_joins_and_installs_a_user_unit(tm
 
 @pytest.mark.campaign
 def test_the_windows_bundle_joins_uses_dpapi_and_installs_a_scheduled_task(windows, tmp_path):
-    folder = install("windows", windows.drive)
+    certificate = make_signing_certificate(tmp_path)
+    folder = install("windows", windows.drive, f"--sign-windows=-certs {certificate} -key {certificate}")
+    for file in (*folder.glob("*.exe"), *folder.rglob("*.pyd")):
+        subprocess.run(["osslsigncode", "verify", "-CAfile", certificate, "-in", file], check=True)
     assert list(folder.rglob(WINE_ONLY_DLL)) == []
     for command, text in (("--help", "change-password"), ("self-test", "DPAPI kept a key")):
         done = windows.run(folder / "quorate-signer.exe", command, cwd=tmp_path)
@@ -82,8 +113,13 @@ def test_the_windows_bundle_joins_uses_dpapi_and_installs_a_scheduled_task(windo
     wait_for((tmp_path / "opened").exists, seconds=120)
     (page,) = windows.drive.glob("users/*/quorate-signer-start.html")
     join_and_quit(page.parent, process)
-    assert (page.parent / ".quorate/node.key").read_text().startswith("quorate-key-store/1 DPAPI ")
+    assert (
+        (page.parent / "AppData/Local/.quorate/node.key").read_text().startswith("quorate-key-store/1 DPAPI ")
+    )
     assert list(windows.drive.glob("windows/system32/[Tt]asks/quorate-signer-*"))
+    command = windows.command(launcher, "app", "--no-browser", "--port", "0")
+    check_restart(page.parent / "AppData/Local/.quorate/node.app", lambda: subprocess.Popen(command).kill)
+    assert windows.run("taskkill", "/f", "/im", launcher.name).returncode == 0
 
 
 @pytest.mark.parametrize(

@@ -293,6 +293,12 @@ class RequestStore(Table):
         sql = "UPDATE decisions SET origin = ? WHERE digest = ? AND node_id = ? AND origin IN (?, ?)"
         self._execute(sql, RULE, digest, node_id, PASSKEY, CODE)
 
+    def return_all_to_holder(self) -> None:
+        """Treat the holder's approvals of all unfinished requests like a rule's approvals."""
+        sql = """UPDATE decisions SET origin = ? WHERE decision = ? AND origin <> ?
+            AND digest IN (SELECT digest FROM requests WHERE result = '' AND state <> 'Succeeded')"""
+        self._execute(sql, RULE, APPROVE, PEER)
+
 
 @lru_cache(maxsize=256)
 def _parse_approval(text: str) -> NodeApproval:

@@ -114,6 +114,10 @@ class ShareStore(Table):
         sql = "UPDATE share_pairs SET sealed = ?, pending = NULL WHERE session_id = ?"
         self._execute(sql, sealed, session_id)
 
+    def delete_pairs(self) -> None:
+        """Delete all pairwise ECDSA secrets, so that each group needs a Refresh (R30)."""
+        self._execute("DELETE FROM share_pairs")
+
     def pairs(self, session_id: str) -> bytes:
         """Return a share's encrypted pairwise ECDSA secrets.
 

@@ -28,7 +28,7 @@ CODE = "one-time-code"
 @pytest.fixture(autouse=True)
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Nobody names a folder here: the node is where its operator's home is."""
-    for name in ("HOME", "USERPROFILE"):
+    for name in ("HOME", "USERPROFILE", "LOCALAPPDATA"):
         monkeypatch.setenv(name, str(tmp_path))
     return tmp_path
 

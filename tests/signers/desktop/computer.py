@@ -4,7 +4,9 @@ Its browser and its systemctl are scripts that only record their arguments.
 """
 
 import os
+import signal
 import subprocess
+from contextlib import suppress
 
 from quickstart.processes import ROOT, python_command
 from tests.services.server import free_port
@@ -43,7 +45,9 @@ class Computer:
 
     def run(self, command):
         self.processes.append(
-            subprocess.Popen(command, cwd=ROOT, env=self._environment, stdin=subprocess.DEVNULL)
+            subprocess.Popen(
+                command, cwd=ROOT, env=self._environment, stdin=subprocess.DEVNULL, start_new_session=True
+            )
         )
         return self.processes[-1]
 
@@ -56,5 +60,7 @@ class Computer:
     def close(self):
         """Cut the power."""
         for process in self.processes:
-            process.kill()
+            # The group also has the standby process, which would restart the app.
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
             process.wait()

@@ -71,7 +71,13 @@ _PAYMENTS = {
 }
 _INTERRUPTED = {payments.pay_with_an_interruption: 1}
 _TRANSFERS = {payments.transfer: 5, _vetoed_transfer: 4, payments.return_to_transfer: 1}
-_FORGETTING = {holders.compact: 2, holders.restore: 3, holders.restart: 1, holders.wait: 1}
+_FORGETTING = {
+    holders.compact: 2,
+    holders.restore: 3,
+    holders.start_on_another_machine: 1,
+    holders.restart: 1,
+    holders.wait: 1,
+}
 _REPLAYS = {payments.return_to_transfer: 4, payments.pay_several: 1, delivery.start: 1}
 _REMOTE = {
     kind.where(**{argument: one_of("passkey", "code")}): 3 if kind is payments.pay_several else 1

@@ -65,3 +65,21 @@ def test_the_page_does_not_share_its_port():
 
 def test_systemd_units_are_refused(tmp_path):
     assert "Windows has no systemd" in signer(tmp_path, "unit").output
+
+
+def test_a_new_node_is_outside_the_roaming_profile_and_an_older_one_stays(tmp_path, monkeypatch):
+    monkeypatch.setenv("USERPROFILE", str(tmp_path))
+    monkeypatch.setenv("LOCALAPPDATA", str(tmp_path / "Local"))
+    assert windows_desktop.find_default_folder() == tmp_path / "Local/.quorate"
+    for folder in (tmp_path / ".quorate", tmp_path / "Local/.quorate"):
+        (folder / "node").mkdir(parents=True)
+        assert windows_desktop.find_default_folder() == folder
+
+
+def test_the_machine_has_an_id():
+    assert len(windows_desktop.read_machine_id()) == 36
+
+
+def test_the_browser_for_http_links_gets_a_plain_path():
+    program, page = windows_desktop.find_browser_command(Path(r"C:\Zoë\start.html"))
+    assert (Path(program).suffix, page) == (".exe", r"C:\Zoë\start.html")

@@ -10,6 +10,7 @@ from signers.backups import backup_restore, file_format
 from signers.errors import NodeError
 from signers.store.engine.encryption import parse_password
 from signers.workflow.compaction import compact_batch
+from signers.workflow.machine_binding import check_machine
 from signers.workflow.node import open_store
 from tests.signers.hostile.facts import HOUR_MS, PEOPLE, Dealing, PolicyChange, RoleChange
 from tests.signers.hostile.scene import Scene, back
@@ -82,6 +83,17 @@ def edit_rules(scene: Scene, names: str, file: str) -> None:
 @step(name=person)
 def restart(scene: Scene, name: str) -> None:
     scene.world.restart(name)
+
+
+@step(name=person, then_refresh=mostly)
+def start_on_another_machine(scene: Scene, name: str, then_refresh: bool) -> None:
+    node = scene.world.restart(name)
+    node.store.set_setting("machine", "the old laptop")
+    check_machine(node.store, node.runner)
+    scene.counts["moved nodes"] += 1
+    scene.model.nodes[name].rules_paused_until = scene.now + 7 * 24 * HOUR_MS
+    if then_refresh:
+        shares.refresh_main(scene, name)
 
 
 @step(hours=one_of(1, 13, 25))
