@@ -1552,6 +1552,8 @@ def required_votes(
         most = 0 if only_settles else max([policy.get("export_approvals", 0), *tiers])
         # A policy change never needs more approvals than the group has holders.
         needed = min(max(needed, most), max(intent["source"]["participants"], 2))
+        if "history" in intent and set(people) <= set(intent["eligible"]):
+            needed = min(needed, max(len(intent["eligible"]), intent["source"]["threshold"]))
     if intent["type"] == "Sign" and "spending" in policy:
         reader = load_reader()
         require(

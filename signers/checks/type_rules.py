@@ -87,14 +87,16 @@ def check_eligible(intent: Intent, source: Manifest, policy: VaultPolicy) -> Non
             "bad_eligible",
             f"node {outsiders[0]} is listed as eligible, but is not a holder in the source group",
         )
-    if intent.type in _WHOLE_ROSTER_VOTES and set(intent.eligible) != set(source.node_ids):
+    people = {card.node_id for card in source.holders if card.kind != "service"}
+    # The people must be able to lower a number that a silent service signer would otherwise have to meet.
+    voters = people if intent.history and intent.type == POLICY_CHANGE else set(source.node_ids)
+    if intent.type in _WHOLE_ROSTER_VOTES and not voters <= set(intent.eligible):
         raise RefusalError(
             "bad_eligible",
             f"every holder in the source group must be eligible to vote on {intent.type} requests",
         )
     needed = policy.required_approvals
     if intent.type == REFRESH or is_capped(intent.type, source.role, is_proved=intent.history is not None):
-        people = {card.node_id for card in source.holders if card.kind != "service"}
         needed = 0 if people <= set(intent.eligible) else needed
     if len(intent.eligible) < max(source.threshold, needed):
         raise RefusalError(

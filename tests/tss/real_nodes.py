@@ -185,10 +185,10 @@ class CoordinatorWithRealNodes:
             coordinator.open(name)
         return coordinator
 
-    def join(self, name: str, *, pinned: bool = True) -> None:
+    def join(self, name: str, *, pinned: bool = True, kind: str = "api") -> None:
         """Create and enrol a node. With `pinned`, it and all other nodes pin each other."""
         store = create_empty_store(self.folder / name)
-        create_node(store, SECRET, "api", CHEAP)
+        create_node(store, SECRET, kind, CHEAP)
         (self.folder / name / "policy.toml").write_text(DEMO_POLICY)
         store.set_setting("coordinator", "http://127.0.0.1:1")
         store.set_setting("organisation_id", str(self.organisation.id))
@@ -204,7 +204,9 @@ class CoordinatorWithRealNodes:
         """Pin `other` on node `name`, as its operator does after comparing fingerprints."""
         node, card = self.nodes[name], self.nodes[other].store.card()
         keys = card.signing_key, card.encryption_key
-        node.store.pins.add(Pin(card.node_id, *keys, "api", other, "test", "tester", now_ms()), node.data_key)
+        node.store.pins.add(
+            Pin(card.node_id, *keys, card.kind, other, "test", "tester", now_ms()), node.data_key
+        )
 
     def open(self, name: str) -> SignerNode:
         """Open and unlock the node's store, and return the node."""
@@ -215,7 +217,11 @@ class CoordinatorWithRealNodes:
 
     def enrol(self, name: str) -> None:
         card = self.nodes[name].store.card()
-        code = vaults.create_enrolment_code(actor=SYSTEM, organisation=self.organisation, name=name)
+        service = card.kind == "service"
+        organisation = None if service else self.organisation
+        code = vaults.create_enrolment_code(
+            actor=SYSTEM, organisation=organisation, name=name, service=service
+        )
         vaults.enrol_node(code=code, holder_card=card.to_json(), software=VERSION)
 
     def group(self, *names: str, type: str = "MainGroup", threshold: int = 2) -> Group:

@@ -12,7 +12,7 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupStatus, Holder, HolderStatus, Node, NodeKind
 from vaults.representation import is_online
-from wire.intents.intent import SHARING_TYPES, ExpectedKey
+from wire.intents.intent import POLICY_CHANGE, SHARING_TYPES, ExpectedKey
 from wire.intents.payloads import DecodedPayload
 from wire.policy.required_approvals import is_capped, source_approvals_needed
 
@@ -63,7 +63,12 @@ def select_all_voters(active_set: ActiveShareSet, params: RequestParams) -> Sour
             f"must be omitted, because every holder may vote on a request of type {params.type}",
         )
     source = rank_all_holders(active_set)
-    _check_enough_holders(_exclude_replaced(source), params)
+    valid = _exclude_replaced(source)
+    _check_enough_holders(valid, params)
+    if params.type == POLICY_CHANGE and params.vault.history_tip:
+        # A service signer that is being replaced must not block the change that makes its vote needless.
+        voters = [x for x in source.eligible if x in valid.eligible or x.node.kind != NodeKind.SERVICE]
+        return SourceHolders(active_set, voters)
     return source
 
 
@@ -143,7 +148,11 @@ def _count_required_approvals(
         # A service signer that is being replaced must not block a Recovery.
         replaced = (each.node_id for each in active_set.holders if each.status != HolderStatus.VALID)
         services = [each for each in replaced if roster.card_of(each).kind == "service"]
-        left_out = len(services) if params.type in SHARING_TYPES else 0
+        left_out = (
+            len(services)
+            if params.vault.history_tip and params.type in (*SHARING_TYPES, POLICY_CHANGE)
+            else 0
+        )
         needed = min(needed, max(roster.participants - left_out, roster.threshold))
     return max(needed, count_approvals_to_settle(params, active_set))
 

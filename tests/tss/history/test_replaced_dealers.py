@@ -1,14 +1,33 @@
-"""A node that was replaced in one group can repair its other groups, if all participants accept that."""
+"""Holders can repair a group that depends on a replaced node, or on a silent service signer."""
+
+import json
+from dataclasses import replace
 
 import pytest
 
+from signers.checks.type_rules import check_eligible
+from signers.errors import RefusalError
 from signers.workflow.request_status import full_description
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group
-from tests.tss.restore.helpers import add_nodes, change_policy, deal_group, only, run_with_consent, sync
+from tests.tss.request_helpers import anchor_of
+from tests.tss.restore.helpers import (
+    add_nodes,
+    change_policy,
+    deal_group,
+    only,
+    run_with_consent,
+    succeed_with_consent,
+    sync,
+)
+from tss.documents import parse_intent, parse_manifest
+from tss.models import TssRequest
+from tss.reports.verification_documents import build_intent_documents
 from vaults.actors import Actor
-from vaults.models import Group
+from vaults.models import Group, Organisation
 from vaults.services import HolderChoice
 from vaults.services.group_changes import replace_holder
+from verifier.quorate_verify import verify
+from wire.policy.vault_policy import VaultPolicy
 
 __all__ = ["coordinator"]
 
@@ -61,3 +80,28 @@ def test_r6_a_replaced_node_deals_for_another_group_only_after_an_acceptance(coo
         coordinator.succeed("Sign", current_main_group(coordinator), batch=SIGN)
         change_policy(coordinator, 1000)
         assert store.anchors.revoked(str(coordinator.vault.id)) == {dealers[0]}
+
+
+def test_the_people_can_lower_a_number_that_needs_a_silent_service_signer(coordinator):
+    Organisation.objects.update(service_signer_enabled=True)
+    coordinator.join("Service", kind="service")
+    anchor = coordinator.nodes["Alice"].anchor(str(coordinator.vault.id))
+    coordinator.nodes["Service"].pin_anchor(anchor, checked_how="test", pinned_by="operator")
+    add_nodes(coordinator, "Dave")
+    main = current_main_group(coordinator)
+    run_with_consent(coordinator, ask_reshare(coordinator, main, "Alice", "Bob", "Service"))
+    succeed_with_consent(coordinator, "PolicyChange", policy={"required_approvals": 3})
+    alice, service, dave = node_ids(coordinator, "Alice", "Service", "Dave")
+    with only(coordinator, "Alice", "Bob", "Dave"):
+        replace_holder(
+            actor=Actor.system("test"), holder=main.holders.get(node=service), new_tss_node_id=dave
+        )
+        change = succeed_with_consent(coordinator, "PolicyChange", policy={"required_approvals": 2})
+        run_with_consent(coordinator, ask_reshare(coordinator, main, "Alice", "Bob", "Dave"))
+        coordinator.succeed("Sign", current_main_group(coordinator), batch=SIGN)
+    documents = json.dumps(build_intent_documents(TssRequest.objects.get(pk=change.pk)))
+    assert verify(documents, anchor_of(TssRequest.objects.get(type="KeyGen")))[1] is None
+    intent, roster = parse_intent(change.intent), parse_manifest(change.manifest)
+    for fields in ({"eligible": (alice, service)}, {"history": None}, {"type": "RoleChange"}):
+        with pytest.raises(RefusalError, match="must be eligible"):
+            check_eligible(replace(intent, **fields), roster, VaultPolicy.parse(change.policy.encode()))
