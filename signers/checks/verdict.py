@@ -22,7 +22,7 @@ from signers.store.tables.requests import PASSKEY as PASSKEY_VOTE
 from wire.codec.fields import WireError
 from wire.holders.holder_card import BOTH, PASSKEY
 from wire.intents.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent
-from wire.policy.required_approvals import check_can_be_changed, check_enough_holders
+from wire.policy.required_approvals import check_can_be_changed, check_enough_holders, keeps_policy
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
 from wire.summaries.effects import is_fully_decoded
@@ -85,6 +85,9 @@ def check_not_ended(final_state: str, exclusions: Exclusions, own_id: str) -> No
 def _check_no_lockout(request: CheckedRequest, known: NodeSnapshot) -> None:
     """Refuse a request after which the Main group, or a new Recovery group, could approve nothing (R12)."""
     intent, roster = request.intent, request.manifest
+    # A settlement that changes no rule locks nothing, and must come before the change that unlocks the vault.
+    if intent.history and intent.history.settles and keeps_policy(intent, request.policy):
+        return
     # A node that is replaced in another group loses its vote in the Main group too (R6).
     groups = [known.main] if known.main else []
     # A promoted group keeps the role "signing" in its roster, and a former Main group keeps "main".

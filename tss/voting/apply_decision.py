@@ -30,6 +30,8 @@ from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit
 from tss.sync import notify_nodes, push_events
 from tss.vote_tally import tally_votes
 from vaults.actors import Actor
+from vaults.models import Holder, HolderStatus
+from wire.intents.intent import GOVERNANCE_TYPES
 from wire.node_api.node_request_signature import MAX_SKEW_MS
 
 T = TypeVar("T")
@@ -87,7 +89,7 @@ def count_decisions(votes: Sequence[tuple[Voter, VerifiedDecision]]) -> list[Exc
 
     Repeating a decision changes nothing, and the last approval of a Sign starts its ceremony. Voters of the
     same request must share one `TssRequest` instance. The codes of ItemRefused are `already_decided`,
-    `closed`, `bad_time` and `own_request`.
+    `closed`, `bad_time`, `no_vote` and `own_request`.
     """
 
     def outcome(voter: Voter, ballot: VerifiedDecision) -> Exception | None:
@@ -158,6 +160,8 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
         raise ItemRefused(
             "own_request", "the requester's own approval does not count for this request"
         )  # R14
+    if ballot.decision == Decision.REJECT and _has_lost_veto(request, voter):
+        raise ItemRefused("no_vote", "this node is being replaced, so it cannot reject this change")
     _store_decision(request, voter, ballot, earlier)
     if ballot.kind == SignedBy.PASSKEY and ballot.decision == Decision.APPROVE:
         # The holder's node may be configured to follow the passkey's vote.
@@ -177,6 +181,17 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
             )
         case _:
             _withdraw(request, voter, ballot)
+
+
+def _has_lost_veto(request: TssRequest, voter: Voter) -> bool:
+    """Return whether the voter is being replaced, and the request may be one that must come before that.
+
+    A stolen node could otherwise reject every settlement of the conflict that forbids its removal.
+    """
+    if request.type not in GOVERNANCE_TYPES or parse_intent(request.intent).history is None:
+        return False
+    groups = (request.source_group_id, request.target_group_id)
+    return Holder.objects.filter(group__in=groups, node=voter.node_id, status=HolderStatus.CHANGED).exists()
 
 
 def _approve(request: TssRequest, voter: Voter, ballot: VerifiedDecision) -> None:

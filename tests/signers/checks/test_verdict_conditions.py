@@ -14,6 +14,7 @@ from signers.checks.requesters import VerifiedRequester
 from signers.checks.rule_input import RuleInput
 from signers.checks.vote_counting import Exclusions
 from signers.errors import RefusalError
+from signers.store.tables.history import HistoryStatus
 from signers.store.tables.shares import Quarantine
 from tests.chains.evm_builders import ETH, PAYEE, PAYEE_TEXT, abi_call, transaction
 from tests.chains.library_transactions import library_batch
@@ -38,7 +39,7 @@ from tests.wire.builders import (
     node_ids,
     reference,
 )
-from wire.intents.intent import NAMED_FREEZES_SINCE
+from wire.intents.intent import NAMED_FREEZES_SINCE, HistoryLink
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedContract
 from wire.summaries.documents import VaultContext
@@ -270,6 +271,19 @@ def test_r12_replaced_nodes_do_not_count_as_holders_of_the_main_group() -> None:
     assert outcome(change, exclusions=revoked) == "locks_vault"
     assert outcome(replace(change, policy=STRICTER, new_policy=POLICY), exclusions=revoked) == "node"
     assert outcome(request("Reshare"), main=main) == "locks_vault"
+
+
+@pytest.mark.parametrize(
+    ("settles", "changes", "locks"), [(True, {}, False), (True, {"erase_grace": 1}, True), (False, {}, True)]
+)
+def test_r12_only_a_mere_settlement_may_keep_a_number_that_the_group_cannot_meet(settles, changes, locks):
+    policy, change, tip = replace(POLICY, required_approvals=9), request("PolicyChange"), bytes(32)
+    new = replace(policy, predecessor=policy.hash(), **changes)
+    link = HistoryLink(tip, settles=(tip,) * settles)
+    intent = replace(change.intent, history=link, policy_hash=policy.hash(), new_policy_hash=new.hash())
+    change = replace(change, intent=intent, policy=policy, new_policy=new)
+    status = HistoryStatus(intent.vault_id, tip.hex(), "", "", "")
+    assert outcome(change, history=status, policy_hash=policy.hash()) == ("locks_vault" if locks else "node")
 
 
 def test_r12_a_new_policy_must_allow_a_policy_change() -> None:

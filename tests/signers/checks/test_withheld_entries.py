@@ -100,7 +100,7 @@ def test_r6_holders_can_settle_and_repair_despite_a_revocation_that_no_entry_rec
     complete(world, change_policy(world, erase_grace=2000), "ab")
     withheld.release("ab")
     world.store("b").anchors.revoke(VAULT, world.node_id("a"))
-    request = settlement(world, world.mailbox.tip, losing.intent.digest())
+    request = settlement(world, world.mailbox.tip, losing.intent.digest(), erase_grace=3000)
     assert code_after_sync(world, request, "b") == "locks_vault"
     world.nodes["b"].accept_change(request.digest)
     complete(world, request, "ab")

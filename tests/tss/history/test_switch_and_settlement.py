@@ -31,6 +31,7 @@ from tests.tss.request_helpers import (
     request_error,
 )
 from tests.tss.simulation import SYSTEM, reload_request
+from tests.tss.voting.refused_decisions import decision_refusal
 from tss import proofs, services
 from tss.documents import parse_certificate, parse_intent
 from vaults import representation, upgrades
@@ -186,6 +187,18 @@ def test_a_settlement_does_not_wait_for_a_holder_who_is_being_replaced(keyed):
     replace_holder(actor=keyed.actor, holder=keyed.group.holders.first(), new_tss_node_id=new.node_id)
     request = keyed.request(type="PolicyChange", policy={})
     assert (intent(request).history.approvals, request.approvals_needed) == (2, 2)
+
+
+def test_a_node_that_is_being_replaced_cannot_reject_a_settlement_but_the_others_can(keyed):
+    fork_policy(keyed)
+    (new,), (stolen, honest, _) = keyed.join("Gina"), keyed.signers
+    holder = keyed.group.holders.get(node=stolen.node_id)
+    replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=new.node_id)
+    request = keyed.request(type="PolicyChange", policy={})
+    assert decision_refusal(stolen, stolen.decision(request, "reject")) == "no_vote"
+    assert not request.approvals.exists()
+    honest.decide(request, "reject")
+    assert reload_request(request).state == "Rejected"
 
 
 def test_all_holders_of_a_recovery_group_are_enough_whatever_the_policy_says(keyed):
