@@ -4,7 +4,7 @@ import uuid
 from collections.abc import Collection
 from typing import Any
 
-from django.db.models import Max, QuerySet
+from django.db.models import Exists, Max, OuterRef, QuerySet
 from django.utils import timezone
 
 from foundation.events import outbox
@@ -12,7 +12,7 @@ from tss.documents import parse_intent
 from tss.models import Freeze, Refusal, RequestType, ShareSet, State, TssRequest
 from tss.proofs import load_certificate_chain, load_governance_changes, to_base64
 from tss.vault_state import select_active_freezes
-from vaults.models import Group, Node, Vault
+from vaults.models import Holder, HolderStatus, Node, Vault
 from wire.intents.intent import Intent
 from wire.votes.freeze import SignedFreeze
 
@@ -47,9 +47,18 @@ def were_lifted_by_name(vault: Vault) -> bool:
 
 
 def select_freezing_nodes(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":
-    """Select the nodes that may freeze these vaults: the holders of all groups that are not retired."""
-    groups = Group.objects.filter(vault__in=vaults, retired_at=None)
-    return Node.objects.filter(holders__group__in=groups).distinct()
+    """Select the nodes that may freeze these vaults: the holders of all groups that are not retired.
+
+    In a proved vault, a node that is being replaced may not, because its removal can need a new group.
+    """
+    seats = Holder.objects.filter(group__vault__in=vaults, group__retired_at=None)
+    replaced = Holder.objects.filter(
+        node=OuterRef("node"),
+        group__vault=OuterRef("group__vault"),
+        group__retired_at=None,
+        status=HolderStatus.CHANGED,
+    ).exclude(group__vault__history_tip="")
+    return Node.objects.filter(pk__in=seats.exclude(Exists(replaced)).values("node"))
 
 
 def find_active_freeze(vault_id: uuid.UUID) -> Freeze | None:

@@ -66,6 +66,8 @@ class NodeSnapshot:
     lacks_backup_password: bool = False
     # This says when each node in the rules' `not_frozen_by` last knew no freeze of the vault.
     not_frozen_at: Mapping[str, int] = field(default_factory=dict)
+    # This is true if the holder has run `changes accept` for this proved request.
+    accepted: bool = False
     # This is None unless the vault has a proved history.
     history: HistoryStatus | None = None
     # These are the request's receivers of whose removal the node has learned since its holder approved.
@@ -112,6 +114,7 @@ def take_snapshot(
         ],
         lacks_backup_password=intent.makes_shares and store.setting(PASSWORD_STATE) == UNCONFIRMED,
         not_frozen_at=load_not_frozen_times(store, intent, rules),
+        accepted=intent.history is not None and decision_facts.is_accepted(store, intent),
         history=store.history.status(vault_id),
         removed_receivers=list_removed_since_approval(store, intent, request.manifest)
         if intent.history

@@ -85,9 +85,6 @@ def check_not_ended(final_state: str, exclusions: Exclusions, own_id: str) -> No
 def _check_no_lockout(request: CheckedRequest, known: NodeSnapshot) -> None:
     """Refuse a request after which the Main group, or a new Recovery group, could approve nothing (R12)."""
     intent, roster = request.intent, request.manifest
-    # A settlement that changes no rule locks nothing, and must come before the change that unlocks the vault.
-    if intent.history and intent.history.settles and keeps_policy(intent, request.policy):
-        return
     # A node that is replaced in another group loses its vote in the Main group too (R6).
     groups = [known.main] if known.main else []
     # A promoted group keeps the role "signing" in its roster, and a former Main group keeps "main".
@@ -106,7 +103,15 @@ def _check_no_lockout(request: CheckedRequest, known: NodeSnapshot) -> None:
             for threshold, holders in groups:
                 check_enough_holders(policy, len(holders - gone), threshold)
     except WireError as error:
-        raise RefusalError("locks_vault", str(error)) from None
+        if not (intent.history and intent.history.settles and keeps_policy(intent, request.policy)):
+            raise RefusalError("locks_vault", str(error)) from None
+        # If every side of a conflict is locked, a settlement must come before the change that unlocks it.
+        if not known.accepted:
+            raise RefusalError(
+                "locks_vault",
+                f"{error}. Settle on another side of the conflict. Only if no side can be used, run"
+                f" `changes accept {request.digest.hex()}`, and lower the number afterwards",
+            ) from None
 
 
 def _find_rules(request: CheckedRequest, known: NodeSnapshot) -> list[LocalRule]:

@@ -40,7 +40,8 @@ def freeze_vault(*, actor: Actor, node: Node, word: FreezeStatement) -> Freeze:
     vault = named.first() if freezes.select_freezing_nodes(named).filter(pk=node.pk).exists() else None
     if vault is None or word.card.node_id != node.pk:
         raise ServiceError(
-            ErrorCode.NOT_FOUND, "The vault does not exist, or this node is not one of its holders."
+            ErrorCode.NOT_FOUND,
+            "The vault does not exist, or this node is not one of its holders or is being replaced.",
         )
     signed_at = datetime.fromtimestamp(word.time / 1000, UTC)
     if abs(timezone.now() - signed_at) > _MAX_AGE:

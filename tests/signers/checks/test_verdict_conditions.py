@@ -283,7 +283,9 @@ def test_r12_only_a_mere_settlement_may_keep_a_number_that_the_group_cannot_meet
     intent = replace(change.intent, history=link, policy_hash=policy.hash(), new_policy_hash=new.hash())
     change = replace(change, intent=intent, policy=policy, new_policy=new)
     status = HistoryStatus(intent.vault_id, tip.hex(), "", "", "")
-    assert outcome(change, history=status, policy_hash=policy.hash()) == ("locks_vault" if locks else "node")
+    known = {"history": status, "policy_hash": policy.hash()}
+    assert outcome(change, **known) == "locks_vault"
+    assert outcome(change, accepted=True, **known) == ("locks_vault" if locks else "node")
 
 
 def test_r12_a_new_policy_must_allow_a_policy_change() -> None:

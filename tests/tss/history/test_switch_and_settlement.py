@@ -34,6 +34,7 @@ from tests.tss.simulation import SYSTEM, reload_request
 from tests.tss.voting.refused_decisions import decision_refusal
 from tss import proofs, services
 from tss.documents import parse_certificate, parse_intent
+from tss.freezes import select_freezing_nodes
 from vaults import representation, upgrades
 from vaults.errors import ServiceError
 from vaults.models import Node, Vault
@@ -199,6 +200,16 @@ def test_a_node_that_is_being_replaced_cannot_reject_a_settlement_but_the_others
     assert not request.approvals.exists()
     honest.decide(request, "reject")
     assert reload_request(request).state == "Rejected"
+
+
+def test_a_node_that_is_being_replaced_cannot_freeze_a_proved_vault(keyed):
+    (new,), stolen = keyed.join("Gina"), keyed.group.holders.first()
+    keyed.new_group(signers=[keyed.signer(stolen.node_id), *keyed.join("Hugo")], type="SigningGroup")
+    before = {each.pk for each in select_freezing_nodes(Vault.objects.all())}
+    replace_holder(actor=keyed.actor, holder=stolen, new_tss_node_id=new.node_id)
+    assert before - {each.pk for each in select_freezing_nodes(Vault.objects.all())} == {stolen.node_id}
+    Vault.objects.update(history_tip="")
+    assert {each.pk for each in select_freezing_nodes(Vault.objects.all())} == before
 
 
 def test_all_holders_of_a_recovery_group_are_enough_whatever_the_policy_says(keyed):
