@@ -12,9 +12,9 @@ from tss.documents import parse_intent
 from tss.models import Freeze, Refusal, RequestType, ShareSet, State, TssRequest
 from tss.proofs import load_certificate_chain, load_governance_changes, to_base64
 from tss.vault_state import select_active_freezes
-from vaults.models import Holder, HolderStatus, Node, Vault
-from wire.intents.intent import Intent
-from wire.votes.freeze import SignedFreeze
+from vaults.models import GroupType, Holder, HolderStatus, Node, Vault
+from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, Intent
+from wire.votes.freeze import FROZEN_TYPES, SignedFreeze
 
 
 def lift_freezes(vault: Vault, change: Intent) -> None:
@@ -59,6 +59,18 @@ def select_freezing_nodes(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":
         status=HolderStatus.CHANGED,
     ).exclude(group__vault__history_tip="")
     return Node.objects.filter(pk__in=seats.exclude(Exists(replaced)).values("node"))
+
+
+def is_stopped_by_freeze(type: str, vault_id: uuid.UUID) -> bool:
+    """Return whether a freeze stops requests of this type.
+
+    A new group can be the only way to remove a Main holder whose vote would be needed to lift the freeze.
+    Nodes allow that only after their holders' acceptance.
+    """
+    if type != KEY_GEN_FROM_KEY_GROUP:
+        return type in FROZEN_TYPES
+    main = Holder.objects.filter(group__vault=vault_id, group__type=GroupType.MAIN, group__retired_at=None)
+    return not main.filter(status=HolderStatus.CHANGED).exclude(group__vault__history_tip="").exists()
 
 
 def find_active_freeze(vault_id: uuid.UUID) -> Freeze | None:

@@ -67,7 +67,9 @@ def select_all_voters(active_set: ActiveShareSet, params: RequestParams) -> Sour
     _check_enough_holders(valid, params)
     if params.type == POLICY_CHANGE and params.vault.history_tip:
         # A service signer that is being replaced must not block the change that makes its vote needless.
-        voters = [x for x in source.eligible if x in valid.eligible or x.node.kind != NodeKind.SERVICE]
+        # The roster decides, because a restored database may not know the node's kind.
+        people = {card.node_id for card in active_set.manifest.holders if card.kind != "service"}
+        voters = [each for each in source.eligible if each in valid.eligible or each.node_id in people]
         return SourceHolders(active_set, voters)
     return source
 

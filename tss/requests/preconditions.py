@@ -4,6 +4,7 @@ import uuid
 
 from tss import history
 from tss.documents import parse_intent, parse_manifest
+from tss.freezes import is_stopped_by_freeze
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, State, TssRequest
 from tss.vault_state import MAIN_CHANGING_TYPES, VaultState, load_main_since, load_vault_state
 from tss.vote_tally import tally_votes
@@ -13,7 +14,6 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import PROVED_HISTORY_SINCE, Intent
 from wire.policy.required_approvals import SOURCE
-from wire.votes.freeze import FROZEN_TYPES
 
 # These are the group types that the source group may have, by request type.
 _SOURCE_GROUP_TYPES = {
@@ -157,7 +157,7 @@ def _find_source_problem(request: TssRequest, intent: Intent) -> str:
 
 
 def _find_freeze_problem(request: TssRequest, vault: VaultState) -> str:
-    is_frozen = vault.frozen_by is not None and request.type in FROZEN_TYPES
+    is_frozen = vault.frozen_by is not None and is_stopped_by_freeze(request.type, request.vault_id)
     return f"{vault.frozen_by} has frozen the vault" if is_frozen else ""
 
 

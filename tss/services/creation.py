@@ -25,6 +25,7 @@ from tss.builders.node_versions import (
 )
 from tss.builders.source_holders import find_required_decoding, is_own_node
 from tss.documents import parse_policy
+from tss.freezes import is_stopped_by_freeze
 from tss.models import (
     COMPATIBLE_TYPES,
     OPEN_STATES,
@@ -52,7 +53,6 @@ from wire.ceremonies.ceremony_context import allowed_protocols
 from wire.codec.canonical_json import CanonicalError
 from wire.intents.intent import CURVES, SHARING_TYPES, Intent, IntentRequester, intent_digest
 from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
-from wire.votes.freeze import FROZEN_TYPES
 
 # This actor creates the scheduled Refresh requests.
 SCHEDULE_ACTOR = Actor.system("schedule")
@@ -90,7 +90,7 @@ def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest
 def _validate_and_create(params: RequestParams, context: CreationContext) -> TssRequest:
     """Check the request against the state of its locked vault, and build and store it."""
     _check_creator(params)
-    if params.type in FROZEN_TYPES and context.vault.frozen_by is not None:
+    if context.vault.frozen_by is not None and is_stopped_by_freeze(params.type, params.vault.pk):
         raise wrong_state(
             f"The vault was frozen by {context.vault.frozen_by}. To unfreeze it, the Main group must approve "
             "a policy change."

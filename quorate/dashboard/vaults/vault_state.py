@@ -75,7 +75,11 @@ class VaultState:
                 f"“{label_for(type)}”. Change the policy first."
             )
             return Obstacle(text, (self.link("Change vault policy", "desk:rules"),))
-        if type in FROZEN_TYPES and (freeze := freezes.find_active_freeze(self.vault.pk)):
+        if (
+            type in FROZEN_TYPES
+            and (freeze := freezes.find_active_freeze(self.vault.pk))
+            and freezes.is_stopped_by_freeze(type, self.vault.pk)
+        ):
             text = f"{freeze.node.name} has frozen this vault. The Main group must lift the freeze first."
             return Obstacle(text, (self.link("View the vault", "admin:vault"),))
         return None

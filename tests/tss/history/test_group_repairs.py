@@ -8,6 +8,7 @@ import pytest
 from signers.checks.type_rules import check_eligible
 from signers.errors import RefusalError
 from signers.workflow.request_status import full_description
+from tests.signers.builders import now_ms
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group
 from tests.tss.request_helpers import anchor_of
 from tests.tss.restore.helpers import (
@@ -22,12 +23,15 @@ from tests.tss.restore.helpers import (
 from tss.documents import parse_intent, parse_manifest
 from tss.models import TssRequest
 from tss.reports.verification_documents import build_intent_documents
+from tss.services import freeze_vault
 from vaults.actors import Actor
-from vaults.models import Group, Organisation
+from vaults.errors import ServiceError
+from vaults.models import Group, Node, NodeKind, Organisation
 from vaults.services import HolderChoice
 from vaults.services.group_changes import replace_holder
 from verifier.quorate_verify import verify
 from wire.policy.vault_policy import VaultPolicy
+from wire.votes.freeze import SignedFreeze
 
 __all__ = ["coordinator"]
 
@@ -92,6 +96,8 @@ def test_the_people_can_lower_a_number_that_needs_a_silent_service_signer(coordi
     run_with_consent(coordinator, ask_reshare(coordinator, main, "Alice", "Bob", "Service"))
     succeed_with_consent(coordinator, "PolicyChange", policy={"required_approvals": 3})
     alice, service, dave = node_ids(coordinator, "Alice", "Service", "Dave")
+    # A restore from an older dump recreates the service signer as an ordinary node.
+    Node.objects.filter(pk=service).update(kind=NodeKind.API, organisation=coordinator.organisation)
     with only(coordinator, "Alice", "Bob", "Dave"):
         replace_holder(
             actor=Actor.system("test"), holder=main.holders.get(node=service), new_tss_node_id=dave
@@ -105,3 +111,27 @@ def test_the_people_can_lower_a_number_that_needs_a_silent_service_signer(coordi
     for fields in ({"eligible": (alice, service)}, {"history": None}, {"type": "RoleChange"}):
         with pytest.raises(RefusalError, match="must be eligible"):
             check_eligible(replace(intent, **fields), roster, VaultPolicy.parse(change.policy.encode()))
+
+
+def test_a_new_group_can_take_over_from_a_frozen_group_that_has_a_stolen_node(coordinator):
+    add_nodes(coordinator, "Dave")
+    main, actor, stolen = current_main_group(coordinator), Actor.system("test"), coordinator.nodes["Carol"]
+    carol, dave = node_ids(coordinator, "Carol", "Dave")
+    freeze = SignedFreeze(str(main.vault_id), stolen.store.card(), now_ms(), "").signed_by(
+        stolen.identity.sign
+    )
+    freeze_vault(actor=actor, node=Node.objects.get(pk=carol), word=freeze)
+    group = coordinator.group("Alice", "Bob", type="SigningGroup")
+    with pytest.raises(ServiceError, match="was frozen"):
+        coordinator.ask("KeyGenFromKeyGroup", group, source_group_id=str(main.id))
+    replace_holder(actor=actor, holder=main.holders.get(node=carol), new_tss_node_id=dave)
+    with only(coordinator, "Alice", "Bob"):
+        request = coordinator.ask("KeyGenFromKeyGroup", group, source_group_id=str(main.id))
+        sync(coordinator)
+        for node in coordinator.nodes.values():
+            assert node.store.requests.get(request.digest).code == "frozen"
+            node.accept_change(request.digest)
+        run_with_consent(coordinator, request)
+        succeed_with_consent(coordinator, "RoleChange", group, original_main="retired")
+        succeed_with_consent(coordinator, "PolicyChange", policy={})
+        coordinator.succeed("Sign", current_main_group(coordinator), batch=SIGN)
