@@ -28,10 +28,19 @@ from signers.store.tables.facts import Fact
 from signers.store.tables.requests import PEER, RULE
 from signers.store.tables.signed_requests import SignedRequestRecord
 from signers.store.tables.spending import DAY_MS
-from wire.intents.intent import ERASE, GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, RECOVERY, Intent
+from wire.intents.intent import (
+    ERASE,
+    GOVERNANCE_TYPES,
+    KEY_GEN_FROM_KEY_GROUP,
+    MAX_LIFETIME_MS,
+    POLICY_CHANGE,
+    RECOVERY,
+    Intent,
+)
 from wire.intents.payloads import DecodedPayload
 from wire.signing.conflict_keys import payload_conflict_keys
 from wire.votes.approval import APPROVE, REJECT
+from wire.votes.freeze import SignedFreeze
 
 # A client may speed up a request for one lifetime, and the speed-up is valid for another.
 PAYMENT_MEMORY_MS = 2 * MAX_LIFETIME_MS + DAY_MS
@@ -83,7 +92,25 @@ def record_veto(store: NodeStore, digest: str) -> None:
 def record_acceptance(store: NodeStore, digest: str) -> None:
     """Record that the holder accepts a governance change that the other holders' nodes have applied."""
     store.facts.add(Fact(f"accepted change {digest}", digest, "", store.now()))
+    record = store.requests.get(digest)
+    for freeze in store.freezes.active(record.vault_id) if record else ():
+        store.facts.add(Fact(_freeze_subject(digest, freeze), digest, "", store.now()))
     get_acceptance_journal(store).add(digest)
+
+
+def list_binding_freezes(store: NodeStore, intent: Intent) -> list[SignedFreeze]:
+    """Return the vault's freezes, except those despite which the holder has accepted a new group.
+
+    A group with an undecided set cannot be reshared, so a new group must be able to take its place.
+    """
+    freezes = store.freezes.active(intent.vault_id)
+    if intent.type != KEY_GEN_FROM_KEY_GROUP or intent.history is None:
+        return freezes
+    return [each for each in freezes if not store.facts.about(_freeze_subject(intent.digest().hex(), each))]
+
+
+def _freeze_subject(digest: str, freeze: SignedFreeze) -> str:
+    return f"accepted freeze {digest} {freeze.card.node_id} {freeze.time}"
 
 
 def get_acceptance_journal(store: NodeStore) -> ChangeJournal:

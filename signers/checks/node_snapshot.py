@@ -100,7 +100,7 @@ def take_snapshot(
         main_group_id=stored.anchor.main_group_id if stored else "",
         source_retired=bool(intent.source and store.anchors.is_out_of_use(vault_id, intent.source.group_id))
         and not decision_facts.may_disregard_group_id(store, intent),
-        freezes=store.freezes.active(vault_id),
+        freezes=decision_facts.list_binding_freezes(store, intent),
         quarantine=store.shares.quarantine(vault_id),
         pending=pending_restrictions.load_pending_states(store, intent) if request.voter else (),
         context=load_context(store, intent),

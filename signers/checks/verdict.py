@@ -21,7 +21,7 @@ from signers.store.tables.requests import CODE, OPERATOR, RULE
 from signers.store.tables.requests import PASSKEY as PASSKEY_VOTE
 from wire.codec.fields import WireError
 from wire.holders.holder_card import BOTH, PASSKEY
-from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent
+from wire.intents.intent import POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent
 from wire.policy.required_approvals import check_can_be_changed, check_enough_holders, keeps_policy
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
@@ -50,9 +50,7 @@ def decide(request: CheckedRequest, known: NodeSnapshot) -> Verdict:
         intent_checks.check_policy_is_current(intent, known.policy_hash)
         if known.source_retired:
             raise RefusalError("source_retired", f"group {intent.source.group_id} was retired")
-    # A group with an undecided set cannot be reshared, so a new group must be able to take its place.
-    if not (known.accepted and intent.type == KEY_GEN_FROM_KEY_GROUP):
-        freeze_checks.check_not_frozen(intent, known.freezes)
+    freeze_checks.check_not_frozen(intent, known.freezes)
     if not request.voter:
         verdict = Verdict()
     else:

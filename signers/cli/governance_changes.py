@@ -91,7 +91,7 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
 
     This also lets your node take part in a request that it has refused with `disputed_source`, in the
     Recovery by a group that the operator has reinstated, in a settlement that lacks holders, or in a change
-    that needs the share of a replaced node.
+    that needs the share of a replaced node. It lets a KeyGenFromKeyGroup run despite the current freezes.
     """
     text = "".join(request.split()).lower()
     with context.unlock_node() as node:

@@ -105,7 +105,6 @@ def started(asked: CheckedRequest, approvers=("dave", "erin"), dealers=("dave", 
         ({"policy_hash": bytes(32)}, "unknown_policy"),
         ({"source_retired": True}, "source_retired"),
         ({"freezes": [SignedFreeze(VAULT, card("bob"), NOW, "")]}, "frozen"),
-        ({"freezes": [SignedFreeze(VAULT, card("bob"), NOW, "")], "accepted": True}, "frozen"),
     ],
 )
 def test_each_blocking_condition_refuses_the_request_with_its_code(known, expected) -> None:

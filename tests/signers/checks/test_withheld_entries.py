@@ -2,6 +2,8 @@
 
 import pytest
 
+from signers.checks.decision_facts import list_binding_freezes
+from tests.signers.builders import now_ms
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import code_after_sync
@@ -21,6 +23,7 @@ from tests.signers.proved_vaults import (
 )
 from tests.signers.world import VAULT
 from wire.intents.intent import HistoryLink, NodeReplacement
+from wire.votes.freeze import SignedFreeze
 
 __all__ = ["templates", "world"]
 
@@ -109,3 +112,18 @@ def test_r6_holders_can_settle_and_repair_despite_a_revocation_that_no_entry_rec
     repair = world.ask.reshare("bx")
     world.nodes["b"].accept_change(repair.digest)
     assert world.run(repair).state == SUCCEEDED
+
+
+def test_r13_an_acceptance_overrides_only_earlier_freezes_and_only_for_a_new_group(world):
+    node, requests = world.nodes["a"], (world.ask.share_to(NEW, "xy"), world.ask.erase(SIGNING))
+    first, later = (
+        SignedFreeze(VAULT, world.card("a"), now_ms() + delay, "").signed_by(node.identity.sign)
+        for delay in (0, 1)
+    )
+    node.updates.accept_freeze(first)
+    world.sync("a")
+    for request in requests:
+        node.accept_change(request.digest)
+    assert [list_binding_freezes(node.store, each.intent) for each in requests] == [[], [first]]
+    node.updates.accept_freeze(later)
+    assert list_binding_freezes(node.store, requests[0].intent) == [later]

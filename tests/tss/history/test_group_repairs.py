@@ -35,7 +35,7 @@ from wire.votes.freeze import SignedFreeze
 
 __all__ = ["coordinator"]
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.story
 
 
 def node_ids(coordinator, *names):
