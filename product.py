@@ -12,6 +12,8 @@ from pathlib import Path
 VERSION = "0.5.0"
 
 ROOT = Path(__file__).resolve().parent
+# Every build of the node has these files, and puts them into each recovery kit.
+RECOVERY_SCRIPTS = ("verifier/quorate_recover.py", "verifier/quorate_verify.py")
 # The name of the installed package: "quorate" or "quorate_signer". It is "" in a checkout.
 PACKAGE = ROOT.parent.name if ROOT.name == "tree" else ""
 # Whether this is the self-contained node that bin/bundle builds.

@@ -7,7 +7,7 @@ from pathlib import Path
 
 ROOT = Path(SPECPATH).resolve().parent
 sys.path.insert(0, str(ROOT))
-from product import VERSION
+from product import RECOVERY_SCRIPTS, VERSION
 from signers.bundle_entry import LAUNCHER
 from signers.platforms.macos_desktop import BUNDLE_ID
 
@@ -22,6 +22,7 @@ commands = [f"signers.cli.{path.stem}" for path in project_files("signers/cli/[a
 data = project_files(
     "LICENSE", "docs/**/*.md", "signers/checks/*.toml", *(f"signers/**/*.{kind}" for kind in ("html", "css", "js"))
 )
+data += project_files(*RECOVERY_SCRIPTS)
 packages = re.findall(r"^([\w-]+)==", (ROOT / "requirements/signer.txt").read_text(), re.MULTILINE)
 licences = [
     (str(file.locate()), str(Path("licences", name, *file.parts[1:-1])))

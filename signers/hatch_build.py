@@ -39,7 +39,7 @@ class SourceTreeHook(BuildHookInterface[Any]):
             str(project / "LICENSE"): "quorate_signer/LICENSE",
             **{
                 str(project / name): f"{tree}/{name}"
-                for name in ("product.py", "mpc", "chains", "wire", "docs")
+                for name in ("product.py", "mpc", "chains", "wire", "docs", "verifier")
             },
             **{
                 str(entry): f"{tree}/signers/{entry.name}"

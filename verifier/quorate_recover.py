@@ -4,14 +4,19 @@
 The program needs only this file, quorate_verify.py beside it, and Python 3.9 or newer. It needs no package,
 network or signer node.
 
-    python3 quorate_recover.py verify alice.quorate bob.quorate         tests the recovery, prints no secret
-    python3 quorate_recover.py reveal alice.quorate bob.quorate         prints the private keys
-    python3 quorate_recover.py reveal alice.quorate bob.quorate --path m/0/7 --path m/0/8
+    python3 quorate_recover.py verify alice.zip bob.zip         tests the recovery, prints no secret
+    python3 quorate_recover.py reveal alice.zip bob.zip         prints the first addresses with their keys
+    python3 quorate_recover.py reveal alice.zip bob.zip --customers 500
+    python3 quorate_recover.py reveal alice.zip bob.zip --find ADDRESS
+
+A file is a recovery kit (.zip) or the backup inside it (.quorate). A vault's EVM addresses are at
+m/44/60/0/0/INDEX, and those of its customers begin at index 100. No step is hardened, so an ordinary wallet
+does not find them from the root key. Import the key of each address, or the descriptors for Bitcoin.
 
 The program asks for the password of each file. `verify` does everything that `reveal` does except printing
 the keys. It exits with status 0 only if every file is valid and there are enough of them. Run `reveal` only
 on a machine that is offline and stays offline: anyone who sees its output controls all funds of these keys.
-docs/holders/disaster-recovery.md explains what to do with the keys.
+The guide disaster-recovery.md, which is in each kit, explains what to do with the keys.
 
 A backup file consists of parts. Each part has three lines: the hash of the other two, a public header that
 lists its shares and their share sets, and the shares, encrypted with the password (scrypt,
@@ -28,17 +33,21 @@ import base64
 import hashlib
 import heapq
 import hmac
+import io
 import re
 import sys
 import unicodedata
 import warnings
+import zipfile
+import zlib
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from getpass import GetPassWarning, getpass
-from itertools import groupby, islice
+from itertools import chain, groupby, islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import IO, TYPE_CHECKING, Any, Literal
 
 # The verifier is imported as `public`, because it has everything that can be computed without a secret.
 if TYPE_CHECKING or __package__:
@@ -185,9 +194,12 @@ class Part:
 
 
 class BackupFile:
-    """A backup file that is read one part at a time. Raises `Fault` if it is damaged or is not a backup."""
+    """A backup file that is read one part at a time. Raises `Fault` if it is damaged or is not a backup.
 
-    def __init__(self, path: Path, name: str) -> None:
+    `path` may also be the contents of the file, for a caller that must not write them to a disk.
+    """
+
+    def __init__(self, path: Path | bytes, name: str) -> None:
         self.path, self.name = path, name
         self._key = b""
         self._authentic_parts: set[int] = set()
@@ -295,15 +307,36 @@ def password_forms(text: str) -> Sequence[str]:
     return tuple(dict.fromkeys((correct_typed_password(normal), *typed, *marked, old_code_page, utf16)))
 
 
-def split_parts(path: Path, name: str) -> Iterator[list[bytes]]:
+@contextmanager
+def open_backup(path: Path | bytes, name: str) -> Iterator[IO[bytes]]:
+    """Open a backup file, or the backup inside a recovery kit. Raises `OSError`, `Fault`."""
+    with io.BytesIO(path) if isinstance(path, bytes) else path.open("rb") as file:
+        is_kit, size = file.read(2) == b"PK", file.seek(0, io.SEEK_END)
+        file.seek(0)
+        if not is_kit:
+            yield file
+            return
+        try:
+            kit = zipfile.ZipFile(file)
+            # macOS adds a hidden twin of each file. Encrypted data hardly shrinks, unlike a zip bomb.
+            found = [each for each in kit.infolist() if Path(each.filename).match("[!.]*.quorate")]
+            is_usable = len(found) == 1 and found[0].file_size < 10 * size
+            require(is_usable, name, "is not a recovery kit with exactly one backup")
+            with kit.open(found[0]) as backup:
+                yield backup
+        except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError):
+            raise Fault(name, "is damaged (it cannot be unpacked): use another copy") from None
+
+
+def split_parts(path: Path | bytes, name: str) -> Iterator[list[bytes]]:
     """Yield the non-empty lines of each part of a file, whatever its line endings are. Raises `Fault`."""
     lines: list[bytes] = []
     try:
         # A large file of another kind may have no line ends, so its start is checked before a line is read.
-        with path.open("rb") as start:
+        with open_backup(path, name) as start:
             first, *_ = *public.read_lines(start.read(1 << 16), name), b""
         require(first.startswith(BACKUP_MAGIC), name, "is not a node backup, or its first line is damaged")
-        with path.open(encoding="utf-8-sig", errors="replace") as file:
+        with open_backup(path, name) as data, io.TextIOWrapper(data, "utf-8-sig", "replace") as file:
             for line in filter(None, (each.strip(" \t\n").encode() for each in file)):
                 if lines and line.startswith(BACKUP_MAGIC):
                     yield lines
@@ -563,6 +596,160 @@ def interpolate(values: Mapping[int, int], order: int) -> int:
     return total % order
 
 
+def recover_keys(quorum: ShareSetFiles) -> list[PrivateKey]:
+    """Return the result of `reconstruct_keys`, and raise `Fault` also for contents of an unknown form."""
+    try:
+        return reconstruct_keys(quorum)
+    except (AttributeError, IndexError, KeyError, TypeError, ValueError):
+        raise Fault(str(quorum), "is stored in a format that this program does not support") from None
+
+
+# --- Addresses ----------------------------------------------------------------------------------------------
+
+FIRST_CUSTOMER_INDEX = 100
+DEFAULT_COUNT, DEFAULT_SEARCH = 3, 2000
+# A heading, and the texts below it by their labels.
+Section = tuple[str, dict[str, str]]
+
+
+@dataclass(frozen=True)
+class Account:
+    """The parent key of a vault's addresses of one kind.
+
+    `kind` is a key of `public.address_kinds`, or names Solana, and `pattern` matches its addresses. `script`
+    is the template of a Bitcoin descriptor. Such an account has a branch for receiving and one for change.
+    """
+
+    kind: str
+    path: tuple[int, ...]
+    pattern: str
+    script: str = ""
+    curve: str = "secp256k1"
+    rule: str = ""
+
+    @property
+    def is_testnet(self) -> bool:
+        return "testnet" in self.kind
+
+    @property
+    def branches(self) -> list[tuple[int, ...]]:
+        return [(*self.path, 0), (*self.path, 1)] if self.script else [self.path]
+
+    def derive(self, root: PrivateKey, path: Sequence[int]) -> PrivateKey:
+        return replace(root, rule=self.rule).descendant(path)
+
+    def address(self, key: PrivateKey, cosmos_prefix: str = "cosmos") -> str:
+        if self.curve == "ed25519":
+            return public.base58(key.extended.key[1:])
+        return public.address_kinds(key.extended.key, cosmos_prefix)[self.kind]()
+
+    def describe(self, key: PrivateKey, branch: Sequence[int], cosmos_prefix: str = "cosmos") -> Section:
+        """Return an address with its private key, in the form that the wallets of its chain import."""
+        scalar = key.secret.to_bytes(32, BYTE_ORDER[self.curve])
+        texts = {"address": self.address(key, cosmos_prefix)}
+        if self.script:
+            version = b"\xef" if self.is_testnet else b"\x80"
+            texts["key to import (WIF)"] = public.base58check(version + scalar + b"\1")
+        else:
+            texts["scalar (no seed)" if self.curve == "ed25519" else "key to import"] = scalar.hex()
+        owner = " (customer)" if self is EVM and key.number >= FIRST_CUSTOMER_INDEX else ""
+        return f"{self.kind}{owner} {path_text((*branch, key.number))}", texts
+
+    def descriptors(self, root: PrivateKey) -> Section:
+        """Return the private descriptors, which cover every address of a Bitcoin account."""
+        key = self.derive(root, self.path)
+        version = "04358394" if self.is_testnet else "0488ade4"
+        text = key.extended.text(version, b"\0" + key.secret.to_bytes(32, "big"))
+        return f"{self.kind} {path_text(self.path)}, all addresses", {
+            f"{name} descriptor": with_checksum(self.script.format(f"{text}/{branch}/*"))
+            for branch, name in enumerate(("receiving", "change"))
+        }
+
+
+EVM = Account("Ethereum", (44, 60, 0, 0), "0x[0-9a-f]{40}")
+ACCOUNTS = (
+    EVM,
+    Account("Bitcoin P2WPKH", (84, 0, 0), r"bc1q\w{38}", "wpkh({})"),
+    Account("Bitcoin P2TR (BIP 86)", (86, 0, 0), r"bc1p\w{58}", "tr({})"),
+    Account("Bitcoin P2SH-P2WPKH", (49, 0, 0), r"3\w{33}", "sh(wpkh({}))"),
+    Account("Bitcoin P2PKH", (44, 0, 0), r"1\w{25,33}", "pkh({})"),
+    Account("Bitcoin testnet P2WPKH", (84, 1, 0), r"tb1q\w{38}", "wpkh({})"),
+    Account("Bitcoin testnet P2TR (BIP 86)", (86, 1, 0), r"tb1p\w{58}", "tr({})"),
+    Account("Bitcoin testnet P2SH-P2WPKH", (49, 1, 0), r"2\w{34}", "sh(wpkh({}))"),
+    Account("Bitcoin testnet P2PKH", (44, 1, 0), r"[mn]\w{33}", "pkh({})"),
+    Account("Tron", (44, 195, 0, 0), r"t\w{33}"),
+    Account("Cosmos", (44, 118, 0, 0), r"[a-z]\w{0,19}1\w{38}"),
+    Account("Solana", (44, 501), "[1-9a-z]{41,44}", curve="ed25519"),
+    Account("Solana, key imported from Cobo", (44, 501), "[1-9a-z]{41,44}", curve="ed25519", rule="cobo"),
+)
+
+
+def path_text(steps: Sequence[int]) -> str:
+    return "/".join(("m", *map(str, steps)))
+
+
+def with_checksum(descriptor: str) -> str:
+    """Return a descriptor with its checksum (BIP 380)."""
+    alphabet = "0123456789()[],'/*abcdefgh@:$%{}IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~ijklmnopqrstuvwxyzABCDEFGH"
+    symbols = []
+    for at in range(0, len(descriptor), 3):
+        triple = [alphabet.index(each) for each in descriptor[at : at + 3]]
+        symbols += [each & 31 for each in triple]
+        symbols.append(sum((each >> 5) * 3**power for power, each in enumerate(reversed(triple))))
+    value = 1
+    for symbol in (*symbols, *bytes(8)):
+        top, value = value >> 35, (value & 0x7FFFFFFFF) << 5 ^ symbol
+        for bit, term in enumerate((0xF5DEE51989, 0xA9FDCA3312, 0x1BAB10E32D, 0x3706B1677A, 0x644D626FFD)):
+            value ^= term * (top >> bit & 1)
+    digits = ("qpzry9x8gf2tvdw0s3jn54khce6mua7l"[(value ^ 1) >> shift & 31] for shift in range(35, -1, -5))
+    return f"{descriptor}#{''.join(digits)}"
+
+
+def list_address_keys(roots: Sequence[PrivateKey], own: int, customers: int) -> Iterator[Section]:
+    """Yield the keys of each mainnet account's first `own` addresses, and of the first `customers`."""
+    for root in roots:
+        for account in (each for each in ACCOUNTS if each.curve == root.curve and not each.is_testnet):
+            indexes = set(range(own))
+            if account is EVM:
+                indexes.update(range(FIRST_CUSTOMER_INDEX, FIRST_CUSTOMER_INDEX + customers))
+            if indexes:
+                branch = account.branches[0]
+                parent = account.derive(root, branch)
+                if account.script:
+                    yield account.descriptors(root)
+                yield from (account.describe(parent.child(index), branch) for index in sorted(indexes))
+
+
+def list_first_addresses(roots: Sequence[PrivateKey]) -> dict[str, str]:
+    """Return the first address of each account by its heading. The result has no secret."""
+    return {name: texts["address"] for name, texts in list_address_keys(roots, 1, 0) if "address" in texts}
+
+
+def match_accounts(address: str) -> list[Account]:
+    """Return the accounts whose addresses have this form. Raises `Fault` if there is none."""
+    accounts = [each for each in ACCOUNTS if re.fullmatch(each.pattern, address.lower(), re.ASCII)]
+    require(bool(accounts), "the address", "is not an EVM, Bitcoin, Tron, Cosmos or Solana address")
+    return accounts
+
+
+def find_address_key(roots: Sequence[PrivateKey], address: str, last_index: int) -> Section | None:
+    """Return the key of an address, or None if no index up to `last_index` has it. Raises `Fault`."""
+    parents = [
+        (account, branch, account.derive(root, branch))
+        for account in match_accounts(address)
+        for root in roots
+        if root.curve == account.curve
+        for branch in account.branches
+    ]
+    prefix = address.lower().rpartition("1")[0]
+    for index in range(last_index + 1):
+        for account, branch, parent in parents:
+            key = parent.child(index)
+            if account.address(key, prefix).lower() == address.lower():
+                return account.describe(key, branch, prefix)
+    return None
+
+
 # --- Command line -------------------------------------------------------------------------------------------
 
 
@@ -601,10 +788,44 @@ def unlock_backup(backup: BackupFile, passwords: Mapping[str, str]) -> None:
             print(fault, file=sys.stderr)
 
 
-def print_key(key: PrivateKey, path: str) -> None:
-    print(f"\n{key.curve} {path}")
-    for kind, text in key.texts().items():
+def print_section(heading: str, texts: Mapping[str, str]) -> None:
+    print(f"\n{heading}")
+    for kind, text in texts.items():
         print(f"  {kind:<30} {text}")
+
+
+def print_paths(keys: Sequence[PrivateKey], paths: Mapping[str, Sequence[int]]) -> None:
+    """Print the root keys and the keys at `paths`, in every format."""
+    for key in keys:
+        print_section(f"{key.curve} m", key.texts())
+        for path, steps in paths.items():
+            print_section(f"{key.curve} {path}", key.descendant(steps).texts())
+            if steps and key.curve == "ed25519":
+                child = replace(key, rule="cobo").descendant(steps)
+                print_section(f"{key.curve} {path} by Cobo's rule", child.texts())
+
+
+def print_addresses(keys: Sequence[PrivateKey], share: Share, options: argparse.Namespace) -> set[str]:
+    """Print the addresses that the options select, and return those of `--find` that these keys have."""
+    # A wallet signer's backup can have 100,000 keys, and they do not have a vault's addresses.
+    is_vault = not share.vault_id.startswith(("wallet:", "local:"))
+    default = DEFAULT_COUNT if is_vault and not options.find and not options.path else 0
+    own, customers = (default if each is None else each for each in (options.addresses, options.customers))
+    last_index = DEFAULT_SEARCH if options.search is None else options.search
+    found = {address: find_address_key(keys, address, last_index) for address in options.find}
+    for heading, texts in chain(list_address_keys(keys, own, customers), filter(None, found.values())):
+        if options.act == "reveal":
+            print_section(heading, texts)
+        elif "address" in texts:
+            print(f"        {heading:<42} {texts['address']}")
+    return {address for address, section in found.items() if section}
+
+
+def count(text: str) -> int:
+    """Parse a number of addresses. Raises `ValueError`."""
+    if not 0 <= int(text) <= 10_000_000:
+        raise ValueError(text)
+    return int(text)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -616,14 +837,33 @@ def main(arguments: Sequence[str] | None = None) -> int:
         choices=("verify", "reveal"),
         help="verify tests the recovery; reveal also prints the private keys",
     )
-    parser.add_argument(
-        "files", type=Path, nargs="+", metavar="FILE", help="a backup file written by `quorate-signer backup`"
-    )
+    parser.add_argument("files", type=Path, nargs="+", metavar="FILE", help="a recovery kit or a backup file")
     parser.add_argument(
         "--path",
         action="append",
         default=[],
-        help="also print the keys at this derivation path, such as m/0/7",
+        help="print the keys at this derivation path, such as m/44/60/0/0/7",
+    )
+    parser.add_argument(
+        "--addresses",
+        type=count,
+        metavar="N",
+        help=f"print N addresses of each kind (default: {DEFAULT_COUNT})",
+    )
+    parser.add_argument(
+        "--customers",
+        type=count,
+        metavar="N",
+        help=f"print N customers' addresses (default: {DEFAULT_COUNT})",
+    )
+    parser.add_argument(
+        "--find", action="append", default=[], metavar="ADDRESS", help="search for this address"
+    )
+    parser.add_argument(
+        "--search",
+        type=count,
+        metavar="N",
+        help=f"the last index that --find tries (default: {DEFAULT_SEARCH})",
     )
     parser.add_argument(
         "--passwords",
@@ -633,6 +873,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options = parser.parse_args(arguments)
     try:
         paths = {path: public.parse_path(path) for path in options.path}
+        require(options.search is None or bool(options.find), "--search", "needs --find")
+        for address in options.find:
+            match_accounts(address)
         lines = read_passwords(options.passwords, len(options.files)) if options.passwords else []
     except (OSError, Fault) as error:
         parser.error(str(error))
@@ -650,28 +893,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if best.missing:
             print(f"FAILED  {best}: not enough shares; add the backups of {best.missing} more of its holders")
             return 1
-        incomplete = 0
+        incomplete, not_found = 0, set(options.find)
         for quorum, _ in best_share_sets(backups):
             if quorum.missing:
                 incomplete += 1
                 continue
             for backup in quorum.files:
                 unlock_backup(backup, passwords)
-            try:
-                keys = reconstruct_keys(quorum)
-            except (AttributeError, IndexError, KeyError, TypeError, ValueError):
-                raise Fault(str(quorum), "is stored in a format that this program does not support") from None
+            keys = recover_keys(quorum)
             names = ", ".join(backup.name for backup in quorum.files)
             print(f"ok      {names} recover the private keys of {quorum}:")
             for key in keys:
                 print(f"        {key.curve:<9} {key.extended.text()}")
             if options.act == "reveal":
-                for key in keys:
-                    print_key(key, "m")
-                    for path, steps in paths.items():
-                        print_key(key.descendant(steps), path)
-                        if steps and key.curve == "ed25519":
-                            print_key(replace(key, rule="cobo").descendant(steps), f"{path} by Cobo's rule")
+                print_paths(keys, paths)
+            not_found -= print_addresses(keys, quorum.share, options)
         if incomplete:
             print(
                 f"note    vaults or wallets that these files have too few shares to recover: {incomplete:,}"
@@ -679,6 +915,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         for backup in backups:
             if backup.is_unlocked:
                 backup.authenticate_other_parts()
+        require(not not_found, ", ".join(sorted(not_found)), "not found: check it, or raise --search")
     except Fault as fault:
         print(f"FAILED  {fault}")
         return 1

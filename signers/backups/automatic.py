@@ -1,19 +1,16 @@
-"""The folder and the password of a node's automatic backups, and which copy its holder has.
+"""The folder and the password of a node's automatic backups.
 
 `unit` keeps the password in a file. The desktop app encrypts it in the node's store, because a readable
 password beside the backups would give a laptop's thief the shares without the platform's key store. A backup
 opens with the holder's copy on paper in either case.
 """
 
-from mpc.encoding import tagged_hash
 from signers.store.backup_records import CONFIRMED, PASSWORD_STATE, UNCONFIRMED
 from signers.store.engine import encryption
 from signers.store.engine.encryption import AssociatedData, UnlockSecret
 from signers.workflow.node import SignerNode
 
 _SETTING = "backup_password"
-# The hash of the share sets in the last backup that the holder has downloaded or restored.
-_COPY_SETTING = "downloaded_backup"
 
 
 class AutomaticBackups:
@@ -52,20 +49,3 @@ class AutomaticBackups:
     def set_confirmed(self, confirmed: bool) -> None:
         """Record whether the holder has the password. Until then, the node accepts no new share."""
         self._store.set_setting(PASSWORD_STATE, CONFIRMED if confirmed else UNCONFIRMED)
-
-    def hash_shares(self) -> str:
-        """Return a hash that names the node's current share sets, or "" if it has none."""
-        certificates = sorted(share.certificate for share in self._store.shares.active())
-        return tagged_hash("quorate/share-sets/v1", *certificates).hex() if certificates else ""
-
-    def record_copy(self, shares_hash: str) -> None:
-        """Record that the holder has a backup file with these share sets."""
-        self._store.set_setting(_COPY_SETTING, shares_hash)
-
-    @property
-    def is_copy_outdated(self) -> bool:
-        return self.hash_shares() not in ("", self._store.setting(_COPY_SETTING))
-
-    @property
-    def has_copy(self) -> bool:
-        return bool(self._store.setting(_COPY_SETTING))

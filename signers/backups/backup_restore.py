@@ -15,6 +15,7 @@ from mpc.certificate import Certificate
 from signers.backups import file_format, tables
 from signers.backups.contents import BackupContents, BackupPart, SavedShare
 from signers.backups.file_format import BackupFile, BackupLabel, BackupSet
+from signers.backups.saved_copy import SavedCopy
 from signers.backups.snapshot import take_snapshot
 from signers.checks.local_policy import POLICY_FILE
 from signers.errors import NodeError, format_utc
@@ -38,10 +39,13 @@ from signers.workflow.outbox import CARD_DELIVERED
 from wire.intents.intent import MAX_LIFETIME_MS
 
 
-def create_backup(node: SignerNode, path: Path, secret: UnlockSecret) -> BackupFile:
+def create_backup(
+    node: SignerNode, path: Path, secret: UnlockSecret, *, is_local: bool = False
+) -> BackupFile:
     """Write a backup of `node` to `path`, and return it.
 
-    The file appears at `path` only after it has been read back and verified. Raises NodeError.
+    The file appears at `path` only after it has been read back and verified. It is not reported if it
+    `is_local`, or on a laptop (`signers.backups.saved_copy`). Raises NodeError.
     """
     with take_snapshot(node) as snapshot:
         state = snapshot.node_state
@@ -49,7 +53,8 @@ def create_backup(node: SignerNode, path: Path, secret: UnlockSecret) -> BackupF
         data = file_format.encode(state.card.node_id, state.made_at, plain, secret, file_format.SCRYPT_COST)
         file_format.write(path, data, lambda written: verify_backup(written, secret))
         hashes = _vault_certificate_hashes(snapshot.vault_shares)
-    backup_records.record_backup_event(node.store, backup_records.BACKUP, hashes, state.made_at)
+    if not is_local and not SavedCopy(node.store).needs_confirmation:
+        backup_records.record_backup_event(node.store, backup_records.BACKUP, hashes, state.made_at)
     return file_format.read_first_part(path)
 
 
@@ -86,17 +91,22 @@ def verify_backup(backup: BackupFile, secret: UnlockSecret) -> BackupContents:
     return contents
 
 
-def run_restore_test(node: SignerNode, backup: BackupFile, secret: UnlockSecret) -> BackupLabel:
+def run_restore_test(
+    node: SignerNode, backup: BackupFile, secret: UnlockSecret, *, is_local: bool = False
+) -> BackupLabel:
     """Restore a temporary copy of `node` from `backup`, compare their shares, and delete the copy.
 
     Only a successful test is recorded. Raises NodeError, with the code `backup_superseded` if the node has a
-    share that the backup lacks.
+    share that the backup lacks. The test of a file that `is_local` waits for the holder to confirm a copy.
     """
     if backup.label.node_id != node.identity.node_id:
         raise NodeError(
             "foreign_backup", f"{backup.name} is a backup of another node, {backup.label.node_id}"
         )
     contents = open_backup(backup, secret)
+    # The hash is taken first, because a share that arrives during the test may not be in the file.
+    saved = SavedCopy(node.store)
+    shares_hash = saved.hash_shares()
     # The copy's key is never written, so any data of the copy that remains on disk cannot be decrypted.
     key = UnlockSecret(KEY_FILE, random(KEY_SIZE))
     with (
@@ -113,7 +123,9 @@ def run_restore_test(node: SignerNode, backup: BackupFile, secret: UnlockSecret)
             f"{backup.name} lacks the {missing.role} share of epoch {missing.epoch} in vault"
             f" {missing.vault_id}, which this node has: make a new backup",
         )
-    backup_records.record_backup_event(node.store, backup_records.DRILL, hashes, clock())
+    saved.record_test(shares_hash, hashes, backup.label.made_at)
+    if not is_local and (saved.place or not saved.needs_confirmation):
+        backup_records.record_backup_event(node.store, backup_records.DRILL, hashes, clock())
     return backup.label
 
 

@@ -21,15 +21,18 @@ has scrypt, so the offline recovery program (verifier/quorate_recover.py) needs 
 """
 
 import hashlib
+import io
 import re
+import zipfile
+import zlib
 from base64 import b64decode, b64encode
 from binascii import Error as Base64Error
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import chain, pairwise
 from pathlib import Path
-from typing import Annotated
+from typing import IO, Annotated
 
 import nacl.bindings as sodium
 from nacl.exceptions import CryptoError
@@ -37,7 +40,7 @@ from nacl.utils import random
 
 from signers.backups.password import correct_typed_password
 from signers.errors import NodeError
-from signers.input_files import read_file, split_lines
+from signers.input_files import split_lines
 from signers.platforms import files
 from signers.store.engine.encryption import KEY_SIZE, PASSWORD, UnlockSecret, write_new_private_file
 from wire.codec.canonical_json import MAX_SAFE_INTEGER, CanonicalError, canonical_bytes, parse_canonical
@@ -255,14 +258,34 @@ def _read_parts(path: Path, name: str) -> Iterator[_SealedPart]:
     yield _parse_part(lines, name)
 
 
+@contextmanager
+def _open(path: Path, name: str) -> Iterator[IO[bytes]]:
+    """Open a backup file, or the backup inside a recovery kit."""
+    with path.open("rb") as file:
+        if not file.peek().startswith(b"PK"):
+            yield file
+            return
+        try:
+            kit = zipfile.ZipFile(file)
+            # macOS adds a hidden twin of each file. Encrypted data hardly shrinks, unlike a zip bomb.
+            found = [each for each in kit.infolist() if Path(each.filename).match("[!.]*.quorate")]
+            if len(found) != 1 or found[0].file_size >= 10 * path.stat().st_size:
+                raise NodeError("not_a_backup", f"{name} is not a recovery kit with exactly one backup")
+            with kit.open(found[0]) as backup:
+                yield backup
+        except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError):
+            raise _damaged(name, "it cannot be unpacked") from None
+
+
 def _read_lines(path: Path, name: str) -> Iterator[bytes]:
     """Yield the non-empty lines of a file that starts like a backup, whatever its line endings are."""
-    # A large file of another kind may have no line ends, so its start is checked before a line is read.
-    start = split_lines(read_file(path), name)
-    if not start or not start[0].startswith(_MAGIC):
-        raise _not_a_backup(name)
     try:
-        with path.open(encoding="utf-8-sig", errors="replace") as file:
+        with _open(path, name) as data, io.TextIOWrapper(data, "utf-8-sig", "replace") as file:
+            # A large file of another kind may have no line ends, so its start is checked first.
+            start = split_lines(data.read(1 << 16), name)
+            if not start or not start[0].startswith(_MAGIC):
+                raise _not_a_backup(name)
+            data.seek(0)
             yield from (stripped.encode() for line in file if (stripped := line.strip(" \t\n")))
     except OSError as error:
         raise NodeError("unreadable", f"cannot read {name}: {error.strerror}") from None

@@ -11,7 +11,8 @@ from pathlib import Path
 from signers.backups import backup_restore, file_format, tables
 from signers.backups.contents import BackupPart
 from signers.backups.file_format import BackupFile
-from signers.backups.snapshot import take_snapshot
+from signers.backups.retention import find_needed_shares, has_conflict
+from signers.backups.snapshot import take_snapshot, vault_sets
 from signers.errors import NodeError
 from signers.store.engine.encryption import UnlockSecret
 from signers.store.store import clock
@@ -41,6 +42,7 @@ def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: i
 
     An older backup is deleted `days` days after its successor was written. The delay is needed because t
     holders' backups recover a key only if they are from the same epoch, and other holders may back up later.
+    It stays for as long as `signers.backups.retention` needs one of its shares, or its vault has a conflict.
     Raises NodeError.
     """
     if not folder.is_dir():
@@ -53,11 +55,21 @@ def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: i
         path = new_backup_path(node, folder)
         newest = path, backup_restore.create_backup(node, path, secret)
         backups.append(newest)
-    cutoff = clock() - days * _DAY_MS
-    expired = [path for (path, _), (_, successor) in pairwise(backups) if successor.label.made_at < cutoff]
+    expired = _list_expired(node, folder, [backup for _, backup in backups], days)
     for path in expired:
         path.unlink(missing_ok=True)
     return RotationResult(newest[0], created, tuple(expired), tuple(unreadable))
+
+
+def _list_expired(node: SignerNode, folder: Path, backups: list[BackupFile], days: int) -> list[Path]:
+    now = clock()
+    cutoff = now - days * _DAY_MS
+    old = {each: vault_sets(each.sets()) for each, later in pairwise(backups) if later.label.made_at < cutoff}
+    # The first parts of the other files are enough to notice early that a share has ended.
+    shares = vault_sets(share for each in backups for share in old.get(each, each.label.sets))
+    saved = {each for each in vault_sets(backups[-1].sets()) if not has_conflict(node.store, each.vault_id)}
+    needed = find_needed_shares(node.store, folder, shares - saved, now, cutoff)
+    return [backup.path for backup, held in old.items() if not held & needed]
 
 
 _SUFFIX = ".quorate"
@@ -82,7 +94,7 @@ def _list_backups(
         try:
             backup = file_format.read_first_part(path)
             # The folder can hold many large files. Only one from before `cutoff` can replace another.
-            if backup.label.made_at < cutoff:
+            if not cutoff <= backup.label.made_at <= clock() + _CLOCK_SKEW_MS:
                 file_format.read(path)
         except NodeError as error:
             unreadable.append(error.message)

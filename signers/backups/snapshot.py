@@ -8,7 +8,7 @@ database also sorts the shares, so the memory use does not depend on their numbe
 import heapq
 import json
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import fields, replace
 from pathlib import Path
@@ -16,6 +16,7 @@ from pathlib import Path
 from mpc.certificate import Certificate
 from signers.backups import tables
 from signers.backups.contents import BackupContents, BackupPart, SavedShare, room_key_name, split_into_parts
+from signers.backups.file_format import BackupSet
 from signers.checks.toml_file import MAX_FILE_BYTES
 from signers.errors import NodeError
 from signers.platforms import files
@@ -47,7 +48,7 @@ class StoreSnapshot:
         with store.database.read_snapshot():
             self.node_state = _read_node_state(node)
             self.certificates = store.anchors.all_trusted(data_key)
-            records = store.shares.active()
+            records = store.shares.to_back_up()
             scratch.executemany(
                 f"INSERT INTO keys VALUES ({', '.join('?' * len(fields(RoomKey)))})",  # noqa: S608
                 (tuple(vars(key).values()) for keys in self._key_stores.values() for key in keys.usable()),
@@ -110,9 +111,15 @@ def take_snapshot(node: SignerNode) -> Iterator[StoreSnapshot]:
         yield StoreSnapshot(node, scratch)
 
 
+def vault_sets(sets: Iterable[BackupSet]) -> set[BackupSet]:
+    """Return those of a backup's sets that belong to a vault."""
+    prefixes = tuple(f"{domain}:" for domain in ROOM_DOMAINS)
+    return {each for each in sets if not each.vault_id.startswith(prefixes)}
+
+
 def has_shares(node: SignerNode) -> bool:
     """Return whether a backup of the node would contain a share."""
-    return bool(node.store.shares.active()) or any(
+    return bool(node.store.shares.to_back_up()) or any(
         next(keys.usable(), None) for keys in _room_key_stores(node).values()
     )
 

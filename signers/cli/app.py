@@ -14,6 +14,7 @@ from product import NODE_PAGE_PORT
 from signers.backups import backup_restore, file_format
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.password import correct_typed_password
+from signers.backups.saved_copy import SavedCopy
 from signers.cli.context import CliContext, pass_context
 from signers.cli.join import join_coordinator, parse_invitation
 from signers.desktop.standby import start_standby, wait_for_crash
@@ -98,7 +99,8 @@ class _NodeFolder:
                     backups = AutomaticBackups(node)
                     backups.set_password(correct_typed_password(secret.value))
                     backups.set_confirmed(not backups.password_file.exists())
-                    backups.record_copy(backups.hash_shares())
+                    copy = SavedCopy(store)
+                    copy.record(copy.hash_shares(), "the kit from which you restored this node")
 
     def unlock(self) -> Callable[[], AbstractContextManager[SignerNode]]:
         with self.context.unlock_node() as node:

@@ -7,6 +7,7 @@ import click
 
 from signers.backups import backup_restore, file_format, rotation
 from signers.backups.file_format import BackupFile
+from signers.backups.saved_copy import SavedCopy
 from signers.backups.snapshot import ROOM_DOMAINS
 from signers.checks.request_warnings import is_restored
 from signers.cli.context import CliContext, ask_password, pass_context
@@ -179,6 +180,8 @@ def _read_backup_password(path: Path | None, *, new: bool = False) -> UnlockSecr
 
 def _notify_coordinator(node: SignerNode) -> None:
     """Report the backup to the coordinator. If that fails, the running node reports it later."""
+    if (copy := SavedCopy(node.store)).needs_confirmation and copy.is_outdated:
+        click.echo("This backup counts once you have tested it and confirmed its place on the Backup page.")
     with suppress(NodeError, TransportError):
         node.deliver()
 

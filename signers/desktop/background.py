@@ -7,6 +7,7 @@ from contextlib import AbstractContextManager
 
 from signers.backups import rotation
 from signers.backups.automatic import AutomaticBackups
+from signers.backups.saved_copy import SavedCopy
 from signers.errors import NodeError
 from signers.store.engine.opening import ensure_private_folder
 from signers.threads import start_thread
@@ -73,10 +74,10 @@ class Background:
         """Rotate the backups every hour, and at once after a new share or password, as a laptop may sleep."""
         backups, done = AutomaticBackups(node), None
         while True:
-            shares, password = backups.hash_shares(), backups.password()
+            shares, password = SavedCopy(node.store).hash_shares(), backups.password()
             due = shares, password, time.time() // _BACKUP_INTERVAL_S
             # A file whose password nobody has written down must not replace older backups.
-            if shares and backups.is_confirmed and due != done:
+            if (shares or backups.folder.exists()) and backups.is_confirmed and due != done:
                 if not backups.folder.exists():
                     ensure_private_folder(backups.folder)
                 result = rotation.rotate_backups(node, backups.folder, password, _BACKUP_DAYS)

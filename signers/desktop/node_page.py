@@ -7,6 +7,7 @@ from pathlib import Path
 
 from signers import __version__
 from signers.backups.automatic import AutomaticBackups
+from signers.backups.saved_copy import SavedCopy
 from signers.desktop.wizard import STEPS, Wizard, describe_step
 from signers.errors import NodeError
 from signers.web.app import PageApp
@@ -76,7 +77,8 @@ class DesktopPage(PageApp):
         except NodeError as error:
             notices.append(f"Your node refuses every request until its rules are fixed: {error.message}.")
         desktop = describe_step(step) | {"notices": [notice for notice in notices if notice]}
-        desktop["needs_backup"] = not step and self._backups.is_copy_outdated
+        desktop["needs_backup"] = not step and SavedCopy(self._node.store).is_outdated
+        desktop["has_obsolete_kit"] = SavedCopy(self._node.store).is_obsolete
         return PageRenderer(session.path_prefix, session.csrf_token, desktop)
 
     def _run_view(
@@ -109,11 +111,7 @@ class DesktopPage(PageApp):
                 )
             case "POST", "/messages/off":
                 self._wizard.pass_step("notifications")
-        # The hash is taken first, because a share that arrives during the download may not be in the file.
-        shares_hash = self._backups.hash_shares()
         response = super()._run_view(session, renderer, method, path, form)
-        if path == "/backup/download" and response.file:
-            self._backups.record_copy(shares_hash)
-        elif method == "POST" and step in ("passkey", "key") and self._wizard.current_step() != step:
+        if method == "POST" and step in ("passkey", "key") and self._wizard.current_step() != step:
             return renderer.redirect("/")
         return response

@@ -94,7 +94,6 @@ def _serve(node_folder: NodeFolder, launcher: Launcher, port: int, *, open_brows
         start_thread(partial(launcher.answer_requests, server.origins[0]))
         welcome = WelcomePage(node_folder.join, node_folder.restore, _quit)
         if open_node is None:
-            server.upload_path = f"{welcome.session.path_prefix}/restore"
             while not welcome.has_node:
                 server.process_next(partial(respond, welcome))
             open_node, server.upload_path = node_folder.unlock(), ""

@@ -1,15 +1,20 @@
-"""The desktop app's page before a node exists, where the holder joins or restores a backup."""
+"""The desktop app's page before a node exists, where the holder joins, restores a kit or recovers keys."""
 
 import hmac
 import re
 from collections.abc import Callable
+from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from signers.desktop.wizard import describe_step
 from signers.errors import NodeError, refuse_on_error
 from signers.web.app import PageRequest
-from signers.web.forms import parse_form
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.sessions import BrowserSession, claimed_sessions, split_session_path
+from signers.web.uploads import parse_body, uploaded_file
+
+if TYPE_CHECKING:
+    from signers.desktop.offline_recovery import OfflineRecovery
 
 
 class WelcomePage:
@@ -27,6 +32,7 @@ class WelcomePage:
         self._join, self._restore, self._quit = join, restore, quit_app
         self.session = BrowserSession.generate()
         self.has_node = False
+        self._recovery: OfflineRecovery | None = None
         self._renderer = PageRenderer(
             self.session.path_prefix, self.session.csrf_token, describe_step("join") | {"notices": []}
         )
@@ -41,25 +47,42 @@ class WelcomePage:
         if not any(hmac.compare_digest(each.csrf_token, self.session.csrf_token) for each in claimed):
             text = "Start Quorate Signer again, and paste your invitation link into the page that it opens."
             return PageRenderer().message(403, "Your node is not set up yet", text)
+        form = parse_body(request.body) if request.method == "POST" else None
+        if form is not None and not self.session.has_sent(form):
+            return self._renderer.message(403, "Page expired", "Reload the page and try again.")
+        if form and path == "/quit":
+            return self._quit()
+        if path == "/recover":
+            return replace(self._recover(form), upload_path=request.path)
+        # A process that has opened kits for a recovery never becomes a node, and so never uses the network.
+        if self._recovery and self._recovery.has_kits:
+            return self._renderer.redirect("/recover")
         template = "desktop/restore.html" if path == "/restore" else "desktop/join.html"
-        if request.method == "GET":
-            return self._renderer.render(template, error="")
+        if form is None:
+            return replace(
+                self._renderer.render(template, error=""),
+                upload_path=request.path if path == "/restore" else "",
+            )
         try:
             with refuse_on_error():
-                return self._submit(path, request.body)
+                return self._submit(path, form)
         except NodeError as error:
             return self._renderer.render(template, 400, error=error.message)
 
-    def _submit(self, path: str, body: bytes) -> PageResponse:
-        form, file = _parse_upload(body) if path == "/restore" else (parse_form(body.decode("latin-1")), b"")
-        if not self.session.has_sent(form):
-            return self._renderer.message(403, "Page expired", "Reload the page and try again.")
-        if path == "/quit":
-            return self._quit()
+    def _recover(self, form: dict[str, str] | None) -> PageResponse:
+        # Imported here, so that a running node does not load the code that combines shares.
+        from signers.desktop.offline_recovery import OfflineRecovery
+
+        self._recovery = self._recovery or OfflineRecovery()
+        return self._recovery.respond(
+            replace(self._renderer, desktop={**self._renderer.desktop, "steps": []}), form
+        )
+
+    def _submit(self, path: str, form: dict[str, str]) -> PageResponse:
         if path != "/restore":
             self._join(form.get("link", ""))
         elif form.get("retired"):
-            self._restore(file, form.get("password", ""))
+            self._restore(uploaded_file(form), form.get("password", ""))
         else:
             raise NodeError("step_required", "you have not confirmed that the old node will never run again")
         self.has_node = True
@@ -69,15 +92,3 @@ class WelcomePage:
             # The Content-Security-Policy forbids a form to redirect to another origin.
             return PageResponse(200, "", {"Refresh": f"0; url={invitation[0]}"})
         return self._renderer.redirect("/")
-
-
-def _parse_upload(body: bytes) -> tuple[dict[str, str], bytes]:
-    """Return the text fields and the field `file` of a multipart form, whose first line is its boundary."""
-    boundary, _, parts = body.partition(b"\r\n")
-    fields = {}
-    for part in parts.split(b"\r\n" + boundary, 10):
-        headers, _, value = part.partition(b"\r\n\r\n")
-        if name := re.search(rb'; name="(\w+)"', headers):
-            fields[name[1].decode()] = value
-    file = fields.pop("file", b"")
-    return {name: value.decode(errors="replace") for name, value in fields.items()}, file

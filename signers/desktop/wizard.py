@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from signers.backups import snapshot
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.password import generate_password
+from signers.backups.saved_copy import SavedCopy
 from signers.errors import NodeError
 from signers.store.tables.requests import ASK, AUTO, RequestRecord
 from signers.web.backup_pages import check_backup_password
@@ -36,7 +37,7 @@ class Wizard:
 
     def __init__(self, node: SignerNode) -> None:
         self._node, self._store = node, node.store
-        self._backups = AutomaticBackups(node)
+        self._backups, self._copy = AutomaticBackups(node), SavedCopy(node.store)
 
     def require_backup_password(self) -> None:
         """Make the node refuse new shares until its holder has a backup password."""
@@ -47,7 +48,7 @@ class Wizard:
 
     def current_step(self) -> str:
         """Return the first step that is not done, or "" if all are."""
-        store, has_copy = self._store, self._backups.has_copy
+        store, has_copy = self._store, self._copy.exists
         has_key = has_copy or bool(store.shares.active())
         # Every page needs the step, so an unreadable request must not keep a holder from freezing a vault.
         requests = [] if has_key else self._share_requests()
@@ -99,7 +100,7 @@ class Wizard:
                     return self._password_page(renderer, 403, is_displayed=False)
                 with self._store.database.transaction():
                     self._backups.set_password(generate_password().encode())
-                    self._backups.record_copy("")
+                    self._copy.record("")
             case "GET", "password", "password":
                 return self._password_page(renderer, 200, is_displayed=may_see_password)
             case "POST", "password", "password":
@@ -113,7 +114,7 @@ class Wizard:
             case "GET", "key", "key":
                 return self._key_page(renderer)
             case "GET", "backup", "backup":
-                has_key = bool(self._backups.hash_shares())
+                has_key = bool(self._copy.hash_shares())
                 page = renderer.render("desktop/first_backup.html", has_key=has_key)
                 return page if has_key else page.reloading()
         return renderer.redirect("/")

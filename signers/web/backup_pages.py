@@ -1,4 +1,4 @@
-"""The backup page, which makes a backup and runs its restore test (R30).
+"""The backup page, which makes and tests this node's recovery kit, and asks where it is kept (R30).
 
 The page's access code must not be enough to obtain the node's key shares. The browser therefore receives a
 backup only in exchange for the password of the node's automatic backups, which this page never shows. A node
@@ -6,21 +6,24 @@ without that password writes the backup to its own disk, where only the node's u
 """
 
 import hmac
-import shutil
 import tempfile
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
+from typing import IO
 
-from signers.backups import backup_restore, rotation, snapshot
+from signers.backups import backup_restore, file_format, rotation, snapshot
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.password import correct_typed_password
+from signers.backups.saved_copy import SavedCopy
 from signers.errors import NodeError, format_utc
 from signers.store import backup_records
 from signers.store.engine import encryption
 from signers.store.engine.encryption import UnlockSecret
 from signers.store.store import NodeStore, clock
+from signers.web.recovery_kit import write_kit
 from signers.web.rendering import PageRenderer, PageResponse
+from signers.web.uploads import uploaded_file
 from signers.workflow.node import SignerNode
 
 # The page accepts this many wrong passwords in an hour.
@@ -73,7 +76,7 @@ class BackupPages:
         self._node = node
         self._renderer = renderer
         self._state = node.policy_path.parent.absolute()
-        self._backups = AutomaticBackups(node)
+        self._backups, self._copy = AutomaticBackups(node), SavedCopy(node.store)
 
     def respond(self, method: str, path: str, form: Mapping[str, str]) -> PageResponse | None:
         """Run the view for a path, or return None if the path is not a backup page."""
@@ -81,6 +84,9 @@ class BackupPages:
             ("GET", "/backup"): self._backup_page,
             ("POST", "/backup/save"): lambda: self._save(form),
             ("POST", "/backup/download"): lambda: self._download(form),
+            ("POST", "/backup/confirm"): lambda: self._confirm(form),
+            ("POST", "/backup/test"): lambda: self._test(form),
+            ("POST", "/backup/destroyed"): self._record_destroyed,
         }
         view = views.get((method, path))
         try:
@@ -88,25 +94,30 @@ class BackupPages:
         except NodeError as error:
             return self._backup_page(429 if error.code == _TOO_MANY_ATTEMPTS else 400, error=error.message)
 
-    def _backup_page(self, status: int = 200, *, error: str = "", saved_path: str = "") -> PageResponse:
+    def _backup_page(
+        self, status: int = 200, *, error: str = "", saved_path: str = "", is_tested: bool = False
+    ) -> PageResponse:
         backup, restore_test = (
             backup_records.load_event_time(self._node.store, event)
             for event in (backup_records.BACKUP, backup_records.DRILL)
         )
-        return self._renderer.render(
+        page = self._renderer.render(
             "backup.html",
             status,
             error=error,
             saved_path=saved_path,
+            is_tested=is_tested,
+            place=self._copy.place,
             has_shares=snapshot.has_shares(self._node),
             last_backup=format_utc(backup) if backup else "",
             last_restore_test=format_utc(restore_test) if restore_test else "",
             has_password=self._backups.has_password,
             password_file=str(self._backups.password_file) if self._backups.password_file.exists() else "",
         )
+        return replace(page, upload_path=f"{self._renderer.path_prefix}/backup/test")
 
     def _save(self, form: Mapping[str, str]) -> PageResponse:
-        """Write a backup with a new password to the node's disk."""
+        """Write a kit with a new password to the node's disk."""
         # The folder of the automatic backups is copied off the machine, and the rotation deletes older files.
         if self._backups.has_password:
             raise NodeError(
@@ -121,27 +132,46 @@ class BackupPages:
             raise NodeError(
                 "file_unwritable", f"cannot create {self._backups.folder}: {error.strerror}"
             ) from None
-        return self._backup_page(saved_path=str(self._make_tested_backup(self._backups.folder, secret)))
+        name, kit = self._make_kit(secret)
+        with kit:
+            encryption.write_new_private_file(
+                self._backups.folder / name, iter(lambda: kit.read(1 << 20), b"")
+            )
+        return self._backup_page(saved_path=str(self._backups.folder / name))
 
     def _download(self, form: Mapping[str, str]) -> PageResponse:
-        """Return a new backup as a file, if the holder has typed the password of the automatic backups."""
-        secret = check_backup_password(self._node, form.get("password", ""))
-        with tempfile.TemporaryDirectory(prefix="download-", dir=self._state) as folder:
-            path = self._make_tested_backup(Path(folder), secret)
-            headers = {"Content-Disposition": f'attachment; filename="{path.name}"'}
-            # Windows cannot delete an open file, so the server gets a copy that disappears when it is closed.
-            copy = tempfile.TemporaryFile(dir=self._state)  # noqa: SIM115
-            with path.open("rb") as file:
-                shutil.copyfileobj(file, copy)
-        copy.seek(0)
-        return PageResponse(200, "", headers, "application/octet-stream", file=copy)
+        """Return a new kit as a file, if the holder has typed the password of the automatic backups."""
+        name, kit = self._make_kit(check_backup_password(self._node, form.get("password", "")))
+        headers = {"Content-Disposition": f'attachment; filename="{name}"'}
+        return PageResponse(200, "", headers, "application/zip", file=kit)
 
-    def _make_tested_backup(self, folder: Path, secret: UnlockSecret) -> Path:
-        """Write a backup into the folder, restore a temporary copy from it, and tell the coordinator."""
-        path = rotation.new_backup_path(self._node, folder)
-        backup_restore.run_restore_test(
-            self._node, backup_restore.create_backup(self._node, path, secret), secret
-        )
-        with suppress(NodeError):  # The running node reports the backup later.
-            self._node.deliver()
-        return path
+    def _make_kit(self, secret: UnlockSecret) -> tuple[str, IO[bytes]]:
+        """Return the name and the contents of a kit whose backup has passed its restore test."""
+        with tempfile.TemporaryDirectory(prefix="download-", dir=self._state) as folder:
+            path = rotation.new_backup_path(self._node, Path(folder))
+            backup = backup_restore.create_backup(self._node, path, secret, is_local=True)
+            # Windows cannot delete an open file, so the kit is a file that disappears when it is closed.
+            kit = tempfile.TemporaryFile(dir=self._state)  # noqa: SIM115
+            write_kit(self._node, backup, kit)
+            backup_restore.run_restore_test(self._node, backup, secret, is_local=True)
+        kit.seek(0)
+        return f"recovery-kit-{path.stem}.zip", kit
+
+    def _confirm(self, form: Mapping[str, str]) -> PageResponse:
+        self._copy.confirm(form.get("place", ""))
+        return self._renderer.redirect("/" if self._renderer.desktop.get("step") else "/backup")
+
+    def _test(self, form: Mapping[str, str]) -> PageResponse:
+        """Run the restore test of an uploaded kit. Another node's kit is refused before it is decrypted."""
+        with tempfile.TemporaryDirectory(prefix="download-", dir=self._state) as folder:
+            path = Path(folder, "the chosen file")
+            path.write_bytes(uploaded_file(form))
+            secret = encryption.parse_password(form.get("password", ""))
+            backup_restore.run_restore_test(
+                self._node, file_format.read(path), secret, is_local=not self._copy.place
+            )
+        return self._backup_page(is_tested=True)
+
+    def _record_destroyed(self) -> PageResponse:
+        self._copy.record_destroyed()
+        return self._renderer.redirect("/")

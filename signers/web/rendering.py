@@ -41,6 +41,7 @@ class PageResponse:
     headers: Mapping[str, str] = field(default_factory=dict)
     content_type: str = "text/html; charset=utf-8"
     file: IO[bytes] | None = None
+    upload_path: str = ""  # The page has a form that sends a file to this path.
 
     def reloading(self, is_waiting: bool = True) -> "PageResponse":
         """Return the response such that the browser loads it again shortly, if the page `is_waiting`."""

@@ -123,6 +123,7 @@ class _PageRequestHandler(BaseHTTPRequestHandler):
         self._send(self.server.submit(PageRequest(self.command, self.path, headers, body)))
 
     def _send(self, response: PageResponse) -> None:
+        self.server.upload_path = response.upload_path or self.server.upload_path
         with response.file or io.BytesIO(response.text.encode()) as body:
             self.send_response_only(response.status)
             headers = {

@@ -19,6 +19,7 @@ from product import ROOT
 from signers.hatch_build import _requirements
 
 OWN = {path.parent.name for path in ROOT.glob("*/__init__.py")} | {path.stem for path in ROOT.glob("*.py")}
+OWN.add("verifier")  # Its scripts are copied as single files, so it has no __init__.py.
 NODE = {"signers", "wire", "chains", "mpc"}
 COORDINATOR = OWN - NODE - {"client", "verifier", "bin", "tests", "benchmarks"}
 # This pattern is several times faster than parsing every file. It finds the candidates that are then parsed.

@@ -460,3 +460,14 @@ def test_a_backups_second_line_gives_vault_epoch_index_and_threshold_in_the_clea
     line = json.loads((offline_machine.folder / "bob").read_bytes().splitlines()[1])
     (only,) = line["sets"]
     assert (only["vault_id"], only["epoch"], only["index"], only["threshold"]) == (VAULT, 2, 2, 2)
+
+
+def test_verify_finds_an_address_without_its_key_and_fails_if_it_does_not(offline_machine) -> None:
+    revealed = lines(offline_machine.run("reveal", "alice", "bob"), "Ethereum", "m/44/60/0/0/2")
+    found, missed = (
+        offline_machine.run("verify", "alice", "bob", more=("--find", revealed["address"], "--search", last))
+        for last in "21"
+    )
+    assert (found.returncode, missed.returncode) == (0, 1)
+    assert "m/44/60/0/0/2" in found.stdout
+    assert revealed["key to import"] not in found.stdout

@@ -176,6 +176,14 @@ class ShareStore(Table):
                 newest[record.vault_id, record.group_id] = record
         return [record for record in newest.values() if not record.erase_at]
 
+    def to_back_up(self) -> list[ShareRecord]:
+        """Return the active sets, and all certified shares of vaults whose conflict may revive them (R39)."""
+        condition = (
+            "state IN (?, ?) AND vault_id IN (SELECT vault_id FROM history_status WHERE conflict <> '')"
+        )
+        disputed = [record for record in self._where(condition, FINAL, ABANDONED) if record.certificate]
+        return list(dict.fromkeys((*disputed, *self.active())))
+
     def set_activated(self, session_id: str) -> None:
         sql = "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?"
         self._execute(sql, ACTIVATED, session_id, PREPARED)

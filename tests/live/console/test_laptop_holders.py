@@ -46,7 +46,8 @@ def test_three_holders_need_at_most_twelve_screens_and_one_call_and_a_replacemen
             print(person.name, len(screens), screens, f"({len(person.headings)} page loads)")
             assert len(screens) <= 12, screens
             assert screens.count(PAIRING) == 1
-            person.laptop.follow("I have copied the file to two places")
+            person.laptop.fill("Where are the copies?", "two USB sticks")
+            person.laptop.press("I have saved the kit away from this computer")
             person.laptop.see("No requests are waiting", "finished")
         assert [share.certificate for share in first] == [first[0].certificate] * 3
 
@@ -152,7 +153,7 @@ def back_up(person):
     keep_for_guide(laptop, "backup")
     laptop.fill("Backup password", person.paper)
     with laptop.page.expect_download() as download:
-        laptop.press("Test and download a backup")
+        laptop.press("Test and download a recovery kit")
     (automatic,) = wait_for(
         lambda: list(person.computer.state.with_suffix(".backups").glob("*.quorate")), seconds=120
     )

@@ -57,6 +57,19 @@ class Visitor:
         with self.post("/backup/download", password=password).file as file:
             return file.read()
 
+    def save_kit(self, password):
+        kit = self.download(password)
+        assert self.post("/backup/confirm", place="two sticks").status == 303
+        return kit
+
+    def upload(self, path, file, **form):
+        fields = {name: text.encode() for name, text in ({"token": self.token} | form).items()}
+        parts = (
+            b'--boundary\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n' % (name.encode(), value)
+            for name, value in (fields | {"file": file}).items()
+        )
+        return self.send("POST", path, b"".join(parts) + b"--boundary--\r\n")
+
 
 def visit_desktop_pages(world):
     """Render each template of the desktop app, in a world without a key."""
@@ -65,10 +78,13 @@ def visit_desktop_pages(world):
     newcomer.get("/restore")
     visitor = Visitor(start_page(world.nodes["a"]))
     visitor.get("/setup/passkey")
-    visitor.confirm_password()
+    password = visitor.confirm_password()
     visitor.get("/app")
     world.keygen()
     visitor.get("/setup/backup")
+    newcomer.upload("/recover", visitor.save_kit(password), password=password, offline="on")
+    visitor.get("/backup")
+    newcomer.get("/recover")
     PageRenderer().render("desktop/key.html", requests=[("digest", "title")])
     PageRenderer().render("desktop/stopped.html")
     PageRenderer().render("desktop/launch.html", url="url")

@@ -3,6 +3,8 @@
 import re
 import shlex
 from contextlib import closing
+from pathlib import Path
+from zipfile import ZipFile
 
 import pytest
 
@@ -12,6 +14,7 @@ from signers.store.engine import encryption
 from tests.services.browser import chromium, tab
 from tests.signers.desktop.browser_steps import join, press, see
 from tests.signers.desktop.computer import Computer, take_password
+from tests.signers.desktop.pages import Visitor, start_page
 from tests.signers.http_server import enrolment_handler, reply, server
 from tests.waiting import wait_for
 
@@ -112,7 +115,7 @@ def test_a_new_laptop_restores_a_backup_and_keeps_its_password(computer, at, coo
     damaged.write_bytes(file.read_bytes()[:-100])
     at.page.goto(computer.start_app())
     at.page.get_by_role("link", name="Restore a backup").click()
-    see(at, "Your newest backup file")
+    see(at, "Your newest recovery kit")
     at.keep_all("app-restore")
     for path, typed, result in (
         (damaged, password, "Nothing was restored"),
@@ -133,3 +136,45 @@ def test_a_new_laptop_restores_a_backup_and_keeps_its_password(computer, at, coo
     assert list(backup_restore.verify_backup(file_format.read(automatic), secret).sets()) == list(
         original.sets()
     )
+    at.page.goto(f"{at.origin}/backup")
+    at.page.get_by_label("Backup password").fill(password)
+    with at.page.expect_download() as download:
+        press(at, "Test and download a recovery kit")
+    at.page.get_by_label("Recovery kit", exact=True).set_input_files(download.value.path())
+    at.page.get_by_label("Password of this kit").fill(password)
+    press(at, "Test my kit")
+    see(at, "they match their certificates")
+    at.keep_all("app-kit")
+    at.page.goto(Path(ZipFile(download.value.path()).extract("print-this-sheet.html", tmp_path)).as_uri())
+    see(at, "Never write the password here")
+    at.keep("app-kit-sheet")
+
+
+@pytest.mark.long_story
+def test_the_offline_mode_shows_the_keys_and_stores_nothing(computer, at, keyed):
+    def read_files():
+        return {path: path.read_bytes() for path in computer.home.rglob("*") if path.is_file()}
+
+    at.page.goto(computer.start_app())
+    at.page.get_by_role("link", name="Recover the keys offline").click()
+    at.page.get_by_label("This computer is offline").check()
+    before = read_files()
+    for name, result in (("a", "Add the kits of 1 more"), ("b", "These kits recover the key")):
+        visitor = Visitor(start_page(keyed.nodes[name]))
+        password = visitor.confirm_password()
+        kit = {"name": "kit.zip", "mimeType": "application/zip", "buffer": visitor.download(password)}
+        at.page.get_by_label("Recovery kit", exact=True).set_input_files(kit)
+        at.page.get_by_label("Password of this kit").fill(password)
+        press(at, "Add this kit")
+        see(at, result)
+    at.keep_all("app-offline")
+    press(at, "Show the private keys")
+    see(at, "Ethereum (customer) m/44/60/0/0/100")
+    at.page.locator("dd").evaluate_all(
+        "all => all.forEach(x => x.textContent = 'x'.repeat(x.innerText.length))"
+    )
+    at.keep("app-offline-keys")
+    press(at, "Quit")
+    assert computer.processes[0].wait(60) == 0
+    assert read_files() == before
+    assert not computer.state.exists()

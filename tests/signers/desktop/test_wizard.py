@@ -7,6 +7,7 @@ import pytest
 
 from signers.backups import backup_restore, file_format
 from signers.backups.automatic import AutomaticBackups
+from signers.backups.saved_copy import SavedCopy
 from signers.desktop.launcher import Launcher
 from signers.desktop.welcome import WelcomePage
 from signers.errors import NodeError, RefusalError
@@ -55,13 +56,15 @@ def test_the_wizard_resumes_at_each_step_after_a_restart(world, tmp_path):
     assert visitor.post("/backup/download", password=WRONG).status == 400
     assert "Test and download" in visitor.get(resumed()).text
     (tmp_path / "copy").write_bytes(visitor.download(password))
+    assert resumed() == "/setup/backup"
+    visitor.post("/backup/confirm", place="two sticks")
     assert resumed() == ""
     backup = file_format.read(tmp_path / "copy")
     assert backup_restore.verify_backup(backup, encryption.parse_password(password)).shares
     assert not [path for path in world.state("a").glob("node.*") if password.encode() in path.read_bytes()]
-    assert "Download a new backup" not in visitor.get("/").text
-    AutomaticBackups(world.nodes["a"]).record_copy("of earlier shares")
-    assert "Download a new backup" in visitor.get("/").text
+    assert "Save a new recovery kit" not in visitor.get("/").text
+    SavedCopy(world.store("a")).record("of earlier shares")
+    assert "Save a new recovery kit" in visitor.get("/").text
 
 
 def test_a_node_accepts_no_share_before_the_password_is_written_down(world):
@@ -83,7 +86,7 @@ def test_a_node_accepts_no_share_before_the_password_is_written_down(world):
 
 def test_a_backup_without_a_share_does_not_finish_the_wizard(world):
     visitor = Visitor(start_page(world.nodes["a"]))
-    visitor.download(visitor.confirm_password())
+    visitor.save_kit(visitor.confirm_password())
     assert visitor.destination() == "/pairing"
 
 
@@ -94,9 +97,10 @@ def test_an_old_session_can_neither_see_nor_replace_the_backup_password_once_sha
     fresh = Visitor(old.page)
     password = fresh.confirm_password()
     assert old.post("/setup/new-password").status == 403
-    old.download(password)
+    old.save_kit(password)
     fresh.post("/setup/new-password")
     assert fresh.confirm_password() != password
+    assert fresh.post("/backup/confirm", place="the kit with the lost password").status == 400
     assert fresh.destination() == "/setup/backup"
 
 

@@ -66,7 +66,7 @@ class Browser:
         host = self.origin.removeprefix("http://")
         connection.request(method, self.prefix + path, body, {"Host": host, "Cookie": self.cookie, **headers})
         response = connection.getresponse()
-        text = response.read().decode()
+        text = response.read().decode(errors="surrogateescape")
         connection.close()
         return response, text
 

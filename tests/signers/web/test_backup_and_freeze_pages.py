@@ -33,7 +33,7 @@ def test_r30_a_backup_with_a_new_password_is_tested_and_stays_on_the_nodes_disk(
     token, folder = browser.open(), keyed.folder / "a.backups"
     for password, again, reason in ((PASSWORD, PASSWORD + "x", "differ"), ("short", "short", "at least 12")):
         response, text = browser.post("/backup/save", token=token, password=password, again=again)
-        assert (response.status, reason in text.partition("No backup was made")[2][:100]) == (400, True)
+        assert (response.status, reason in text.partition("That did not work")[2][:100]) == (400, True)
     assert browser.post("/backup/save", token="guess", password=PASSWORD, again=PASSWORD)[0].status == 403
     assert browser.post("/backup/download", token=token, password=PASSWORD)[0].status == 400
     assert (folder.exists(), recorded_events(keyed)) == (False, [])
@@ -44,7 +44,10 @@ def test_r30_a_backup_with_a_new_password_is_tested_and_stays_on_the_nodes_disk(
     assert PASSWORD not in text
     assert has_mode(path, 0o600)
     assert len(backup_restore.verify_backup(file_format.read(path), parse_password(PASSWORD)).shares) == 1
+    assert recorded_events(keyed) == []
+    browser.post("/backup/confirm", token=token, place="the safe")
     assert recorded_events(keyed) == ["backup", "drill"]
+    keyed.sync("a")
     assert keyed.mailbox.calls[-1][1]["backups"]["drill"]
 
 
@@ -63,7 +66,7 @@ def test_r30_a_download_needs_the_password_of_the_automatic_backups(keyed, brows
     )
     assert response.headers["Content-Disposition"].startswith("attachment")
     saved = tmp_path / "downloaded.quorate"
-    saved.write_text(text)
+    saved.write_bytes(text.encode(errors="surrogateescape"))
     assert len(backup_restore.verify_backup(file_format.read(saved), parse_password(password)).shares) == 1
     assert not list(keyed.state("a").glob("download-*"))
 

@@ -81,8 +81,8 @@ def test_a_holder_downloads_a_backup_and_freezes_a_vault(keyed, browser):
         page.reload()
         page.get_by_label("Backup password").fill("the password on paper")
         with page.expect_download(timeout=120_000) as download:
-            page.get_by_role("button", name="Test and download a backup").click(no_wait_after=True)
-        assert download.value.path().read_text().startswith("quorate-backup/1 ")
+            page.get_by_role("button", name="Test and download a recovery kit").click(no_wait_after=True)
+        assert b"quorate-backup/1 " in download.value.path().read_bytes()
         page.reload()
         at.keep_all("node-backup-download")
         page.get_by_role("link", name="Your node").click()

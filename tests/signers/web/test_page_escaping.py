@@ -122,7 +122,7 @@ def test_no_value_of_any_template_becomes_markup(keyed, make_world, monkeypatch)
     visit_desktop_pages(make_world("a", "b"))
     templates = {template for template, _ in rendered}
     # These are parts of pages. tests/tss/nodes/test_contracts_in_policy.py renders a hostile descriptor.
-    templates |= {"desktop/top.html", "desktop/bottom.html"}
+    templates |= {"desktop/top.html", "desktop/bottom.html", "kit_forms.html"}
     assert templates == set(TEMPLATES.list_templates()) - {"base.html", "macros.html", "descriptions.html"}
     desktop = describe_step("key") | {"notices": [""]}
     for template, context in rendered:

@@ -1,0 +1,43 @@
+"""The rule for which shares must stay in a folder of automatic backups (R28, R30)."""
+
+import json
+from collections.abc import Iterable
+from pathlib import Path
+
+from signers.backups.file_format import BackupSet
+from signers.store.store import NodeStore
+from signers.store.tables.anchors import parse_certificate
+from signers.store.tables.shares import ERASED, FINAL
+
+
+def find_needed_shares(
+    store: NodeStore, folder: Path, shares: Iterable[BackupSet], now: int, cutoff: int
+) -> set[BackupSet]:
+    """Return the `shares` that the node had not ended by `cutoff`, and remember when the others ended."""
+    setting = f"backups_ended {folder.absolute().as_uri()}"
+    before, ended, needed = json.loads(store.setting(setting) or "{}"), {}, set()
+    for share in shares:
+        if time := _find_end(store, share, now):
+            time = ended[share.certificate_hash] = min(time, before.get(share.certificate_hash, now))
+        if not time or time > cutoff:
+            needed.add(share)
+    if ended != before:
+        store.set_setting(setting, json.dumps(ended))
+    return needed
+
+
+def has_conflict(store: NodeStore, vault_id: str) -> bool:
+    status = store.history.status(vault_id)
+    return bool(status and status.conflict)
+
+
+def _find_end(store: NodeStore, share: BackupSet, now: int) -> int:
+    """Return a time by which a verified request had retired the share, or 0 if it may still be needed."""
+    if has_conflict(store, share.vault_id):
+        return 0
+    held = [each for each in store.shares.of_group(share.group_id) if each.certificate]
+    for record in (each for each in held if each.epoch == share.epoch):
+        if parse_certificate(record.certificate).hash().hex() == share.certificate_hash:
+            return min(record.erase_at, now)
+    # The node was restored from a backup without this share, so only a later share shows that it has ended.
+    return now if any(each.epoch > share.epoch and each.state in (FINAL, ERASED) for each in held) else 0

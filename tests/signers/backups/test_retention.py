@@ -1,0 +1,100 @@
+"""Automatic backups lose a share seven days after its verified end, and never for another reason."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from signers.backups import backup_restore, file_format, rotation, snapshot
+from signers.backups.automatic import AutomaticBackups
+from signers.desktop import background
+from tests.signers.backup_files import PASSWORD, back_up, restore_from
+from tests.signers.holder_actions import change_policy
+from tests.signers.proved_vaults import (
+    Withholding,
+    announce,
+    complete,
+    ids,
+    settlement,
+    status,
+    templates,
+    world,
+)
+from tests.signers.world import DAY, now_ms
+
+__all__ = ["templates", "world"]
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def epochs_on(world, monkeypatch):
+    """Return a function that runs the backups of a's app on a day, and lists the epochs in its folder."""
+    start = now_ms()
+
+    def stop(seconds):
+        raise InterruptedError
+
+    def run(day):
+        backups = AutomaticBackups(world.nodes["a"])
+        backups.set_password(PASSWORD.value)
+        backups.set_confirmed(True)
+        with monkeypatch.context() as patch:
+            for module in (rotation, snapshot):
+                patch.setattr(module, "clock", lambda: start + int(day * DAY))
+            patch.setattr(background, "time", SimpleNamespace(time=int, sleep=stop))
+            with pytest.raises(InterruptedError):
+                background.Background(None)._keep_backups(world.nodes["a"])
+        return {each.epoch for path in backups.folder.iterdir() for each in file_format.read(path).sets()}
+
+    return run
+
+
+def test_a_laptops_last_share_goes_after_seven_days(world, epochs_on):
+    assert epochs_on(-1) == {1}
+    world.run(world.ask.reshare("bcd"))
+    assert [epochs_on(day) for day in (0, 6.9, 7.1)] == [{1}, {1}, set()]
+
+
+def test_a_missing_share_stays_until_seven_days_after_its_replacement(world, epochs_on):
+    old = back_up(world)
+    world.run(world.ask.refresh())
+    assert epochs_on(0) == {2}
+    world.run(world.ask.refresh())
+    old, new = old.rename(old.with_suffix(".old")), back_up(world)
+    restore_from(world, "a", old)
+    assert [epochs_on(day) for day in (1, 30)] == [{1, 2}, {1, 2}]
+    restore_from(world, "a", new)
+    assert [epochs_on(day) for day in (31, 37.9, 38.1)] == [{1, 2, 3}, {1, 2, 3}, {3}]
+
+
+def test_an_erased_share_stays_while_a_conflict_is_open(world, epochs_on):
+    epochs_on(-1)
+    (old,) = world.store("a").shares.active()
+    world.run(world.ask.refresh())
+    world.store("a").shares.erase(old.session_id)
+    with Withholding(world, "cd") as withheld:
+        losing = complete(world, change_policy(world, erase_grace=2), "cd")
+    complete(world, change_policy(world, erase_grace=3), "ab")
+    withheld.release("ab")
+    assert [epochs_on(day) for day in (0, 30)] == [{1, 2}, {1, 2}]
+    complete(world, settlement(world, world.mailbox.tip, losing.intent.digest()), "ab")
+    announce(world, "a")
+    assert [epochs_on(day) for day in (31, 39)][-1] == {2}
+
+
+@pytest.mark.parametrize(("holders", "epochs"), [("ab", [1, 2]), ("bx", [1])])
+def test_a_backup_during_a_conflict_has_the_share_that_one_side_retired(world, holders, epochs):
+    complete(world, change_policy(world, erase_grace=DAY), "ab")
+    announce(world, "abcd")
+    with Withholding(world, "cd") as withheld:
+        complete(world, change_policy(world, erase_grace=2 * DAY), "cd")
+    world.names = sorted({"a", *holders})
+    world.run(world.ask.reshare(holders, eligible=ids(world, "ab")))
+    assert [each.epoch for each in world.store("a").shares.to_back_up()] == epochs[1:]
+    withheld.release("a")
+    backup = file_format.read(back_up(world))
+    assert [each.epoch for each in backup.sets()] == epochs
+    backup_restore.run_restore_test(world.nodes["a"], backup, PASSWORD)
+    restore_from(world, "a", backup.path)
+    assert status(world).conflict
+    assert [each.epoch for each in world.store("a").shares.final()] == epochs
