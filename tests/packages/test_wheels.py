@@ -56,7 +56,7 @@ def test_the_signer_wheel_contains_no_coordinator_code(wheels):
     names = {name for name in wheels["quorate-signer"].namelist() if ".dist-info/" not in name}
     assert {name.partition("/")[0] for name in names} == {"quorate_signer"}
     tree = {name.split("/")[2] for name in names if name.startswith("quorate_signer/tree/")}
-    assert tree == {"chains", "docs", "mpc", "product.py", "signers", "wire"}
+    assert tree == {"chains", "docs", "mpc", "product.py", "signers", "verifier", "wire"}
     missing = files(product.ROOT / "signers") - {name.removeprefix("quorate_signer/") for name in names}
     assert {name.removeprefix("tree/signers/") for name in missing} == {
         *("README.md", "pyproject.toml", "hatch_build.py"),  # make the package

@@ -11,7 +11,7 @@ from bin import _debian
 from bin._bootstrap import BootstrapError
 from bin._bundle import pack
 from bin._wine import WINE_ONLY_DLL
-from product import NODE_PAGE_PORT, ROOT
+from product import NODE_PAGE_PORT, RECOVERY_SCRIPTS, ROOT
 from tests.services.browser import chromium, tab
 from tests.signers.desktop.browser_steps import join, press, see
 from tests.signers.desktop.computer import Computer
@@ -75,6 +75,7 @@ def join_and_quit(home, process):
 @pytest.mark.campaign
 def test_the_linux_bundle_passes_its_self_test_joins_and_installs_a_user_unit(tmp_path):
     folder = install("linux", tmp_path)
+    assert all((folder / "_internal" / name).is_file() for name in RECOVERY_SCRIPTS)
     with closing(Computer(tmp_path / "home")) as computer:
         for command in ("--help", "self-test"):
             assert computer.run([folder / "quorate-signer", command]).wait() == 0
