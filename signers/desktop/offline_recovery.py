@@ -66,7 +66,7 @@ class OfflineRecovery:
                 return [found]
             raise recover.Fault("The address", f"not found up to index {_LAST_INDEX:,}; the script can go on")
         for name, limit in _LIMITS.items():
-            is_valid = form.get(name) in map(str, range(limit + 1))
+            is_valid = form.get(name, "") in map(str, range(limit + 1))
             recover.require(is_valid, f"The number of {name}", f"must be between 0 and {limit:,}")
         listed = recover.list_address_keys(keys, int(form["addresses"]), int(form["customers"]))
         return [*listed, *((f"Root key, {key.curve}", key.texts()) for key in keys)]
