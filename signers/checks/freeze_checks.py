@@ -79,7 +79,14 @@ def load_not_frozen_times(store: NodeStore, intent: Intent, rules: LocalPolicy) 
     return {node_id: store.freezes.not_frozen_at(intent.vault_id, node_id) for node_id in named}
 
 
-def describe_freeze(freeze: SignedFreeze) -> str:
-    """Return a sentence that says who froze which vault, when and why."""
+def describe_freeze(freeze: SignedFreeze, store: NodeStore | None = None) -> str:
+    """Return a sentence that says who froze which vault, when and why.
+
+    With a `store`, it has the holder's own names, which the coordinator should not learn, instead of ids.
+    """
+    who, vault = f"Node {freeze.card.node_id}", freeze.vault_id
+    if store:
+        names = store.pins.labels() | {store.card().node_id: "You"}
+        who, vault = names.get(freeze.card.node_id, who), store.vault_names.label(vault)
     reason = f": {sanitize(freeze.reason)}" if freeze.reason else ""
-    return f"Node {freeze.card.node_id} froze vault {freeze.vault_id} at {format_utc(freeze.time)}{reason}."
+    return f"{who} froze vault {vault} at {format_utc(freeze.time)}{reason}."

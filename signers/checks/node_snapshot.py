@@ -72,6 +72,8 @@ class NodeSnapshot:
     history: HistoryStatus | None = None
     # These are the request's receivers of whose removal the node has learned since its holder approved.
     removed_receivers: Sequence[str] = ()
+    # These are the nodes that the holder has unpinned, if the request gives shares or the key to anybody.
+    unpinned: frozenset[str] = frozenset()
 
 
 def take_snapshot(
@@ -115,6 +117,7 @@ def take_snapshot(
         lacks_backup_password=intent.makes_shares and store.setting(PASSWORD_STATE) == UNCONFIRMED,
         not_frozen_at=load_not_frozen_times(store, intent, rules),
         accepted=intent.history is not None and decision_facts.is_accepted(store, intent),
+        unpinned=store.pins.removed() if intent.makes_shares or intent.export else frozenset(),
         history=store.history.status(vault_id),
         removed_receivers=list_removed_since_approval(store, intent, request.manifest)
         if intent.history

@@ -213,6 +213,11 @@ def _check_attempt(request: CheckedRequest, attempt: Attempt, known: NodeSnapsho
         raise RefusalError(
             "not_approved_here", "neither the holder nor a rule of this node has approved the request"
         )
+    # The roster's pins were checked at the start, but the coordinator can hold back the first round (R5).
+    if unpinned := known.unpinned & (
+        {intent.export.node_id} if intent.export else {*request.manifest.node_ids}
+    ):
+        raise RefusalError("unpinned_node", f"the holder of this node has unpinned {min(unpinned)}")
     if known.removed_receivers:  # R38
         raise RefusalError(
             "receiver_removed",

@@ -1,18 +1,12 @@
 """Commands for policy changes and role changes: list them, lift a restriction, and accept a change."""
 
-import re
-
 import click
 
 from signers.checks import freeze_checks
-from signers.checks.proved_history import DISPUTED_SOURCE
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
-from signers.workflow import governance_status, request_status
+from signers.workflow import governance_status, repairs, request_status
 from signers.workflow.event_notices import advise_on_late_promotion
-from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
-
-_CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY, KEY_GEN_FROM_KEY_GROUP, RESHARE)
 
 
 @click.group()
@@ -93,29 +87,9 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
     Recovery by a group that the operator has reinstated, in a settlement that lacks holders, or in a change
     that needs the share of a replaced node. It lets a KeyGenFromKeyGroup run despite the current freezes.
     """
-    text = "".join(request.split()).lower()
     with context.unlock_node() as node:
-        digests = {text} if re.fullmatch("[0-9a-f]{64}", text) else node.store.request_ids.matching(text)
-        if len(digests) != 1:
-            raise NodeError(
-                "unknown_request", f"{request} does not identify a request: give the whole digest"
-            )
-        (digest,) = digests
-        if node.store.history.has(digest):
-            raise NodeError("already_applied", f"this node has already applied request {request}")
-        if (record := node.store.requests.get(digest)) is not None:
-            is_change = record.intent and Intent.parse(record.intent.encode()).type in _CHANGE_TYPES
-            if not is_change and record.code != DISPUTED_SOURCE:
-                raise NodeError(
-                    "not_a_change", f"request {record.request_id} changes no policy and no holders"
-                )
-            click.echo(request_status.full_description(node.store, record))
-            if record.code:
-                click.echo(sanitize(f"WARNING: accepting can override this refusal: {record.message}", 1000))
-        else:
-            click.echo(
-                "This node has not stored a request with this digest, and cannot show what it changes."
-            )
+        digest, description = repairs.describe_acceptance(node.store, request)
+        click.echo(description)
         if not yes:
             click.confirm("Have the other holders confirmed that they agree with this change?", abort=True)
         node.accept_change(digest)

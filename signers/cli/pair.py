@@ -8,7 +8,7 @@ import click
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
 from signers.workflow.node import SignerNode
-from signers.workflow.pairing import PairingRun, entry_name, fetch_proposals
+from signers.workflow.pairing import PairingRun, fetch_proposals, list_names
 from wire.holders.pairing import PairingProposal
 
 _POLL_S = 1.0
@@ -41,7 +41,7 @@ def pair(context: CliContext) -> None:
         click.echo("Everybody must see the same code, and reads only from their own screen.")
         click.echo("The names alone prove nothing. Each person on the call must have exactly one number.\n")
         for number, entry in run.others.items():
-            name = entry_name(node, entry)
+            name = list_names(node, proposal)[entry.node_id]
             if not click.confirm(
                 f"Did you hear {name} say number {number} and {run.code}?"
                 if entry.is_person
@@ -62,7 +62,8 @@ def pair(context: CliContext) -> None:
 
 
 def _vault_name(node: SignerNode, proposal: PairingProposal) -> str:
-    return sanitize(node.store.vault_names.get(proposal.vault_id) or proposal.vault_name)
+    name = node.store.vault_names.suggest(proposal.vault_id, proposal.vault_name)
+    return sanitize(name or f"with the id {proposal.vault_id}")
 
 
 def _is_chosen(node: SignerNode, proposal: PairingProposal) -> bool:
@@ -74,5 +75,5 @@ def _is_chosen(node: SignerNode, proposal: PairingProposal) -> bool:
         kind = "you" if entry.node_id == node.identity.node_id else "person" if entry.is_person else "service"
         is_new = kind != "you" and node.store.pins.get(entry.node_id, node.data_key) is None
         notes = " (new to this node)" * is_new + " (only deals)" * (not entry.receives)
-        click.echo(f"  {number}. {kind:<8} {entry_name(node, entry)}{notes}")
+        click.echo(f"  {number}. {kind:<8} {list_names(node, proposal)[entry.node_id]}{notes}")
     return click.confirm("Are all these people on the call?")

@@ -11,9 +11,10 @@ from mpc.curves import ED25519, SECP256K1
 from mpc.xpub import COBO, ExtendedPublicKey, path_text
 from signers.cli.arguments import parse_path_option, vault_argument
 from signers.cli.context import CliContext, pass_context
-from signers.errors import NodeError, format_utc
+from signers.errors import format_utc
 from signers.private_key_formats import describe_public_key
 from signers.store.tables.held_keys import HeldRootKey
+from signers.workflow import repairs
 
 # The child key derivation rules of each curve. The empty string is the default rule.
 _DERIVATION_RULES = {SECP256K1.name: ("",), ED25519.name: ("", COBO)}
@@ -181,7 +182,5 @@ def lift_quarantine(context: CliContext, vault: str) -> None:
     Do this only if you know what happened to the share set that this node lacks.
     """
     with context.unlock_node() as node:
-        if not node.store.shares.lift_quarantine(vault):
-            raise NodeError("not_quarantined", f"vault {vault} is not in quarantine")
-        node.store.log("quarantine_lifted", f"the operator lifted the quarantine of vault {vault}")
+        repairs.lift_quarantine(node.store, vault)
     click.echo(f"Lifted the quarantine of vault {vault}.")

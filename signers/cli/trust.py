@@ -13,6 +13,7 @@ from signers.input_files import read_json
 from signers.store.identity import WORDS_NOTE, Fingerprint, check_node_id, format_fingerprint
 from signers.store.tables.anchors import AnchorRecord
 from signers.store.tables.pins import RUN_BY, Pin
+from signers.workflow import repairs
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.holders.fingerprint import comparison_words, grouped_code
@@ -74,9 +75,9 @@ def pin(
             for peer, name in peers:
                 new_pin = Pin(*peer, name, checked_how, getuser(), node.store.now())
                 node.store.pins.add(new_pin, node.data_key)
-        introduces = node.can_introduce
-    for (node_id, signing_key, encryption_key, known_kind), name in peers:
-        click.echo(f"Pinned {node_id} as {name}, {RUN_BY[known_kind]}.")
+        introduces, labels = node.can_introduce, node.store.pins.labels()
+    for (node_id, signing_key, encryption_key, known_kind), _ in peers:
+        click.echo(f"Pinned {node_id} as {labels[node_id]}, {RUN_BY[known_kind]}.")
         if signing_key:
             click.echo(Fingerprint.from_keys(signing_key, encryption_key).format(with_words=words))
     if introduces:
@@ -108,9 +109,9 @@ def _pin_interactively(context: CliContext, checked_how: str | None, words: bool
             return
         how = checked_how or _ask_how()
         node.pin_peers(confirmed, checked_how=how, pinned_by=getuser())
-        introduces = node.can_introduce
+        introduces, labels = node.can_introduce, node.store.pins.labels()
     for peer in confirmed:
-        click.echo(f"Pinned {peer.card.node_id} as {peer.name}, {RUN_BY[peer.card.kind]}.")
+        click.echo(f"Pinned {peer.card.node_id} as {labels[peer.card.node_id]}, {RUN_BY[peer.card.kind]}.")
     if introduces:
         click.echo(_INTRODUCTION_NOTICE)
 
@@ -145,13 +146,7 @@ def unpin(context: CliContext, node_id: str) -> None:
     """
     node_id = node_id.strip()
     with context.unlock_node() as node:
-        pins = node.store.pins
-        # An introduced node has no pin, but its card is stored from a roster that this node accepted.
-        is_known = node_id in {entry.node_id for entry in pins.all()} or node.store.cards.newest(node_id)
-        if not is_known or node_id in pins.removed():
-            raise NodeError("not_pinned", f"{node_id} is not pinned on this node")
-        pins.remove(node_id)
-        node.store.log("unpinned", node_id)
+        repairs.unpin(node.store, node_id)
     click.echo(f"Unpinned {node_id}.")
 
 

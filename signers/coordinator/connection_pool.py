@@ -15,18 +15,20 @@ from contextlib import suppress
 from functools import lru_cache
 from http import client
 from socket import socket
-from threading import Lock
+from threading import Event, Lock
 from weakref import WeakSet
 
 import urllib3
 from urllib3.connection import HTTPConnection, HTTPSConnection, ProxyConfig
 from urllib3.util import parse_url, wait_for_read
 
+from signers.coordinator.deadlines import Deadline, break_socket
 from signers.outbound_http import Proxy, find_proxy, new_system_context
-from signers.platforms import processes
 
 _CONNECT_S = 5.0
 _CHUNK = 1 << 16
+# Once this is set, no thread of the process sends another request.
+QUITTING = Event()
 
 
 class HttpConnectionPool:
@@ -44,24 +46,28 @@ class HttpConnectionPool:
         with self._sockets_lock:
             sockets, self._sockets = self._sockets, WeakSet()
         for each in sockets:
-            # `SSLSocket.shutdown` would switch TLS off while another thread may be writing. Inside an HTTPS
-            # proxy's tunnel, urllib3 wraps the real socket.
-            with suppress(OSError):
-                processes.break_connection(getattr(each, "socket", each))
+            break_socket(each)
 
     def post(
-        self, path: str, content: bytes, headers: Mapping[str, str], timeout_s: float, *, repeatable: bool
+        self,
+        path: str,
+        content: bytes,
+        headers: Mapping[str, str],
+        timeout_s: float,
+        total_s: float,
+        *,
+        repeatable: bool,
     ) -> tuple[int, Iterator[bytes]]:
         """Send a POST request, and return the status and an iterator over the chunks of the response body.
 
-        `timeout_s` is the read timeout in seconds. `repeatable` says whether the server may receive the
-        request twice. Raises urllib3's errors if no connection could be opened, and OSError if the connection
-        broke.
+        `timeout_s` limits each read, and `total_s` the whole exchange. `repeatable` says whether the server
+        may receive the request twice. Raises urllib3's errors if no connection could be opened, and OSError
+        if the connection broke.
         """
         idle = self._take_idle() if repeatable else None
         sockets = self._sockets
         try:
-            return self._exchange(idle or self._new_connection(), path, content, headers, timeout_s)
+            return self._exchange(idle or self._new_connection(), path, content, headers, timeout_s, total_s)
         except (ConnectionError, ssl.SSLEOFError) as broken:
             # After `disconnect`, the time in the request's signature may be hours old.
             if idle is None or sockets is not self._sockets:
@@ -72,7 +78,7 @@ class HttpConnectionPool:
                 # The first request may have arrived, so the caller must not get an error which means that
                 # nothing was sent.
                 raise broken from None
-        return self._exchange(fresh, path, content, headers, timeout_s)
+        return self._exchange(fresh, path, content, headers, timeout_s, total_s)
 
     def _exchange(
         self,
@@ -81,11 +87,19 @@ class HttpConnectionPool:
         content: bytes,
         headers: Mapping[str, str],
         timeout_s: float,
+        total_s: float,
     ) -> tuple[int, Iterator[bytes]]:
         """Send one request on `connection`, and close the connection if that fails."""
         connection.sock.settimeout(timeout_s)
+        deadline = Deadline(connection.sock, total_s)
+        deadline.count(content)
         try:
-            response = _send_request(connection, path, content, headers)
+            if QUITTING.is_set():
+                raise OSError("the node is quitting")
+            try:
+                response = _send_request(connection, path, content, headers)
+            finally:
+                deadline.check()
         except client.HTTPException as error:
             connection.close()
             raise ConnectionError(f"the response is not valid HTTP: {error!r}") from None
@@ -98,22 +112,28 @@ class HttpConnectionPool:
         except BaseException:
             connection.close()
             raise
-        return response.status, self._read_body(connection, response)
+        return response.status, self._read_body(connection, response, deadline)
 
-    def _read_body(self, connection: client.HTTPConnection, response: client.HTTPResponse) -> Iterator[bytes]:
+    def _read_body(
+        self, connection: client.HTTPConnection, response: client.HTTPResponse, deadline: Deadline
+    ) -> Iterator[bytes]:
         """Yield the chunks of the response body, and return the connection to the pool if the body was
         complete.
         """
         complete = False
         try:
             while data := response.read1(_CHUNK):
+                deadline.count(data)
                 yield data
+            deadline.check()
             if response.length:
                 raise ConnectionError("the response was truncated")
             complete = True
         except client.HTTPException as error:
+            deadline.check()
             raise ConnectionError(f"the response was truncated: {error!r}") from None
         finally:
+            deadline.end()
             response.close()
             if complete and connection.sock is not None:  # Without a socket, the server has closed it.
                 self._idle.append(connection)

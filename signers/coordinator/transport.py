@@ -5,9 +5,10 @@ Request and response bodies are never logged.
 
 import ssl
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextvars import ContextVar
 from http import HTTPStatus
-from typing import Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 from urllib.parse import urlsplit
 
 import urllib3
@@ -58,6 +59,17 @@ MAX_RESPONSE_BYTES = 52 << 20
 _READ_MARGIN_S = 20.0
 # The coordinator sends a heartbeat on the stream every 15 seconds.
 _STREAM_TIMEOUT_S = 40.0
+# These are the total deadlines of a request, without its long poll, and of a stream.
+_CALL_DEADLINE_S, _STREAM_DEADLINE_S = 30.0, 3600.0
+# The thread of the node's page sets this, because it must never wait (`signers/web/background_calls.py`).
+CALL_RUNNER: ContextVar[Callable[[str, Hashable, Callable[[], Any]], Any]] = ContextVar("call_runner")
+
+
+def call_outside(name: str, arguments: Hashable, call: Callable[[], T]) -> T:
+    """Return the result of a `call` that waits for another machine. Raises TransportError."""
+    runner = CALL_RUNNER.get(None)
+    result: T = runner(name, arguments, call) if runner else call()
+    return result
 
 
 class TransportError(NodeError):
@@ -169,7 +181,9 @@ class JsonClient:
         failure. Raises TransportError.
         """
         try:
-            status, parts = self._send(path, content, headers, wait_s + _READ_MARGIN_S, repeatable)
+            status, parts = self._send(
+                path, content, headers, wait_s + _READ_MARGIN_S, wait_s + _CALL_DEADLINE_S, repeatable
+            )
             data = _read_limited(parts)
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise self._unreachable(error) from None
@@ -181,7 +195,9 @@ class JsonClient:
         Raises TransportError, also if the server sends nothing for too long.
         """
         try:
-            status, parts = self._send(path, content, headers, _STREAM_TIMEOUT_S, repeatable=True)
+            status, parts = self._send(
+                path, content, headers, _STREAM_TIMEOUT_S, _STREAM_DEADLINE_S, repeatable=True
+            )
             if status != 200:
                 _parse_json_response(status, _read_limited(parts))
             buffer = bytearray()
@@ -200,10 +216,18 @@ class JsonClient:
             raise self._unreachable(error) from None
 
     def _send(
-        self, path: str, content: bytes, headers: dict[str, str], timeout_s: float, repeatable: bool
+        self,
+        path: str,
+        content: bytes,
+        headers: dict[str, str],
+        timeout_s: float,
+        total_s: float,
+        repeatable: bool,
     ) -> tuple[int, Iterator[bytes]]:
         all_headers = {**headers, "Content-Type": "application/json"}
-        return self._connections.post(self.path(path), content, all_headers, timeout_s, repeatable=repeatable)
+        return self._connections.post(
+            self.path(path), content, all_headers, timeout_s, total_s, repeatable=repeatable
+        )
 
     def _unreachable(self, error: Exception) -> TransportError:
         unsent, reason = classify_network_error(error)
@@ -299,7 +323,12 @@ class HttpTransport:
     def enrol(self, code: str, card: HolderCard) -> EnrolmentResponse:
         """Enrol this node by sending its card and a one-time enrolment code. Raises TransportError."""
         body: dict[str, Json] = {"code": code, "holder_card": card.to_json(), "software": __version__}
-        response = self._client.post(ENROL_PATH, *self._sign_request(ENROL_PATH, body), repeatable=False)
+        try:
+            response = self._client.post(ENROL_PATH, *self._sign_request(ENROL_PATH, body), repeatable=False)
+        except TransportError as error:
+            # A new holder reads this text, and has no use for the numbers.
+            text = error.message.removeprefix(f"HTTP status 403, {error.reason}: ").rstrip(".")
+            raise TransportError(error.code, text, error.status, error.reason, sent=error.sent) from None
         return parse_response(response, EnrolmentResponse.parse)
 
     def peers(self) -> list[ListedPeer]:
@@ -310,7 +339,8 @@ class HttpTransport:
 
     def call(self, path: str, body: dict[str, Json], wait_s: float) -> Json:
         """Send a signed request, and return the parsed JSON response. Raises TransportError."""
-        return self._client.post(path, *self._sign_request(path, body), wait_s)
+        content, headers = self._sign_request(path, body)
+        return call_outside(path, content, lambda: self._client.post(path, content, headers, wait_s))
 
     def _sign_request(self, path: str, body: dict[str, Json]) -> tuple[bytes, dict[str, str]]:
         """Return the encoded body of a request and the headers with its signature."""

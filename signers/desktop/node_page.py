@@ -8,6 +8,7 @@ from pathlib import Path
 from signers import __version__
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.saved_copy import SavedCopy
+from signers.desktop.announcer import Announcer
 from signers.desktop.wizard import STEPS, Wizard, describe_step
 from signers.errors import NodeError
 from signers.web.app import PageApp
@@ -39,6 +40,8 @@ class DesktopPage(PageApp):
     def __init__(self, node: SignerNode, controls: AppControls) -> None:
         super().__init__(node, controls.origins, persistent=not controls.taken_port)
         self._controls, self._wizard, self._backups = controls, Wizard(node), AutomaticBackups(node)
+        self._announcer = Announcer(node.store, controls.origins[0])
+        self._announced_revision: object = None
         self._started_at: dict[str, float] = {}
         self._starts_at_login, self._login_item_error = False, ""
         if controls.taken_port:
@@ -48,6 +51,12 @@ class DesktopPage(PageApp):
         # Each start renews the entry, because the holder may have moved or upgraded the program.
         if not node.store.setting(_MANUAL_START_SETTING):
             self._set_start_at_login(True)
+
+    def do_periodic_work(self) -> None:
+        super().do_periodic_work()
+        if (revision := self._node.store.database.revision()) != self._announced_revision:
+            self._announcer.announce_news()
+            self._announced_revision = revision
 
     def log_in(self, session: BrowserSession | None = None) -> PageResponse:
         """Log in the browser that has redeemed a ticket, or continue the `session` of the welcome page."""
@@ -107,6 +116,7 @@ class DesktopPage(PageApp):
                     starts_at_login=self._starts_at_login,
                     backups=str(self._backups.folder),
                     log=str(self._controls.log_file),
+                    notification_problem=self._announcer.problem,
                     version=__version__,
                 )
             case "POST", "/messages/off":

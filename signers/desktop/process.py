@@ -12,6 +12,8 @@ from pathlib import Path
 from threading import Timer
 from typing import Protocol
 
+from signers.coordinator.connection_pool import QUITTING
+from signers.coordinator.transport import call_outside
 from signers.daemon import LOG_FORMAT, StopSignal, raise_on_stop_signal
 from signers.desktop.background import Background, describe_error
 from signers.desktop.launcher import POLL_S, TICKET_PATH, Launcher
@@ -92,7 +94,7 @@ def _serve(node_folder: NodeFolder, launcher: Launcher, port: int, *, open_brows
             launcher.write_login_page(server.origins[0])
             start_thread(launcher.open_browser)  # Some browsers return only when they are closed.
         start_thread(partial(launcher.answer_requests, server.origins[0]))
-        welcome = WelcomePage(node_folder.join, node_folder.restore, _quit)
+        welcome = WelcomePage(partial(_join, node_folder), partial(_restore, node_folder), _quit)
         if open_node is None:
             while not welcome.has_node:
                 server.process_next(partial(respond, welcome))
@@ -112,7 +114,16 @@ def _serve(node_folder: NodeFolder, launcher: Launcher, port: int, *, open_brows
                 page.log_in(welcome.session)
             background.start()
             while True:
-                server.process_next(partial(respond, page))
+                server.process_next(partial(respond, page), page.do_periodic_work)
+
+
+# Both calls have one name, so that they never write to the node's folder at the same time.
+def _join(node_folder: NodeFolder, link: str) -> None:
+    call_outside("create the node", link, partial(node_folder.join, link))
+
+
+def _restore(node_folder: NodeFolder, backup: bytes, password: str) -> None:
+    call_outside("create the node", (backup, password), partial(node_folder.restore, backup, password))
 
 
 def _respond(
@@ -127,6 +138,7 @@ def _respond(
 
 
 def _quit() -> PageResponse:
-    """Return the last page, and stop the app once the browser has had time to load it."""
+    """Silence the node at once, and stop the app when the browser has had time to load the last page."""
+    QUITTING.set()
     Timer(1, signal.raise_signal, (signal.SIGINT,)).start()
     return PageRenderer().render("desktop/stopped.html")

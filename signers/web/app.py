@@ -9,15 +9,19 @@ the browser reports this page as its origin.
 import hmac
 import secrets
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from signers.errors import NodeError, refuse_on_error
 from signers.web.access_code import persistent_access_code
+from signers.web.alerts import list_alerts
+from signers.web.background_calls import NO_ANSWER_YET
 from signers.web.backup_pages import BackupPages
+from signers.web.delivery import PageDelivery
 from signers.web.forms import parse_form
 from signers.web.pairing_pages import PairingPages
 from signers.web.rendering import PageRenderer, PageResponse
+from signers.web.repair_pages import RepairPages
 from signers.web.request_pages import RequestPages
 from signers.web.sessions import BrowserSession, BrowserSessionStore, split_session_path
 from signers.web.setup_pages import SetupPages
@@ -34,6 +38,7 @@ _STATIC_FILES = {
         ("style.css", "text/css"),
         ("desktop.css", "text/css"),
         ("session.js", "text/javascript"),
+        ("live.js", "text/javascript"),
     )
 }
 _ANONYMOUS = PageRenderer()
@@ -88,6 +93,10 @@ class PageApp:
         self._code_used = False
         self._pairing = PairingPages(node)
         self._tested_addresses: dict[str, str] = {}
+        self._delivery = PageDelivery(node)
+
+    def do_periodic_work(self) -> None:
+        self._delivery.proceed()
 
     @property
     def access_code(self) -> str:
@@ -107,9 +116,11 @@ class PageApp:
                 session = self._sessions.find(session_name, request.headers["Cookie"])
                 if session is None:
                     return self._login_page("/" if request.method == "POST" else target)
-                renderer = self._make_renderer(session)
+                renderer = replace(self._make_renderer(session), alerts=list_alerts(self._node.store))
                 return self._route(session, renderer, request, target)
         except NodeError as error:  # For example a full disk, a wrong clock or an unreachable coordinator.
+            if error.code == NO_ANSWER_YET and request.method == "GET":
+                return renderer.message(200, "Waiting for the coordinator", "This page continues by itself.")
             return renderer.render("error.html", 500, message=error.message, code=error.code)
 
     def _make_renderer(self, session: BrowserSession) -> PageRenderer:
@@ -158,18 +169,17 @@ class PageApp:
     def _run_view(
         self, session: BrowserSession, renderer: PageRenderer, method: str, path: str, form: Mapping[str, str]
     ) -> PageResponse:
-        response = SetupPages(self._node, renderer, self._tested_addresses).respond(
-            method, path, form
-        ) or VaultPages(self._node, renderer).respond(method, path, form)
-        if response and method == "POST" and self._node.store.setting("coordinator"):
-            # The running node would report the change too, but only after its current wait.
-            self._node.setup_reporter.send_if_changed(self._node.transport)
-        return (
-            response
+        response = (
+            SetupPages(self._node, renderer, self._tested_addresses).respond(method, path, form)
+            or VaultPages(self._node, renderer).respond(method, path, form)
             or self._pairing.respond(renderer, method, path, form)
             or BackupPages(self._node, renderer).respond(method, path, form)
+            or RepairPages(self._node, renderer).respond(method, path, form)
             or RequestPages(self._node, renderer).respond(method, path, form)
         )
+        if method == "POST" and response.status < 400:
+            self._delivery.start()
+        return response
 
 
 def _is_local_path(path: str) -> bool:

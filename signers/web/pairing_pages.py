@@ -8,7 +8,7 @@ from signers.errors import NodeError
 from signers.web.forms import stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow.node import SignerNode
-from signers.workflow.pairing import PairingRun, entry_name, fetch_proposals
+from signers.workflow.pairing import PairingRun, fetch_proposals, list_names
 from wire.holders.pairing import PairingProposal
 
 
@@ -70,7 +70,8 @@ class PairingPages:
         except TransportError as error:
             problem = error.message
         if not run.code:
-            missing = [entry_name(self._node, entry) for entry in run.missing]
+            names = list_names(self._node, run.proposal)
+            missing = [names[entry.node_id] for entry in run.missing]
             return renderer.render("pairing_wait.html", missing=missing, problem=problem).reloading()
         return renderer.render(
             "pairing_code.html",
@@ -103,10 +104,12 @@ class PairingPages:
         store = self._node.store
         pinned = {pin.node_id for pin in store.pins.all()}
         own_id, own_name = self._node.identity.node_id, store.vault_names.get(proposal.vault_id)
+        names = list_names(self._node, proposal)
+        vault_name = store.vault_names.suggest(proposal.vault_id, proposal.vault_name)
         entries = [
             {
                 "number": number,
-                "name": entry_name(self._node, entry),
+                "name": names[entry.node_id],
                 "is_own": entry.node_id == own_id,
                 "is_person": entry.is_person,
                 "receives": entry.receives,
@@ -116,7 +119,8 @@ class PairingPages:
         ]
         return {
             "hash": proposal.hash().hex(),
-            "vault_name": own_name or proposal.vault_name,
+            "vault_name": vault_name or f"with the id {proposal.vault_id}",
+            "taken_name": "" if vault_name else proposal.vault_name,
             "unnamed_id": "" if own_name else proposal.vault_id,
             "has_key": bool(proposal.vault_fingerprint),
             "role": proposal.role.capitalize(),

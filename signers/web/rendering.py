@@ -4,14 +4,15 @@ Templates receive plain values and never mark one as safe. Text from outside the
 `sanitize`, which replaces invisible characters and marks that change the writing direction.
 """
 
-from collections.abc import Mapping
+import secrets
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from signers.errors import sanitize
+from signers.errors import format_utc, sanitize
 from wire.holders.fingerprint import WORDS_LABEL, comparison_words, grouped_code
 
 TEMPLATES = Environment(
@@ -24,6 +25,7 @@ TEMPLATES = Environment(
     auto_reload=False,
 )
 TEMPLATES.filters.update(sanitize=sanitize, grouped_code=grouped_code, comparison_words=comparison_words)
+TEMPLATES.filters["format_utc"] = format_utc
 TEMPLATES.globals["WORDS_LABEL"] = WORDS_LABEL
 for _name in TEMPLATES.list_templates():
     TEMPLATES.get_template(_name)
@@ -53,16 +55,22 @@ class PageRenderer:
     """A factory of responses whose links, forms and redirects stay inside one browser session.
 
     The attributes are empty if the browser is not logged in. `desktop` is what the desktop app adds to every
-    page: the step of the wizard, and notices.
+    page: the step of the wizard, and notices. Each of the `alerts` is a text, with a link's name and path.
     """
 
     path_prefix: str = ""
     csrf_token: str = ""
     desktop: Mapping[str, object] = field(default_factory=dict)
+    alerts: Sequence[tuple[str, str, str]] = ()
 
     def render(self, template: str, status: int = 200, **context: object) -> PageResponse:
         text = TEMPLATES.get_template(template).render(
-            context, prefix=self.path_prefix, csrf_token=self.csrf_token, desktop=self.desktop
+            context,
+            prefix=self.path_prefix,
+            csrf_token=self.csrf_token,
+            desktop=self.desktop,
+            alerts=self.alerts,
+            once=secrets.token_hex(16),
         )
         return PageResponse(status, text)
 

@@ -1,4 +1,4 @@
-"""The home page with the list of open requests, and the page where the holder approves or rejects one."""
+"""The inbox, the history, and the page where the holder approves, rejects or withdraws."""
 
 import json
 from collections.abc import Mapping
@@ -6,9 +6,11 @@ from contextlib import suppress
 from dataclasses import asdict
 from urllib.parse import quote
 
-from signers.coordinator.transport import TransportError
+from signers.checks.verdict import DELAYED
 from signers.errors import NodeError, RefusalError, refuse_on_error
-from signers.store.tables.requests import OPEN, REFUSED, RequestRecord
+from signers.store.store import clock
+from signers.store.tables.requests import NOTICE, OPEN, REFUSED, RULE, RequestRecord
+from signers.store.tables.undelivered import DECISION
 from signers.web.forms import content_hash
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import request_status
@@ -33,6 +35,7 @@ _SETUP_REFUSALS = {
     "no_backup_password": "Next step: start Quorate Signer, and write down your backup password.",
 }
 _RECHECKING = "That step is complete. Your node is checking this request again."
+_PER_PAGE = 25
 
 
 def _hash_summary(record: RequestRecord, view: ApprovalView) -> str:
@@ -56,15 +59,17 @@ class RequestPages:
 
     def respond(self, method: str, path: str, form: Mapping[str, str]) -> PageResponse:
         """Run the view for a path, or return a 404 or 405 page."""
-        if path == "/" and method == "GET":
-            return self._home_page()
+        lists = {"/": self._home_page, "/history": self._history_page, "/log": self._log_page}
+        if path in lists and method == "GET":
+            start = form.get("start", "0")
+            if not (start.isdecimal() and len(start) < 9):
+                return self._renderer.message(400, "Page not found", "The start of a list must be a number.")
+            return lists[path](int(start))
         digest, _, action = path.removeprefix("/request/").partition("/")
         record = self._node.store.requests.get(digest)
         if record is None:
-            text = (
-                "This node does not know this request. If the request is new, reload this page in a moment."
-            )
-            return self._renderer.message(404, "Request not found", text)
+            state = self._node.store.request_ids.final_state(digest)
+            return self._renderer.render("no_request.html", 200 if state else 404, state=state)
         if record.is_compacted:
             text = f"Request {request_status.describe_compacted(record)}."
             return self._renderer.message(410, "Request has ended", text)
@@ -82,35 +87,61 @@ class RequestPages:
             if view is None or form.get("shown") != _hash_summary(record, view):
                 text = "The description or its warnings have changed. Read the request again."
                 return self._request_page(record, text, 409)
-        if method == "POST" and action in ("approve", "reject"):
+        if method == "POST" and action in ("approve", "reject", "withdraw"):
             return self._decide(record, action, form.get("reason", ""))
         return self._renderer.message(405, "Action not allowed", "This page does not support that action.")
 
-    def _home_page(self) -> PageResponse:
+    def _list_rows(self, records: list[RequestRecord]) -> list[tuple[str, str, str, str, int]]:
+        return [
+            (
+                record.digest,
+                request_status.request_title(self._node.store, record),
+                self._vault_name(record),
+                self._setup_step(record) or self._status_line(record),
+                record.received_at,
+            )
+            for record in records[:_PER_PAGE]
+        ]
+
+    def _history_page(self, start: int) -> PageResponse:
         store = self._node.store
+        records = store.requests.closed(start, _PER_PAGE + 1)
+        return self._renderer.render(
+            "history.html",
+            requests=self._list_rows(records),
+            next_start=start + _PER_PAGE if records[_PER_PAGE:] else 0,
+            notices=[] if start else [(each.time, each.text) for each in store.notices.recent(clock())],
+        )
+
+    def _log_page(self, start: int) -> PageResponse:
+        entries = self._node.store.log_entries()[::-1][start:]
+        return self._renderer.render(
+            "log.html",
+            entries=[asdict(entry) for entry in entries[:_PER_PAGE]],
+            next_start=start + _PER_PAGE if entries[_PER_PAGE:] else 0,
+        )
+
+    def _home_page(self, start: int) -> PageResponse:
+        store = self._node.store
+        # A flood of payments must not hide a request to which the holder can object only for a day.
         records = sorted(
             store.requests.all(open_only=True),
-            key=lambda record: not request_status.waits_for_holder(store, record),
+            key=lambda record: (
+                record.code != DELAYED and record.verdict != NOTICE,
+                not request_status.waits_for_holder(store, record),
+            ),
         )
-        steps = [self._setup_step(record) for record in records]
         return self._renderer.render(
             "home.html",
-            requests=[
-                (
-                    record.digest,
-                    request_status.request_title(store, record),
-                    self._vault_name(record),
-                    step or self._status_line(record),
-                )
-                for record, step in zip(records, steps, strict=True)
-            ],
+            requests=self._list_rows(records[start:]),
+            next_start=start + _PER_PAGE if records[start + _PER_PAGE :] else 0,
             is_needed=any(map(self._is_needed, records)),
             console_url=store.setting("coordinator"),
             pin_count=len(store.pins.all()),
             passkey_count=len(store.card().credentials),
             notifications_enabled=bool(self._node.notifier.address),
             has_vaults=bool(store.anchors.all()),
-        ).reloading(_RECHECKING in steps)
+        )
 
     def _request_page(self, record: RequestRecord, message: str = "", status: int = 200) -> PageResponse:
         """Return the page of a request. A `message` replaces its status line."""
@@ -118,6 +149,9 @@ class RequestPages:
         view = load_approval_view(store, record)
         step = self._setup_step(record)
         book_changes = self._list_book_changes(record)
+        own_decision = self._own_decision(record)
+        # A request that the coordinator reports as Failed can run again, with the approvals that it has.
+        may_run = not (record.result or store.request_ids.final_state(record.digest))
         return self._renderer.render(
             "request.html",
             status,
@@ -130,13 +164,19 @@ class RequestPages:
             request_id=quote(record.request_id, safe=""),
             view=asdict(view) if view else None,
             description=request_status.full_description(store, record),
-            needs_decision=request_status.waits_for_holder(store, record),
+            is_live=not message,
+            needs_decision=may_run and request_status.waits_for_holder(store, record),
+            can_reject=may_run and own_decision != REJECT,
+            can_withdraw=may_run and own_decision == APPROVE,
+            has_vote=record.verdict != NOTICE,
+            is_undelivered=any(item.key[0] == record.digest for item in store.unsent.of_kind(DECISION)),
+            is_refused=record.verdict == REFUSED and record.code not in (DELAYED, "rejected", "withdrawn"),
             has_unlisted_changes=len(book_changes) > MAX_ADDRESS_BOOK_ROWS
             or has_unlisted_previews(book_changes),
             needs_pairing=step == _PAIR_FIRST,
             vault_to_join=quote(record.vault_id, safe="") if record.code == "no_anchor" else "",
             content_hash=_hash_summary(record, view) if view else "",
-        ).reloading(step == _RECHECKING)
+        )
 
     def _setup_step(self, record: RequestRecord) -> str:
         """Return the step of the set-up for which an open request waits, or "" if there is none."""
@@ -159,15 +199,28 @@ class RequestPages:
 
     def _is_needed(self, record: RequestRecord) -> bool:
         """Return whether this node has approved a request that has not ended yet."""
+        return self._own_decision(record) == APPROVE and record.state == OPEN and not record.result
+
+    def _own_decision(self, record: RequestRecord) -> str:
         own = self._node.store.requests.own_decision(record.digest, self._node.identity.node_id)
-        return own is not None and own.decision == APPROVE and record.state == OPEN and not record.result
+        return own.decision if own else ""
 
     def _status_line(self, record: RequestRecord) -> str:
-        own_decision = self._node.store.requests.own_decision(record.digest, self._node.identity.node_id)
-        if own_decision and not request_status.waits_for_holder(self._node.store, record):
-            # A signature can be finished before the browser loads the page that follows the click.
-            result = f" Result: {record.result}." if record.result else ""
-            return _DECISION_TEXTS[own_decision.decision] + result
+        store, decision = self._node.store, self._own_decision(record)
+        result = "" if record.state == OPEN else f" The coordinator reports it as {record.state}."
+        result = f" Result: {record.result}." if record.result else result
+        if decision in (REJECT, WITHDRAW):
+            return _DECISION_TEXTS[decision] + result
+        if decision and (result or not (record.code or request_status.waits_for_holder(store, record))):
+            by_rule = store.requests.decision_origin(record.digest, self._node.identity.node_id) == RULE
+            return ("Your rule has approved this request." if by_rule else _DECISION_TEXTS[APPROVE]) + result
+        if result:
+            return result.strip()
+        if record.code == DELAYED:
+            until = record.message.rpartition("before ")[2]
+            return f"You can object now. Your node waits until {until}, but other nodes may not."
+        if record.code == "frozen":
+            return "Your node refuses this request, because the vault is frozen."
         status = request_status.status_text(self._node.store, record)
         return f"{status[:1].upper()}{status[1:]}"
 
@@ -179,20 +232,14 @@ class RequestPages:
             return []
 
     def _decide(self, record: RequestRecord, action: str, reason: str) -> PageResponse:
-        """Store the holder's approval or rejection, and try to send it to the coordinator."""
+        """Store the holder's decision, which binds this node whether or not the coordinator learns of it."""
         try:
             if action == "approve":
                 self._node.approve(record)
-            else:
-                self._node.reject(record, reason)
+            elif record.result:
+                return self._request_page(record, "It is too late: this request has already succeeded.", 409)
+            elif action != self._own_decision(record):
+                (self._node.reject if action == "reject" else self._node.withdraw)(record, reason)
         except NodeError as error:
             return self._request_page(record, f"{error.code}: {error.message}", 409)
-        try:
-            self._node.deliver()
-        except TransportError as error:
-            message = (
-                f"Your decision is stored, but not delivered yet ({error.message}). The running node will"
-                " try again."
-            )
-            return self._request_page(record, message)
         return self._renderer.redirect(f"/request/{record.digest}")

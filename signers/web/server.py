@@ -2,23 +2,29 @@
 
 import io
 import queue
+import re
 import shutil
+import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
+from hashlib import sha256
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from socketserver import TCPServer
 from threading import Thread
+from typing import Any
 
 from product import NODE_PAGE_PORT
-from signers.errors import NodeError
+from signers.errors import NodeError, refuse_on_error
 from signers.platforms import processes
 from signers.web.app import PageApp, PageRequest
+from signers.web.background_calls import BackgroundCalls
 from signers.web.rendering import PageResponse
 from signers.workflow.node import SignerNode
 
 _SECURITY_HEADERS = {
     "Content-Security-Policy": (
-        "default-src 'none'; style-src 'self'; script-src 'self'; form-action 'self';"
+        "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; form-action 'self';"
         " frame-ancestors 'none'; base-uri 'none'"
     ),
     "X-Frame-Options": "DENY",
@@ -34,6 +40,11 @@ _READ_TIMEOUT_S = 10
 _QUEUE_POLL_S = 1.0
 _MAX_BODY_BYTES = 8192
 MAX_UPLOAD_BYTES = 64 << 20
+# After this time, a page is sent without the coordinator's answer, and reloads itself.
+_PATIENCE_S = 1.0
+_MAX_REMEMBERED_FORMS = 32
+# This is a view's response, and the calls whose answers it has lacked.
+_Outcome = tuple[PageResponse, list[Future[Any]]]
 
 
 class PageServer(ThreadingHTTPServer):
@@ -51,7 +62,15 @@ class PageServer(ThreadingHTTPServer):
             raise NodeError(
                 "port_in_use", f"cannot listen on port {port} ({error.strerror}): choose another --port"
             ) from None
-        self._queue: queue.SimpleQueue[tuple[PageRequest, Future[PageResponse]]] = queue.SimpleQueue()
+        self._queue: queue.SimpleQueue[tuple[PageRequest, Future[_Outcome]]] = queue.SimpleQueue()
+        self._calls = BackgroundCalls()
+        self._form_responses: dict[bytes, PageResponse] = {}
+        self._next_work_at = 0.0
+
+    def server_bind(self) -> None:
+        """Bind without the inherited reverse lookup of 127.0.0.1, which takes half a minute on some Macs."""
+        TCPServer.server_bind(self)
+        self.server_port = self.server_address[1]
 
     @classmethod
     def preferring(cls, port: int) -> "PageServer":
@@ -81,25 +100,58 @@ class PageServer(ThreadingHTTPServer):
         return tuple(f"http://{host}:{self.server_port}" for host in ("127.0.0.1", "localhost"))
 
     def submit(self, request: PageRequest) -> PageResponse:
-        """Queue a request, and wait until `process_next` has produced its response."""
-        future: Future[PageResponse] = Future()
-        self._queue.put((request, future))
-        return future.result()
+        """Queue a request, and return its response. Only this connection's thread waits for other machines.
 
-    def process_next(self, respond: Callable[[PageRequest], PageResponse]) -> None:
-        """Wait for the next queued request, and pass it to `respond` in the calling thread."""
-        request, future = self._dequeue()
+        A form runs again only if it has failed for lack of an answer, so nothing is done twice.
+        """
+        is_form, give_up_at = request.method == "POST", time.monotonic() + _PATIENCE_S
+        while True:
+            future: Future[_Outcome] = Future()
+            self._queue.put((request, future))
+            response, missing = future.result()
+            if not missing or (is_form and response.status < 400):
+                return response
+            wait(missing, None if is_form else give_up_at - time.monotonic())
+            if not is_form and time.monotonic() >= give_up_at:
+                return response.reloading()
+
+    def process_next(
+        self, respond: Callable[[PageRequest], PageResponse], work: Callable[[], None] | None = None
+    ) -> None:
+        """Pass the next request to `respond` in this thread, if one arrives. Call `work` once a second."""
+        if work and time.monotonic() >= self._next_work_at:
+            # The views report a failing store themselves.
+            with self._calls.collecting(), suppress(NodeError), refuse_on_error():
+                work()
+            self._next_work_at = time.monotonic() + _QUEUE_POLL_S
         try:
-            future.set_result(respond(request))
+            # The wait has a timeout, because a signal that arrives just before it is handled only after it.
+            request, future = self._queue.get(timeout=_QUEUE_POLL_S)
+        except queue.Empty:
+            return
+        try:
+            with self._calls.collecting() as missing:
+                response = self._respond_once(respond, request)
+            future.set_result((response, missing))
         except BaseException as error:
             future.set_exception(error)
             raise
 
-    def _dequeue(self) -> tuple[PageRequest, Future[PageResponse]]:
-        while True:
-            # The wait has a timeout, because a signal that arrives just before it is handled only after it.
-            with suppress(queue.Empty):
-                return self._queue.get(timeout=_QUEUE_POLL_S)
+    def _respond_once(
+        self, respond: Callable[[PageRequest], PageResponse], request: PageRequest
+    ) -> PageResponse:
+        """Give the second click on a form the response to the first. `once` is new on each loaded page."""
+        if not re.search(rb'(^|&)once=\w|name="once"', request.body):
+            return respond(request)
+        key = sha256(repr((request.path, request.headers)).encode())
+        # The first line of an upload is its boundary, which differs each time.
+        boundary, is_upload, parts = request.body.partition(b"\r\n")
+        key.update(parts.replace(boundary, b"") if is_upload else request.body)
+        response = self._form_responses.get(key.digest()) or respond(request)
+        if response.status < 400 and response.file is None:
+            newest = list(self._form_responses.items())[-_MAX_REMEMBERED_FORMS:]
+            self._form_responses = dict(newest) | {key.digest(): response}
+        return response
 
 
 class _PageRequestHandler(BaseHTTPRequestHandler):
@@ -124,7 +176,8 @@ class _PageRequestHandler(BaseHTTPRequestHandler):
 
     def _send(self, response: PageResponse) -> None:
         self.server.upload_path = response.upload_path or self.server.upload_path
-        with response.file or io.BytesIO(response.text.encode()) as body:
+        # The browser has closed the connection if the holder has clicked again.
+        with suppress(ConnectionError), response.file or io.BytesIO(response.text.encode()) as body:
             self.send_response_only(response.status)
             headers = {
                 "Content-Type": response.content_type,
@@ -153,4 +206,4 @@ def serve(
         app = PageApp(node, server.origins, persistent=persistent)
         announce(server.origins[0], app.access_code)
         while True:
-            server.process_next(app.respond)
+            server.process_next(app.respond, app.do_periodic_work)

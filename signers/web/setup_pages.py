@@ -8,12 +8,13 @@ from collections.abc import Mapping
 from getpass import getuser
 
 from signers.coordinator.responses import ListedPeer
-from signers.coordinator.transport import TransportError
+from signers.coordinator.transport import call_outside
 from signers.errors import NodeError
 from signers.store.tables.pins import RUN_BY
+from signers.web.background_calls import NO_ANSWER_YET
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.workflow import notification_transport
+from signers.workflow import notification_transport, repairs
 from signers.workflow.node import SignerNode
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -41,6 +42,8 @@ class SetupPages:
         views = {
             ("GET", "holders", ""): self._holders_page,
             ("POST", "holders", ""): lambda: self._pin_peer(form),
+            ("POST", "holders", "unpin"): lambda: self._unpin(form),
+            ("POST", "holders", "rename"): lambda: self._rename_pin(form),
             ("GET", "passkeys", ""): self._passkeys_page,
             ("GET", "passkeys", "add"): lambda: self._add_passkey_page(form),
             ("POST", "passkeys", "add"): lambda: self._add_passkey(form),
@@ -54,17 +57,44 @@ class SetupPages:
         return view() if view else None
 
     def _holders_page(self) -> PageResponse:
-        peers = sorted(self._node.unpinned_peers(), key=lambda peer: peer.name)
+        try:
+            peers, problem = sorted(self._node.unpinned_peers(), key=lambda peer: peer.name), ""
+        except NodeError as error:
+            peers, problem = [], error.message
+        store = self._node.store
+        pins, removed = (
+            {pin.node_id: (pin.label, pin.checked_how) for pin in store.pins.all()},
+            store.pins.removed(),
+        )
+        for node_id in store.cards.node_ids():
+            if node_id not in {*removed, self._node.identity.node_id}:
+                pins.setdefault(node_id, (node_id, "introduced by other holders"))
         return self._renderer.render(
             "holders.html",
             own_fingerprint=_fingerprint(self._node.store.card()),
             peers=[
-                (peer.name, RUN_BY[peer.card.kind], _fingerprint(peer.card), _peer_hash(peer))
+                (
+                    peer.name,
+                    RUN_BY[peer.card.kind],
+                    _fingerprint(peer.card),
+                    _peer_hash(peer),
+                    peer.card.node_id in removed,
+                )
                 for peer in peers
             ],
             sends_introductions=self._node.can_introduce,
-            pins=[(pin.label, pin.checked_how) for pin in self._node.store.pins.all()],
+            pins=[(node_id, *texts) for node_id, texts in pins.items()],
+            problem=problem,
         )
+
+    def _unpin(self, form: Mapping[str, str]) -> PageResponse:
+        if (node_id := form.get("node", "")) not in self._node.store.pins.removed():
+            repairs.unpin(self._node.store, node_id)
+        return self._renderer.redirect("/holders")
+
+    def _rename_pin(self, form: Mapping[str, str]) -> PageResponse:
+        self._node.store.pins.rename(form.get("node", ""), form.get("name", ""), self._node.data_key)
+        return self._renderer.redirect("/holders")
 
     def _pin_peer(self, form: Mapping[str, str]) -> PageResponse:
         peers = self._node.unpinned_peers()
@@ -108,25 +138,19 @@ class SetupPages:
         """
         try:
             return credential.fingerprint() in self._node.transport.account_passkeys()
-        except NodeError:
+        except NodeError as error:
+            if error.code == NO_ANSWER_YET:
+                raise
             return False
 
     def _add_passkey(self, form: Mapping[str, str]) -> PageResponse:
         credential = _parse_credential(form.get("credential", ""))
         self._node.add_passkey(credential)
-        return self._publish_passkey_change(f"{credential.label or 'The passkey'} can now approve for you.")
+        return self._passkeys_page(f"{credential.label or 'The passkey'} can now approve for you.")
 
     def _remove_passkey(self, form: Mapping[str, str]) -> PageResponse:
         self._node.remove_passkey(form.get("fingerprint", "-"))
-        return self._publish_passkey_change("The passkey can no longer approve for you.")
-
-    def _publish_passkey_change(self, message: str) -> PageResponse:
-        """Try to send the changed card to the coordinator, and return the passkeys page with the result."""
-        try:
-            self._node.deliver()
-        except TransportError as error:
-            message += f" The change is not delivered yet ({error.message}). The running node will try again."
-        return self._passkeys_page(message)
+        return self._passkeys_page("The passkey can no longer approve for you.")
 
     def _notifications_page(self, *, address_mac: str = "", error: str = "") -> PageResponse:
         # Anybody who knows an ntfy topic can read its messages. The topic survives a reload, because the
@@ -144,9 +168,8 @@ class SetupPages:
     def _send_test_notification(self, form: Mapping[str, str]) -> PageResponse:
         address = form.get("address", "").strip()
         try:
-            notification_transport.make_sender(address)(
-                notification_transport.build_test_notification(self._node.identity.node_id)
-            )
+            text = notification_transport.build_test_notification(self._node.identity.node_id)
+            call_outside("notify", address, lambda: notification_transport.make_sender(address)(text))
         except NodeError as error:
             return self._notifications_page(error=f"{error.message} ({error.code})")
         # The form carries a MAC instead of a hash, because the address may contain a password.

@@ -1,10 +1,11 @@
 """The vault pages: fingerprints and policy status, deposit addresses (R3), joining (R6) and freezing."""
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from getpass import getuser
+from urllib.parse import unquote
 
 from chains.address_types import ADDRESS_TYPES
-from signers.checks.freeze_checks import describe_freeze
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, format_utc
 from signers.web.forms import content_hash, stale_page_error
@@ -28,7 +29,7 @@ class VaultPages:
 
     def respond(self, method: str, path: str, form: Mapping[str, str]) -> PageResponse | None:
         """Run the view for a path, or return None if the path is not a vault page. Raises NodeError."""
-        section, _, vault_id = path.removeprefix("/").partition("/")
+        section, _, vault_id = unquote(path).removeprefix("/").partition("/")
         views: dict[tuple[str, str], Callable[[], PageResponse]] = {
             ("GET", "vaults"): self._vaults_page,
             ("GET", "addresses"): lambda: self._addresses_page(vault_id, form),
@@ -55,7 +56,7 @@ class VaultPages:
             "policy_status": governance_status.vault_status(store, anchor),
             "history_status": governance_status.history_status(store, anchor.vault_id),
             "sides": governance_status.list_sides(store, anchor.vault_id),
-            "freezes": [describe_freeze(freeze) for freeze in store.freezes.active(anchor.vault_id)],
+            "is_frozen": bool(store.freezes.active(anchor.vault_id)),
             "pending_changes": [
                 (change.parsed_intent.type, change.request_id, change.digest)
                 for change in store.pending_changes.of_vault(anchor.vault_id)
@@ -74,24 +75,17 @@ class VaultPages:
         self._node.lift_restriction(change)
         return self._renderer.redirect("/vaults")
 
-    def _freeze_page(self, vault_id: str, reason: str = "", undelivered: str = "") -> PageResponse:
-        """Ask for confirmation. `undelivered` says why the last freeze did not reach the coordinator."""
+    def _freeze_page(self, vault_id: str) -> PageResponse:
         return self._renderer.render(
             "freeze.html",
-            502 if undelivered else 200,
             vault_id=self._node.anchor(vault_id).vault_id,
             vault_name=self._node.store.vault_names.get(vault_id),
-            reason=reason,
             max_reason=MAX_REASON,
-            undelivered=undelivered,
         )
 
     def _freeze(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
-        reason = form.get("reason", "").strip()
-        try:
-            self._node.freeze(vault_id, reason)
-        except TransportError as error:
-            return self._freeze_page(vault_id, reason, error.message)
+        with suppress(TransportError):  # The banner says so until the freeze is delivered.
+            self._node.freeze(vault_id, form.get("reason", "").strip())
         return self._renderer.redirect("/vaults")
 
     def _addresses_page(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:

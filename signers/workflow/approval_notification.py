@@ -6,7 +6,8 @@ from itertools import chain
 
 from chains.decoders.effects import AllowanceEffect, PaymentEffect, TextEffect
 from signers.errors import sanitize
-from signers.workflow.request_description import ShownRequest
+from signers.workflow.request_description import ShownRequest, lookalike_warnings
+from wire.summaries.approval_summary import list_all_warnings
 from wire.summaries.changes import JOINS, LEAVES
 from wire.summaries.documents import ChangeRow
 from wire.summaries.effects import MAX_SUMMARY_PHRASES, describe_effect
@@ -48,7 +49,11 @@ def build_notification(request: ShownRequest) -> NotificationText:
         names = [_node_label(request, member.node_id) for member in summary.members if member.fate == fate]
         details += [f"{label}: {', '.join(names)}"] if names else []
     alarms = [change for change in summary.changes if change.alarm]
-    cautions = [*request.warnings, *(f"Warning: {caution}" for caution in summary.cautions)]
+    general, of_rows = list_all_warnings(summary)
+    cautions = [*request.warnings, *(f"Warning: {caution}" for caution in general)]
+    details += [f"Warning: {sanitize(text)}" for text in of_rows]
+    texts = (effect.text for effect in effects if isinstance(effect, TextEffect))
+    details += [warning for text in texts for warning in lookalike_warnings(text, "the message")]
     text = "\n".join([summary.sentence, *map(_describe_change, alarms), *details, *cautions])
     if len(text.encode()) <= _MAX_BYTES:
         return NotificationText(text, is_complete=True)

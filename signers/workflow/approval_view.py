@@ -14,6 +14,7 @@ from signers.workflow.request_description import (
 )
 from wire.intents.intent import Intent
 from wire.summaries.approval_summary import ApprovalSummary, summarize_for_approval
+from wire.summaries.changes import SHARE_EPOCH
 from wire.summaries.facts import Fact, SummaryWarning
 
 
@@ -45,14 +46,15 @@ def _summarize(store: NodeStore, shown: ShownRequest) -> ApprovalSummary:
         *(SummaryWarning(text, severe=True) for text in shown.warnings),
         *(SummaryWarning(each) for text in texts for each in lookalike_warnings(text, "the message")),
     )
-    return replace(summary, warnings=(*own_warnings, *summary.warnings))
+    changes = tuple(change for change in summary.changes if change.what != SHARE_EPOCH)
+    return replace(summary, changes=changes, warnings=(*own_warnings, *summary.warnings))
 
 
 def _requester_fact(intent: Intent, verified: VerifiedRequester) -> Fact:
     if verified.api_key and intent.sign:
         return Fact("Requester", f"Verified API client, external id {verified.external_id}", verified.api_key)
     kind = REQUESTER_NAMES[intent.requester.kind].capitalize()
-    return Fact("Requester", f"{kind} (unverified)", intent.requester.id)
+    return Fact("Requester", f"{kind} (unverified)")
 
 
 def _list_details(store: NodeStore, record: RequestRecord, shown: ShownRequest) -> tuple[Fact, ...]:
@@ -63,6 +65,8 @@ def _list_details(store: NodeStore, record: RequestRecord, shown: ShownRequest) 
         Fact("Expires", format_utc(intent.expires)),
         Fact("Your passkey", request_status.passkey_status(store, record)),
         Fact("The change is", governance_status.change_status(store, record)),
+        Fact("Requester's id", address=intent.requester.id),
+        Fact(SHARE_EPOCH, str(intent.target.epoch)),
         Fact("Request", address=intent.request_id),
         Fact("Vault", shown.documents.context.vault_name, intent.vault_id),
         *(Fact("Holder", shown.node_name(node_id), node_id) for node_id in shown.documents.manifest.node_ids),

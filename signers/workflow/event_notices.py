@@ -20,6 +20,8 @@ from wire.votes.freeze import SignedFreeze
 
 # This setting holds the encrypted address of the holder's notification channel.
 CHANNEL_SETTING = "channel"
+# This setting lists what the desktop app has announced. Only that app sets it.
+DESKTOP_SETTING = "desktop_announced"
 _HOUR_MS = 3600 * 1000
 
 
@@ -37,8 +39,8 @@ def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
             else f"refuses the request ({record.code})"
         )
         advice = (
-            f"Your node {later}. If you did not expect this request, run `reject {record.digest[:16]}` on"
-            " your node and contact the other holders."
+            f"Your node {later}. If you did not expect this request, press Reject on your node's page or"
+            f" run `reject {record.digest[:16]}` on your node, and contact the other holders."
         )
     end = f"\n\n{Intent.parse(record.intent.encode()).type} request {record.request_id}. {advice}"
     description = request_status.short_description(store, record)
@@ -52,7 +54,8 @@ def notify_double_payment(store: NodeStore, request: CheckedRequest) -> None:
     """Tell the holder if a rule has approved a possible double payment, at most once an hour for a vault."""
     intent, rule = request.intent, request.verdict.rule
     # Many customers deposit equal amounts. The rule decides what a sweep is, because any key can sign one.
-    if not store.setting(CHANNEL_SETTING) or (rule and rule.collect_to and not intent.gas_for):
+    has_reader = store.setting(CHANNEL_SETTING) or store.setting(DESKTOP_SETTING)
+    if not has_reader or (rule and rule.collect_to and not intent.gas_for):
         return
     key = f"{DUPLICATE} {intent.vault_id} {store.now() // _HOUR_MS}"
     if store.notices.has(key):
@@ -67,7 +70,7 @@ def notify_double_payment(store: NodeStore, request: CheckedRequest) -> None:
 
 def notify_vault_frozen(store: NodeStore, freeze: SignedFreeze) -> None:
     """Tell the holder that a holder has frozen a vault."""
-    description = freeze_checks.describe_freeze(freeze)
+    description = freeze_checks.describe_freeze(freeze, store)
     text = (
         f"{description} Your node will not sign for this vault until a PolicyChange request lifts the freeze."
     )
@@ -91,7 +94,8 @@ def notify_change_not_verified(store: NodeStore, change: PendingChange, reason: 
         f" {store.vault_names.label(change.vault_id)},"
         f" but {reason}. Your node still allows only requests that are allowed both before and after this"
         " change. Ask the other holders whether they approved it. If it really failed, or you no longer"
-        f" want it, run `changes lift {change.request_id}` on your node.{advise_on_late_promotion(change)}"
+        " want it, press Lift the restriction under Vaults on your node's page, or"
+        f" run `changes lift {change.request_id}` on your node.{advise_on_late_promotion(change)}"
     )
     if store.notices.add(HolderNotice(f"{EVENT} unverified {change.digest}", text, store.now())):
         store.log("change_not_verified", text)

@@ -54,7 +54,7 @@ from wire.holders.holder_card import HolderCard
 from wire.holders.passkey_credential import PasskeyCredential
 from wire.trust_anchor import TrustAnchor
 from wire.votes.approval import NodeApproval
-from wire.votes.freeze import MAX_REASON, SignedFreeze
+from wire.votes.freeze import MAX_AHEAD_MS, MAX_REASON, SignedFreeze
 
 log = logging.getLogger("quorate.node")
 
@@ -291,11 +291,23 @@ class SignerNode:
         """
         unsigned = SignedFreeze(vault_id, self.store.card(), self.store.now(), sanitize(reason, MAX_REASON))
         freeze = unsigned.signed_by(self.identity.sign)
-        self.updates.accept_freeze(freeze)
+        with self.store.database.transaction():
+            if self.updates.accept_freeze(freeze):
+                self.store.freezes.mark_unsent(freeze)
+        self._send_freeze(freeze)
+        return freeze
+
+    def send_freezes(self) -> None:
+        """Repeat the undelivered freezes that the coordinator still accepts. Raises TransportError."""
+        for freeze in reversed(self.store.freezes.all_active()):
+            if self.store.freezes.is_unsent(freeze) and clock() < freeze.time + MAX_AHEAD_MS:
+                self._send_freeze(freeze)
+
+    def _send_freeze(self, freeze: SignedFreeze) -> None:
         HttpTransport(self.store.setting("coordinator"), self.identity.node_id, self.identity.sign).freeze(
             freeze
         )
-        return freeze
+        self.store.freezes.mark_sent(freeze)
 
     def keys(self) -> list[HeldKey]:
         """Return the keys of which this node holds certified shares, from its own store (R3)."""

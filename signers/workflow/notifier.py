@@ -143,8 +143,8 @@ class HolderNotifier(NodePart):
         coordinator_url, request_id = self._store.setting("coordinator"), checked.intent.request_id
         if node_only_reason := self._node_only_reason(checked):
             advice = (
-                f"You must decide on your node, because {node_only_reason}. Run `approve {request_id}`"
-                " there, or reject the request there."
+                f"You must decide on your node, because {node_only_reason}. Press Approve or Reject on its"
+                f" page, or run `approve {request_id}` there."
             )
         else:
             code = self.confirmation_code(checked.digest)

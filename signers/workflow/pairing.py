@@ -30,10 +30,13 @@ def fetch_proposals(node: SignerNode) -> list[PairingProposal]:
         return []
 
 
-def entry_name(node: SignerNode, entry: PairingEntry) -> str:
-    """Return the holder's own label for a pinned node, so that the coordinator cannot rename it."""
-    pin = node.store.pins.get(entry.node_id, node.data_key)
-    return sanitize(pin.label if pin else entry.name)
+def list_names(node: SignerNode, proposal: PairingProposal) -> dict[str, str]:
+    """Return a distinct name for each node id. A pinned node has its label, whatever the coordinator says."""
+    labels, taken, now = node.store.pins.labels(), node.store.pins.taken_labels(), node.store.now()
+    return {
+        entry.node_id: labels.get(entry.node_id) or taken.take(sanitize(entry.name), now)
+        for entry in proposal.entries
+    }
 
 
 class PairingRun:
@@ -95,13 +98,14 @@ class PairingRun:
             # The holder may have unpinned a node, or pinned an anchor, during the call.
             pairing_checks.check_proposal(store, node.data_key, self.proposal)
             store.vault_names.set(self.proposal.vault_id, vault_name)
+            names = list_names(node, self.proposal)
             for entry in self.others.values():
                 if store.pins.get(entry.node_id, node.data_key) is None:
                     identity = entry.node_id, entry.signing_key, entry.encryption_key, entry.kind
-                    pin = Pin(*identity, sanitize(entry.name), _CHECKED_HOW, pinned_by, store.now())
+                    pin = Pin(*identity, names[entry.node_id], _CHECKED_HOW, pinned_by, store.now())
                     store.pins.add(pin, node.data_key)
             if self.new_anchor and store.anchors.get(self.proposal.vault_id, node.data_key) is None:
-                how = f"{_CHECKED_HOW}, vouched for by {entry_name(node, self.others[voucher])}"
+                how = f"{_CHECKED_HOW}, vouched for by {names[self.others[voucher].node_id]}"
                 node.pin_anchor(self.new_anchor, checked_how=how, pinned_by=pinned_by)
             store.log("paired", " ".join(entry.node_id for entry in self.others.values()))
         self.has_ended = True

@@ -34,8 +34,11 @@ class SetupReporter:
         if time.monotonic() >= self._next_check_at:
             self.send_if_changed(transport)
 
-    def send_if_changed(self, transport: CoordinatorTransport) -> None:
-        """Send the report if its sources have changed since the last one was sent, or if that one is old."""
+    def send_if_changed(self, transport: CoordinatorTransport, *, may_fail: bool = False) -> None:
+        """Send the report if its sources have changed since the last one was sent, or if that one is old.
+
+        With `may_fail`, it raises TransportError if there is no response.
+        """
         now, store = time.monotonic(), self._store
         self._next_check_at = now + _CHECK_S
         sources = store.anchors.revision(), store.pins.revision(), bool(store.setting(CHANNEL_SETTING))
@@ -45,6 +48,8 @@ class SetupReporter:
         try:
             transport.report_setup(report)
         except TransportError as error:
+            if may_fail and not error.status:
+                raise
             # Coordinators of 0.1.0 and 0.2.0 do not have the endpoint.
             self._next_check_at = now + (_REPEAT_S if error.status == 404 else _RETRY_S)
             log.debug("event=setup_not_reported code=%s detail=%s", error.code, sanitize(error.message))

@@ -54,6 +54,17 @@ def summarize_for_approval(
     return ApprovalSummary(title, "", (), sections, (*warnings, *_unknown_recipient_warnings(sections)))
 
 
+def list_all_warnings(summary: IntentSummary) -> tuple[list[str], list[str]]:
+    """Return the warnings of a page, for a text without rows: those about the request, and those in rows."""
+    page = summarize_for_approval(summary, Fact(""), str, previews=False)
+    of_rows = []
+    for fact in (fact for section in page.sections for fact in section.facts):
+        rows = (*fact.description.fields, *fact.description.omitted) if fact.description else ()
+        of_rows += [f"{fact.label} {fact.address or fact.value}: {fact.warning}"] if fact.warning else []
+        of_rows += [f"{row.value}: {row.warning}" for row in rows if row.warning]
+    return [warning.text for warning in page.warnings], list(dict.fromkeys(of_rows))
+
+
 def _blind_signing_warnings(intent: Intent) -> Iterator[str]:
     for reason in intent.sign.blind_signing_reasons if intent.sign else ():
         yield f"BLIND SIGNING. Nobody can check the effect of signing {reason}."

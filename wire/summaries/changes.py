@@ -29,6 +29,7 @@ from wire.summaries.documents import (
 )
 from wire.summaries.policy_changes import policy_changes
 
+SHARE_EPOCH = "Share epoch"
 JOINS, LEAVES, STAYS = "joins", "leaves", "stays"
 # The default rules of a node delay a Recovery by this time (R17).
 _RECOVERY_DELAY_MS = 24 * 3600 * 1000
@@ -80,7 +81,7 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     yield from _list_service_changes(documents, old_quorum)
     if intent.makes_shares:
         epoch = intent.target.epoch
-        yield ChangeRow("Share epoch", str(epoch - 1) if epoch > 1 else "none", str(epoch))
+        yield ChangeRow(SHARE_EPOCH, str(epoch - 1) if epoch > 1 else "none", str(epoch))
     if intent.type == EXPORT:
         yield ChangeRow(
             "Who can use the key",

@@ -17,6 +17,9 @@ from wire.holders.passkey_credential import MAX_CREDENTIALS, PasskeyCredential
 class SeenCards(Table):
     """The `cards` table: the newest card of each peer that this node has seen in a checked roster."""
 
+    def node_ids(self) -> list[str]:
+        return self._column("SELECT DISTINCT node_id FROM cards ORDER BY node_id")
+
     def newest(self, node_id: str) -> HolderCard | None:
         rows = self._rows("SELECT card FROM cards WHERE node_id = ?", node_id)
         return HolderCard.from_json(parse_json(rows[0][0].encode())) if rows else None

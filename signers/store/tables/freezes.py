@@ -39,6 +39,23 @@ class Freezes(Table):
         sql = "SELECT word FROM freezes WHERE vault_id = ? AND lifted = 0 ORDER BY time"
         return [SignedFreeze.from_text(text) for text in self._column(sql, vault_id)]
 
+    def all_active(self) -> list[SignedFreeze]:
+        sql = "SELECT word FROM freezes WHERE lifted = 0 ORDER BY time"
+        return [SignedFreeze.from_text(text) for text in self._column(sql)]
+
+    def is_unsent(self, freeze: SignedFreeze) -> bool:
+        """Return whether this node made the freeze, and the coordinator has not confirmed its receipt."""
+        sql = "SELECT 1 FROM settings WHERE name = ? AND value = ?"
+        return bool(self._rows(sql, f"unsent_freeze:{freeze.vault_id}", freeze.digest().hex()))
+
+    def mark_unsent(self, freeze: SignedFreeze) -> None:
+        row = {"name": f"unsent_freeze:{freeze.vault_id}", "value": freeze.digest().hex()}
+        upsert(self._database, "settings", "name", row)
+
+    def mark_sent(self, freeze: SignedFreeze) -> None:
+        sql = "DELETE FROM settings WHERE name = ? AND value = ?"
+        self._execute(sql, f"unsent_freeze:{freeze.vault_id}", freeze.digest().hex())
+
     def lift(self, change: Intent) -> None:
         """Lift the freezes that a verified PolicyChange lifts, including named ones that arrive later."""
         sql = "UPDATE freezes SET lifted = 1 WHERE vault_id = ? AND node_id = ? AND time = ?"

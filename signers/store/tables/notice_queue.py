@@ -51,6 +51,11 @@ class NoticeQueue(Table):
         self._execute(sql, f"{notice.kind} %", f"{notice.kind} %", _MAX_KEPT)
         return True
 
+    def recent(self, now: int) -> list[HolderNotice]:
+        """Return the notices of the last week, newest first, except those about refused requests."""
+        source = "notices WHERE time > ? AND key NOT LIKE ? ORDER BY time DESC"
+        return select(self._database, HolderNotice, source, now - MAX_LIFETIME_MS, f"{REFUSED} %")
+
     def next_due(self, now: int) -> HolderNotice | None:
         """Return the newest due notice of the most urgent kind that has budget left."""
         source = """notices WHERE time > ? AND NOT EXISTS (SELECT 1 FROM letters

@@ -3,14 +3,15 @@
 The node remembers a removed pin, because other holders could still introduce that node.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated
 
-from signers.errors import RefusalError
+from signers.errors import NodeError, RefusalError, sanitize
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.encryption import DataKey
 from signers.store.engine.rows import Table, columns, insert, select, upsert
+from signers.store.tables.unique_names import TakenNames
 from wire.codec.record import Id, OptionalHash, Record, Time, text
 from wire.holders.holder_card import NODE_KINDS, HolderCard
 
@@ -62,6 +63,9 @@ _COLUMNS = columns(Pin)
 # An unpinned node is stored in the `revoked` table with this vault id, which means all vaults. Backups of
 # every version include that table.
 _UNPINNED = ""
+# Pages and notifications call the holder's own node by these names.
+_OWN_NAMES = ("this node", "your node", "you")
+_MAX_TYPED_LABEL = 120
 
 
 class PinStore(Table):
@@ -72,12 +76,35 @@ class PinStore(Table):
         self._changes = ChangeJournal(database, "pins")
 
     def add(self, pin: Pin, data_key: DataKey) -> None:
-        """Store a pin. Pinning a node again replaces its label and notes, and undoes an earlier removal."""
+        """Store a pin. Pinning a node again replaces its label and notes, and undoes an earlier removal.
+
+        A label that looks like that of another pin gets the date of this pin.
+        """
         sql = "DELETE FROM revoked WHERE vault_id = ? AND node_id = ?"
         with self._database.transaction():
+            pin = replace(pin, label=self.taken_labels(pin.node_id).take(pin.label, pin.pinned_at))
             upsert(self._database, "pins", "node_id", {**vars(pin), "mac": pin.mac(data_key)})
             self._execute(sql, _UNPINNED, pin.node_id)
             self._changes.add(pin.node_id)
+
+    def rename(self, node_id: str, typed: str, data_key: DataKey) -> None:
+        """Give a pin a label that no other pin has. Raises NodeError: not_pinned, bad_label."""
+        label = sanitize(" ".join(typed.split()))
+        with self._database.exclusive_transaction():
+            if (pin := self.get(node_id, data_key)) is None:
+                raise NodeError("not_pinned", f"{node_id} is not pinned on this node")
+            if not 0 < len(label) <= _MAX_TYPED_LABEL or label in self.taken_labels(node_id):
+                raise NodeError(
+                    "bad_label", f"type a name of 1 to {_MAX_TYPED_LABEL} characters that no other node has"
+                )
+            self.add(replace(pin, label=label), data_key)
+
+    def labels(self) -> dict[str, str]:
+        """Return the label of each pin by its node id, for display."""
+        return {pin.node_id: sanitize(pin.label) for pin in self.all()}
+
+    def taken_labels(self, except_of: str = "") -> TakenNames:
+        return TakenNames([*_OWN_NAMES, *(pin.label for pin in self.all() if pin.node_id != except_of)])
 
     def remove(self, node_id: str) -> None:
         """Remove a pin. Requests that would give the node a share are then refused, even if others introduce
@@ -98,7 +125,9 @@ class PinStore(Table):
 
     def all(self) -> list[Pin]:
         """Return all pins without verifying their MACs. Use them for display only."""
-        return select(self._database, Pin, "pins ORDER BY pinned_at, node_id")
+        # Releases up to 0.4.0 could store a label twice.
+        pins, taken = select(self._database, Pin, "pins ORDER BY pinned_at, node_id"), TakenNames(_OWN_NAMES)
+        return [replace(pin, label=taken.take(pin.label, pin.pinned_at)) for pin in pins]
 
     def get(self, node_id: str, data_key: DataKey) -> Pin | None:
         """Return the pin of a node after verifying its MAC, or None. Raises RefusalError pin_tampered."""

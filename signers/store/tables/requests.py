@@ -114,6 +114,12 @@ class RequestStore(Table):
         source = "requests WHERE state = ? ORDER BY received_at, digest"
         return select(self._database, RequestRecord, source, OPEN)
 
+    def closed(self, offset: int, limit: int) -> list[RequestRecord]:
+        """Return some of the closed requests that still have their details, newest first."""
+        source = """requests WHERE state <> 'open' AND verdict <> 'compacted'
+            ORDER BY received_at DESC, digest LIMIT ? OFFSET ?"""
+        return select(self._database, RequestRecord, source, limit, offset)
+
     def find_policy(self, hash: bytes) -> str:
         """Return the text of the vault policy with this hash, if a stored request contains it, or else ""."""
         sql = """SELECT policy FROM requests WHERE policy <> '' UNION SELECT new_policy FROM requests

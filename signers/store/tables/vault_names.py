@@ -3,6 +3,7 @@
 from chains.confusables import mixes_alphabets
 from signers.errors import NodeError, sanitize
 from signers.store.engine.rows import Table, upsert
+from signers.store.tables.unique_names import TakenNames
 from wire.holders.pairing import MAX_VAULT_NAME
 
 
@@ -21,6 +22,13 @@ class VaultNames(Table):
         """Return the name of a vault in quotes, or its id if it has no name."""
         return f'"{name}"' if (name := self.get(vault_id)) else f"with the id {vault_id}"
 
+    def suggest(self, vault_id: str, claimed: str) -> str:
+        """Return the vault's name, or else the coordinator's claim, or "" if another vault has that name."""
+        return self.get(vault_id) or ("" if self._is_taken(vault_id, claimed) else sanitize(claimed))
+
+    def _is_taken(self, vault_id: str, name: str) -> bool:
+        return name in TakenNames(used for other, used in self.all().items() if other != vault_id)
+
     def set(self, vault_id: str, typed: str) -> None:
         """Store a name that no other vault has. Raises NodeError bad_vault_name."""
         name = sanitize(" ".join(typed.split()))
@@ -29,9 +37,7 @@ class VaultNames(Table):
                 "bad_vault_name",
                 f"type a name of 1 to {MAX_VAULT_NAME} characters, in which no word mixes alphabets",
             )
-        if any(
-            other != vault_id and used.casefold() == name.casefold() for other, used in self.all().items()
-        ):
+        if self._is_taken(vault_id, name):
             raise NodeError(
                 "bad_vault_name",
                 f"this is not the vault that your node knows as {name}. If you expect a second vault, give it"

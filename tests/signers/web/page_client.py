@@ -3,7 +3,7 @@
 import re
 import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from http.client import HTTPConnection, HTTPResponse
 from urllib.parse import urlencode
 
@@ -56,7 +56,10 @@ class Browser:
 
     def _call(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> tuple[HTTPResponse, str]:
         answer = self._pool.submit(self._exchange, method, path, body, headers)
-        self.server.process_next(self.app.respond)
+        # A view runs again when the coordinator has answered.
+        while not wait([answer], 0.002).done:
+            if not self.server._queue.empty():
+                self.server.process_next(self.app.respond)
         return answer.result()
 
     def _exchange(

@@ -42,7 +42,7 @@ def test_a_request_is_shown_and_approved(world: World, browser: Browser, request
     assert own_decision(world, request_) == "approve"
     assert [each.node_id for each in request_.decisions.values()] == [world.node_id("a")]
     _, after = browser.get(f"/request/{request_.digest}")
-    assert "<form" not in after
+    assert '/approve"' not in after
     assert ">You have approved this request.<" in after
     world.store("a").requests.set_result(request_.digest, "succeeded")
     assert (

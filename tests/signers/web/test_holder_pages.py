@@ -60,9 +60,9 @@ def test_a_request_with_an_unknown_holder_leads_through_pairing_to_its_approval(
     assert "this node, an unknown node (NOT PINNED)" in page
     propose(world, entry_of("Dora", dora))
     assert browser.post("/pairing/confirm", **start(browser))[0].status == 303
-    for response, page in map(browser.get, paths):
+    for _, page in map(browser.get, paths):
         assert "checking this request again" in page
-        assert response.headers["Refresh"]
+        assert "<main data-live>" in page
     world.sync("a")
     response, page = browser.get(paths[1])
     assert "Refresh" not in response.headers

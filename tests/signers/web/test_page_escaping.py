@@ -75,7 +75,7 @@ def visit_every_page(world, browser, name):
     pages += [browser.get(path)[1] for path in (*paths, "/messages", "/backup", f"/freeze/{VAULT}")]
     with server(peers((name, NodeIdentity.generate()), (name, NodeIdentity.generate()))) as (url, _):
         store.set_setting("coordinator", url)
-        browser.post("/holders", **browser.hidden("/holders"), how=name)
+        browser.post("/holders", **browser.hidden("/holders", "holders"), how=name)
         pages.append(browser.get("/holders")[1])
     credential = json.dumps(Authenticator().credential(name.replace(RIGHT_TO_LEFT, "")).to_json())
     pages.append(browser.get(f"/passkeys/add?credential={quote(credential)}")[1])

@@ -39,7 +39,7 @@ def swap_and_confirm(world: World, browser: Browser, path: str, read: object, sw
     with server(lambda request, body: reply(current[0])(request, body)) as (url, _):
         world.store("a").set_setting("coordinator", url)
         world.nodes["a"]._transport = None
-        form = browser.hidden(path)
+        form = browser.hidden(path, path)
         for current[0] in (swapped, read):
             browser.get(path)
             statuses.append(browser.post(path, **form, how="by telephone")[0].status)

@@ -24,7 +24,7 @@ def test_r5_only_a_node_whose_fingerprint_was_shown_is_pinned(world: World, brow
         store.set_setting("coordinator", url)
         _, shown = browser.get("/holders")
         assert "Dora read out this fingerprint" in shown
-        right = hidden_fields(shown)["shown"]
+        right = hidden_fields(shown, "holders")["shown"]
         for guess in (mallory.node_id, dora.node_id, ""):
             assert browser.post("/holders", token=token, shown=guess, how="x")[0].status == 500
         assert browser.post("/holders", token="guess", shown=right, how="x")[0].status == 403

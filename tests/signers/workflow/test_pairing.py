@@ -98,7 +98,7 @@ def test_r37_all_entries_are_pinned_at_once_and_existing_pins_stay(world):
     before = world.store("a").pins.all()
     renamed = entry_of("The boss", world.card("b"))
     run = run_to_code(world, DORA, SERVICE, renamed)
-    assert (pinned(world), pairing.entry_name(world.nodes["a"], renamed)) == ({}, "b")
+    assert (pinned(world), pairing.list_names(world.nodes["a"], run.proposal)[renamed.node_id]) == ({}, "b")
     run.confirm([2, 3, 4], 0, " Our  treasury ", "ann")
     assert pinned(world) == {"Dora": "api", "Service": "service"}
     assert len(world.mailbox.setup_reports[world.node_id("a")].trusted) == 4

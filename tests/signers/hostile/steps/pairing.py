@@ -9,7 +9,7 @@ from dataclasses import replace
 from hypothesis import strategies as st
 
 from signers.errors import NodeError
-from signers.workflow.pairing import PairingRun, entry_name
+from signers.workflow.pairing import PairingRun, list_names
 from tests.signers.hostile.scene import Scene
 from tests.signers.hostile.steps.choices import one_of, rarely, step
 from tests.signers.pairing_relay import (
@@ -125,7 +125,12 @@ def _confirm_what_was_heard(nodes, runs) -> None:
     """Tick each entry whose person said its number and the same code. Nobody expects a service signer."""
     for name, run in runs.items():
         heard = {(other, each.own_number) for other, each in runs.items() if each.code == run.code}
-        ticked = [at for at, entry in run.others.items() if (entry_name(nodes[name], entry), at) in heard]
+        names = list_names(nodes[name], run.proposal)
+        ticked = [
+            at
+            for at, entry in run.others.items()
+            if (names[entry.node_id].partition(" (new on")[0], at) in heard
+        ]
         voucher = next((number for other, number in sorted(heard) if runs[other].vouches), 0)
         with suppress(NodeError):
             run.confirm(ticked, voucher, "Treasury", name)

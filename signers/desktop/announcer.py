@@ -1,0 +1,74 @@
+"""The desktop app's notifications on this computer. They carry no code, and only lead to the node's page."""
+
+import json
+import logging
+import webbrowser
+from collections import defaultdict
+from functools import partial
+
+from signers.checks.verdict import DELAYED
+from signers.errors import sanitize
+from signers.platforms.notifications import show_notification
+from signers.store.store import NodeStore, clock
+from signers.store.tables.notice_queue import TAKEOVER
+from signers.threads import start_thread
+from signers.workflow import request_status
+from signers.workflow.event_notices import DESKTOP_SETTING
+
+log = logging.getLogger("quorate.app")
+
+# Each kind has this budget, so that the coordinator can neither flood the desktop nor crowd out a freeze.
+MAX_PER_HOUR = 20
+_HOUR_MS = 3600 * 1000
+_MAX_TEXT = 200
+_WAITING = "waiting"
+
+
+class Announcer:
+    """The sender of one notification for each new request or notice. `problem` is why the last one failed."""
+
+    def __init__(self, store: NodeStore, origin: str) -> None:
+        self._store, self._origin = store, origin
+        self._shown_at: defaultdict[str, list[int]] = defaultdict(list)
+        self.problem = ""
+
+    def announce_news(self) -> None:
+        store, now = self._store, clock()
+        # A key is a kind, a space and the name of an event, as in the queue of notices.
+        texts = {notice.key: notice.text for notice in store.notices.recent(now)}
+        for record in store.requests.all():
+            if record.code == DELAYED or request_status.waits_for_holder(store, record):
+                texts.setdefault(f"{TAKEOVER if record.code else _WAITING} {record.digest}", "")
+        stored = store.setting(DESKTOP_SETTING)
+        announced = texts.keys() & json.loads(stored or "[]")
+        news = defaultdict(list)
+        for key in (key for key in texts if key not in announced):
+            news[key.partition(" ")[0]].append(key)
+        for kind, keys in news.items():
+            recent = [time for time in self._shown_at[kind] if time > now - _HOUR_MS]
+            if len(recent) < MAX_PER_HOUR:
+                self._shown_at[kind] = [*recent, now]
+                start_thread(partial(self._show, *self._describe(keys[0], texts[keys[0]], len(keys) - 1)))
+                announced.update(keys)
+        if (value := json.dumps(sorted(announced))) != stored:
+            store.set_setting(DESKTOP_SETTING, value)
+
+    def _describe(self, key: str, text: str, others: int) -> tuple[str, str]:
+        """Return the text of a notification, and the path to which it leads."""
+        (kind, _, digest), path = key.partition(" "), "/history"
+        if record := self._store.requests.get(digest):
+            action = "Your approval is needed" if kind == _WAITING else "You can object"
+            vault = self._store.vault_names.label(record.vault_id)
+            text = f"{action} in vault {vault}: {request_status.request_title(self._store, record)}"
+            path = "/overview" if others else f"/request/{digest}"
+        return sanitize(" ".join(text.split()), _MAX_TEXT) + f" (and {others} more)" * bool(others), path
+
+    def _show(self, text: str, path: str) -> None:
+        # The address names no session, because other programs may see it. The browser resumes its own.
+        try:
+            self.problem = ""
+            if show_notification(text, self._origin + path):
+                webbrowser.open(self._origin + path)
+        except OSError as error:
+            self.problem = str(error)
+            log.warning("event=no_desktop_notification detail=%s", error)

@@ -1,0 +1,35 @@
+"""The banners at the top of every page: frozen vaults, and states that only the holder can end."""
+
+from urllib.parse import quote
+
+from signers.checks.freeze_checks import describe_freeze
+from signers.errors import NodeError
+from signers.store.store import NodeStore
+
+
+def is_clock_behind(store: NodeStore) -> bool:
+    try:
+        store.now()
+    except NodeError as error:
+        return error.code == "clock_behind"
+    return False
+
+
+def list_alerts(store: NodeStore) -> list[tuple[str, str, str]]:
+    """Return the text of each banner, with the name and the path of its link."""
+    alerts = []
+    for freeze in store.freezes.all_active():
+        text, link = f"FROZEN. {describe_freeze(freeze, store)}", ("How to lift the freeze", "/vaults")
+        if store.freezes.is_unsent(freeze):
+            text += (
+                " So far, the other nodes have not been told. Call their holders, and ask them to freeze too."
+            )
+            link = "Send a new freeze", f"/freeze/{quote(freeze.vault_id, safe='')}"
+        alerts.append((text, *link))
+    if is_clock_behind(store):
+        alerts.append(
+            ("Your node has stopped, because this computer's clock went back.", "Repairs", "/repairs")
+        )
+    if store.shares.quarantines():
+        alerts.append(("Your node has missed new key shares, and is in quarantine.", "Repairs", "/repairs"))
+    return alerts

@@ -1,0 +1,70 @@
+"""The page of the rare remedies: the clock, a quarantine, rules after a restore, and an ignored change."""
+
+from collections.abc import Mapping
+
+from signers.checks.request_warnings import is_restored
+from signers.errors import NodeError
+from signers.store.store import clock
+from signers.web.alerts import is_clock_behind
+from signers.web.forms import content_hash, stale_page_error
+from signers.web.rendering import PageRenderer, PageResponse
+from signers.workflow import repairs
+from signers.workflow.node import SignerNode
+
+
+class RepairPages:
+    """The repair views, for one browser session. Each remedy lifts a protection, so it needs a tick."""
+
+    def __init__(self, node: SignerNode, renderer: PageRenderer) -> None:
+        self._node, self._store, self._renderer = node, node.store, renderer
+
+    def respond(self, method: str, path: str, form: Mapping[str, str]) -> PageResponse | None:
+        """Run the view for a path, or return None if the path is not a repair page."""
+        try:
+            match method, path:
+                case "GET", "/repairs":
+                    return self._page()
+                case "POST", "/repairs/review":
+                    digest, text = repairs.describe_acceptance(self._store, form.get("request", "-"))
+                    return self._page(change=(digest, text, content_hash(digest, text)))
+                case "POST", "/repairs":
+                    return self._page(done=self._repair(form))
+        except NodeError as error:
+            return self._page(error=error.message)
+        return None
+
+    def _repair(self, form: Mapping[str, str]) -> str:
+        match form.get("confirmed"):
+            case "clock":
+                self._store.reset_clock()
+                return "Your node trusts this computer's clock again."
+            case "quarantine":
+                repairs.lift_quarantine(self._store, form.get("vault", ""))
+                return "The quarantine is lifted."
+            case "rules":
+                if is_restored(self._store, clock()):
+                    self._node.resume_rules()
+                return "Your rules approve new requests again."
+            case "change":
+                digest, text = repairs.describe_acceptance(self._store, form.get("request", "-"))
+                if form.get("shown") != content_hash(digest, text):
+                    raise stale_page_error()
+                self._node.accept_change(digest)
+                return "Your node applies the change when the coordinator next shows it."
+        raise NodeError("step_required", "tick the box to confirm")
+
+    def _page(self, *, done: str = "", error: str = "", change: tuple[str, ...] = ()) -> PageResponse:
+        store = self._store
+        return self._renderer.render(
+            "repairs.html",
+            409 if error else 200,
+            done=done,
+            error=error,
+            change=change,
+            clock=clock() if is_clock_behind(store) else 0,
+            is_restored=is_restored(store, clock()),
+            quarantines=[
+                (each.vault_id, store.vault_names.label(each.vault_id), each.message)
+                for each in store.shares.quarantines()
+            ],
+        )
