@@ -1,7 +1,7 @@
 """Commands that manage the node itself: init, info, enrol, log, policy, clock and change-password."""
 
 import json
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -9,12 +9,11 @@ import click
 
 from mpc.certificate import Certificate
 from signers import __version__
-from signers.checks.call_rules import list_call_warnings
-from signers.checks.intent_checks import load_vault_policy
-from signers.checks.local_policy import AUTO, POLICY_FILE, LocalRule, load_policy
+from signers.checks.local_policy import POLICY_FILE, load_policy
+from signers.checks.rule_advice import find_address_book, list_rule_warnings
 from signers.cli.arguments import kind_option
 from signers.cli.context import CliContext, pass_context
-from signers.errors import NodeError, RefusalError, format_utc, sanitize
+from signers.errors import NodeError, format_utc, sanitize
 from signers.platforms import desktop
 from signers.store.engine.encryption import PASSWORD
 from signers.store.identity import Fingerprint
@@ -24,8 +23,6 @@ from signers.workflow.machine_binding import allow_move
 from signers.workflow.node import create_node
 from wire.holders.quorum_overlap import overlap_warning
 from wire.intents.intent import SIGN
-from wire.policy.address_book import AddressBook
-from wire.policy.fee_limits import DEFAULT_FEES
 
 # What the automatic and passkey rules of a file below each version do not approve.
 _NEW_IN_VERSION = {
@@ -113,7 +110,7 @@ def policy(context: CliContext) -> None:
         local_policy = load_policy(context.state / POLICY_FILE, store.setting("coordinator"))
         unreachable = local_policy.find_unreachable_rules(store.setting("organisation_id"))
         anchors = [record.anchor for record in store.anchors.all()]
-        vault_books = {anchor.vault_id: _find_address_book(store, anchor.policy_hash) for anchor in anchors}
+        vault_books = {anchor.vault_id: find_address_book(store, anchor.policy_hash) for anchor in anchors}
         overlaps = list(_overlap_warnings(store))
     known_vaults = {"*", *vault_books}
     if local_policy.version == 1 and local_policy.rules:
@@ -145,7 +142,7 @@ def policy(context: CliContext) -> None:
         mismatch = rule.explain_never_matches(books) if books and len(books) == len(covered) else ""
         if reason := unreachable.get(position) or mismatch:
             click.echo(f"  WARNING: this rule never matches: {reason}")
-        for warning in _rule_warnings(rule, books):
+        for warning in list_rule_warnings(rule, books):
             click.echo(f"  WARNING: {warning}")
         for vault, group, warning in () if rule.for_any_requester else overlaps:
             if {"*", vault} & {*rule.vaults}:
@@ -164,42 +161,6 @@ def policy(context: CliContext) -> None:
         scope = ", ".join(local_policy.introductions)
         click.echo(f"In these vaults, holders may introduce nodes that you have not pinned: {scope}.")
     click.echo("Everything else is refused (default deny).")
-
-
-def _find_address_book(store: NodeStore, policy_hash: bytes) -> AddressBook | None:
-    """Return the address book of a vault policy, or None if this node has not received it."""
-    if not (text := store.requests.find_policy(policy_hash)):
-        return None
-    try:
-        return load_vault_policy(store.attachments, text).book
-    except RefusalError:
-        return None
-
-
-def _rule_warnings(rule: LocalRule, books: Collection[AddressBook]) -> Iterator[str]:
-    """Yield a warning for each way in which a compromised coordinator could abuse `rule`."""
-    for entry, problem in rule.find_missing_safeguards().items():
-        yield f"`{entry}` {problem}"
-    fees = {*(rule.fee or ())}
-    for symbol in sorted(fees.difference(DEFAULT_FEES, *(book.fee_symbols(fees) for book in books))):
-        yield f"`fee` names {symbol}, but this node knows no chain with fees in {symbol}: check the symbol"
-    yield from list_call_warnings(rule.calls or (), books)
-    if not rule.pays_unattended:
-        return
-    if rule.action == AUTO and rule.requesters is not None and rule.for_any_requester:
-        yield "a compromised coordinator can request everything that this rule allows, every day"
-    if rule.fee_limit is None:
-        if not rule.pays_nothing:
-            yield "this rule has no fee limit, so the whole balance could be spent on fees"
-        return
-    named = {*(rule.most or ()), *(rule.per_day or ())}
-    for coin in sorted({coin for book in books for coin in book.fee_symbols(named)} - {*rule.fee_limit}):
-        effect = (
-            "its whole spending limit can be spent on fees"
-            if rule.fee is None
-            else "fees in this asset are refused"
-        )
-        yield f"{coin} has no default fee limit, so {effect}: add {coin} to `fee`"
 
 
 def _overlap_warnings(store: NodeStore) -> Iterator[tuple[str, str, str]]:

@@ -23,6 +23,7 @@ from signers.web.pairing_pages import PairingPages
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.repair_pages import RepairPages
 from signers.web.request_pages import RequestPages
+from signers.web.rule_pages import RulePages
 from signers.web.sessions import BrowserSession, BrowserSessionStore, split_session_path
 from signers.web.setup_pages import SetupPages
 from signers.web.uploads import parse_body
@@ -175,6 +176,7 @@ class PageApp:
             or self._pairing.respond(renderer, method, path, form)
             or BackupPages(self._node, renderer).respond(method, path, form)
             or RepairPages(self._node, renderer).respond(method, path, form)
+            or RulePages(self._node, renderer).respond(method, path, form)
             or RequestPages(self._node, renderer).respond(method, path, form)
         )
         if method == "POST" and response.status < 400:

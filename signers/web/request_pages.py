@@ -6,6 +6,8 @@ from contextlib import suppress
 from dataclasses import asdict
 from urllib.parse import quote
 
+from signers.checks.node_snapshot import take_snapshot
+from signers.checks.rule_advice import explain_waiting
 from signers.checks.verdict import DELAYED
 from signers.errors import NodeError, RefusalError, refuse_on_error
 from signers.store.store import clock
@@ -164,6 +166,7 @@ class RequestPages:
             request_id=quote(record.request_id, safe=""),
             view=asdict(view) if view else None,
             description=request_status.full_description(store, record),
+            rule_reasons=self._explain_waiting(record) if may_run else [],
             is_live=not message,
             needs_decision=may_run and request_status.waits_for_holder(store, record),
             can_reject=may_run and own_decision != REJECT,
@@ -177,6 +180,19 @@ class RequestPages:
             vault_to_join=quote(record.vault_id, safe="") if record.code == "no_anchor" else "",
             content_hash=_hash_summary(record, view) if view else "",
         )
+
+    def _explain_waiting(self, record: RequestRecord) -> list[str]:
+        """Return why the rules leave a Sign request to the holder, or nothing for any other request."""
+        node, intent = self._node, _parse_intent(record)
+        if not (intent and intent.sign and request_status.waits_for_holder(node.store, record)):
+            return []
+        try:
+            with refuse_on_error():
+                checked = node.check(record)
+                known = take_snapshot(node.store, node.data_key, checked, node.policy())
+                return list(explain_waiting(checked, known)) or ["You have no automatic rule for this vault."]
+        except NodeError as error:
+            return [f"Your node now refuses the request: {error.message}"]
 
     def _setup_step(self, record: RequestRecord) -> str:
         """Return the step of the set-up for which an open request waits, or "" if there is none."""

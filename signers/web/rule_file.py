@@ -1,0 +1,87 @@
+"""Changes of single rules in policy.toml that leave every other byte of the file as it is."""
+
+import json
+import re
+import secrets
+import tomllib
+from pathlib import Path
+from typing import Any
+
+from signers.checks.local_policy import LocalPolicy, load_policy, parse_policy
+from signers.checks.toml_file import MAX_FILE_BYTES
+from signers.errors import NodeError
+from signers.input_files import read_file
+from signers.platforms import files
+from signers.store.engine.encryption import write_new_private_file
+
+RuleTable = dict[str, Any]
+_MARK = "# This rule was made on the node's page."
+# The comments directly above a rule belong to that rule.
+_RULE_START = re.compile(r"""^(?:[ \t]*#.*\n)*[ \t]*\[\[[ \t]*["']?rule["']?[ \t]*\]\]""", re.MULTILINE)
+
+
+class RuleFile:
+    """The text of a valid policy.toml, with its parsed `policy` and rule `tables`. Raises NodeError."""
+
+    def __init__(self, path: Path, coordinator_url: str) -> None:
+        load_policy(path, coordinator_url)
+        self._path, self._url = path, coordinator_url
+        self.text = read_file(path).decode() if path.exists() else "version = 4\n"
+        self._document = _parse(self.text)
+        self.policy = parse_policy(self._document, coordinator_url)
+        self.tables: list[RuleTable] = self._document["rule"]
+
+    def is_from_page(self, position: int) -> bool:
+        """Return whether a rule is written exactly as the page writes it, so that no comment can be lost."""
+        return self.text.count(self._format(self.tables[position])) == 1
+
+    def draft(self, position: int, rule: RuleTable | None, *, replaces: bool) -> tuple[str, LocalPolicy]:
+        """Return the text and the policy after a rule is inserted, replaced, or with None removed."""
+        tables, block = list(self.tables), self._format(rule) if rule else ""
+        tables[position : position + replaces] = [rule] if rule else []
+        if rule and tables.count(rule) > 1:
+            raise NodeError("bad_rule", "you already have this rule")
+        if replaces:
+            text = self.text.replace(self._format(self.tables[position]), block)
+        elif later := list(_RULE_START.finditer(self.text))[position:]:
+            text = self.text[: later[0].start()] + block + self.text[later[0].start() :]
+        else:
+            text = self.text + "\n" * (not self.text.endswith("\n")) + block
+        expected = self._document | {"rule": tables}
+        if _parse(text) != expected or len(text.encode()) > MAX_FILE_BYTES:
+            raise NodeError(
+                "bad_rule", "policy.toml is too large or too unusual for this page: use an editor"
+            )
+        return text, parse_policy(expected, self._url)
+
+    def save(self, text: str) -> None:
+        """Replace the file atomically, because the running node may read it at any moment."""
+        path = self._path.resolve()
+        new = path.with_name(f".{path.name}.{secrets.token_hex(4)}")
+        write_new_private_file(new, text.encode())
+        try:
+            # An operator may have made the file read-only, which would not stop a rename.
+            if path.exists():
+                path.open("r+b").close()
+            new.replace(path)
+            with path.open("r+b") as file:
+                files.sync(file.fileno())
+        except OSError as error:
+            new.unlink(missing_ok=True)
+            raise NodeError("file_unwritable", f"cannot write {path}: {error.strerror}") from None
+
+    def _format(self, rule: RuleTable) -> str:
+        lines = _MARK, "[[rule]]", *(f"{key} = {_format_value(value)}" for key, value in rule.items()), "", ""
+        return ("\r\n" if "\r\n" in self.text else "\n").join(lines)
+
+
+def _parse(text: str) -> dict[str, Any]:
+    try:
+        return {"rule": []} | tomllib.loads(text.removeprefix("\ufeff"))
+    except tomllib.TOMLDecodeError:
+        return {}
+
+
+def _format_value(value: object) -> str:
+    # TOML writes strings, numbers and lists of them as JSON does.
+    return json.dumps(value, ensure_ascii=False, separators=(", ", " = "))

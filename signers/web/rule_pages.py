@@ -1,0 +1,159 @@
+"""The pages on which the holder reads the node's rules, and sets automatic payments with their limits (R34).
+
+A link can lead here from anywhere, so a GET never fills in the form. Only the reviewed text is ever saved.
+"""
+
+from collections.abc import Mapping
+
+from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalPolicy, LocalRule
+from signers.checks.rule_advice import find_address_book, list_rule_warnings
+from signers.errors import NodeError
+from signers.web import rule_form
+from signers.web.forms import content_hash, stale_page_error
+from signers.web.rendering import PageRenderer, PageResponse
+from signers.web.rule_file import RuleFile
+from signers.workflow.node import SignerNode
+from wire.intents.intent import SIGN
+from wire.policy.address_book import AddressBook
+
+_ACTIONS = {
+    AUTO: "Your node approves without asking you",
+    BY_PASSKEY: "Your passkey in the web console is enough",
+    ASK: "Your node asks you",
+    ON_NODE: "You must approve on your node",
+}
+_FIELDS = (*rule_form.FIELDS, "rule", "remove")
+
+
+class RulePages:
+    """The views of the rules, for one browser session. The field `rule` identifies an existing rule."""
+
+    def __init__(self, node: SignerNode, renderer: PageRenderer) -> None:
+        self._node, self._store, self._renderer = node, node.store, renderer
+
+    def respond(self, method: str, path: str, form: Mapping[str, str]) -> PageResponse | None:
+        """Run the view for a path, or return None if the path is not a rule page. Raises NodeError."""
+        if not path.startswith("/rules"):
+            return None
+        file = RuleFile(self._node.policy_path, self._store.setting("coordinator"))
+        match method, path:
+            case "GET", _ if form:
+                return self._renderer.message(400, "Link refused", "A link cannot fill in your rules.")
+            case "GET", "/rules":
+                keys = [_key(file, at) if file.is_from_page(at) else "" for at in range(len(file.tables))]
+                rules = [
+                    (*self._describe(rule), key) for rule, key in zip(file.policy.rules, keys, strict=True)
+                ]
+                return self._renderer.render(
+                    "rules.html", rules=rules, passkey_alone=file.policy.passkey_alone
+                )
+            case _, "/rules/form":
+                return self._form_page(form)
+            case "POST", "/rules/change":
+                return self._form_page(
+                    rule_form.fill_form(file.tables[_find(file, form)]) | {"rule": form["rule"]}
+                )
+            case "POST", "/rules/review" | "/rules/save":
+                try:
+                    return self._review_or_save(file, form, saves=path == "/rules/save")
+                except NodeError as error:
+                    if form.get("remove"):
+                        raise
+                    return self._form_page(form, error.message)
+        return None
+
+    def _form_page(self, form: Mapping[str, str], error: str = "") -> PageResponse:
+        vault_ids = [record.anchor.vault_id for record in self._store.anchors.all()]
+        return self._renderer.render(
+            "rule_form.html",
+            400 if error else 200,
+            error=error,
+            fields={name: form.get(name, "") for name in _FIELDS},
+            vaults=[(each, f"Vault {self._store.vault_names.label(each)}") for each in vault_ids],
+            actions=[(action, _ACTIONS[action]) for action in (AUTO, BY_PASSKEY)],
+            amounts=rule_form.AMOUNTS,
+            rows=rule_form.ASSET_ROWS,
+        )
+
+    def _review_or_save(self, file: RuleFile, form: Mapping[str, str], *, saves: bool) -> PageResponse:
+        if form.get("remove"):
+            position, warnings = _find(file, form), []
+            rule, (text, policy) = file.policy.rules[position], file.draft(position, None, replaces=True)
+        else:
+            anchor = self._node.anchor(form.get("vault", ""))
+            book = find_address_book(self._store, anchor.policy_hash) or AddressBook()
+            position, text, policy = _draft_rule(file, form, book)
+            rule = policy.rules[position]
+            if reason := policy.find_unreachable_rules(self._store.setting("organisation_id")).get(position):
+                raise NodeError("bad_rule", f"this rule would never match: {reason}")
+            warnings = list(list_rule_warnings(rule, [book]))
+        if saves:
+            if form.get("shown") != content_hash(text):
+                raise stale_page_error()
+            file.save(text)
+            self._store.log(
+                "rule_removed" if form.get("remove") else "rule_saved", ": ".join(self._describe(rule))
+            )
+            return self._renderer.redirect("/rules")
+        return self._renderer.render(
+            "rule_review.html",
+            rule=self._describe(rule),
+            warnings=warnings,
+            others=[
+                (*self._describe(other), at < position)
+                for at, other in enumerate(policy.rules)
+                if other is not rule and _signs_in(other, *rule.vaults)
+            ],
+            fields={name: form[name] for name in _FIELDS if name in form},
+            content_hash=content_hash(text),
+        )
+
+    def _describe(self, rule: LocalRule) -> tuple[str, str]:
+        """Return what a parsed rule does, and its conditions, in words."""
+        label = self._store.vault_names.label
+        vaults = ", ".join("every vault" if each == "*" else f"vault {label(each)}" for each in rule.vaults)
+        sign = "Payments" if rule.for_payments else "Payments and other signatures"
+        types = ", ".join(sign if each == SIGN else each for each in rule.types)
+        conditions = (
+            rule.description,
+            f"after a delay of {rule.delay / 3600:g} hours" if rule.delay else "",
+            "also with blind signing" if rule.bare_digests else "",
+            'only with "not frozen" statements of other nodes' if rule.not_frozen_by else "",
+        )
+        return f"{types} in {vaults or 'no vault'}: {_ACTIONS[rule.action]}", "; ".join(
+            filter(None, conditions)
+        )
+
+
+def _draft_rule(file: RuleFile, form: Mapping[str, str], book: AddressBook) -> tuple[int, str, LocalPolicy]:
+    """Return the position of the form's rule, and the text and the policy that have it.
+
+    A new rule comes just before the vault's general Sign rule, so the more specific rules still decide first.
+    It inherits that rule's restrictions, such as `paths` and `delay`.
+    """
+    rules, vault_id, replaces = file.policy.rules, form["vault"], bool(form.get("rule"))
+    general = (
+        at for at, each in enumerate(rules) if _signs_in(each, vault_id) and not each.names_of_set_limits
+    )
+    position = _find(file, form) if replaces else next(general, len(rules))
+    if replaces and rules[position].vaults != (vault_id,):
+        raise NodeError("bad_rule", "a rule cannot move to another vault: add a new rule there")
+    base = file.tables[position] if position < len(rules) else {}
+    kept = {name: value for name, value in base.items() if name not in (*rule_form.ENTRIES, "bare_digests")}
+    return position, *file.draft(position, rule_form.read_rule(form, book) | kept, replaces=replaces)
+
+
+def _signs_in(rule: LocalRule, *vault_ids: str) -> bool:
+    return SIGN in rule.types and bool({"*", *vault_ids} & {*rule.vaults})
+
+
+def _key(file: RuleFile, position: int) -> str:
+    return content_hash(repr(file.tables[position]))
+
+
+def _find(file: RuleFile, form: Mapping[str, str]) -> int:
+    """Return the position of the rule that the form changes. Raises NodeError if it has changed meanwhile."""
+    for position in range(len(file.tables)):
+        if _key(file, position) == form.get("rule") and file.is_from_page(position):
+            return position
+    raise stale_page_error()
