@@ -17,6 +17,7 @@ urlpatterns = [
     path("provider/back", oidc.callback, name="provider_back"),
     path("provider/logout", oidc.backchannel_logout),
     path("recover", login.recover),
+    path("recover/check", login.check_link),
     path("password", passwords.password),
     path("passkeys", passkeys.passkey_list),
     path("passkeys/options", passkeys.options),

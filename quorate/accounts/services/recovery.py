@@ -81,6 +81,10 @@ def check_code(*, code: str, address: str) -> RecoveryCode:
     return row
 
 
+def is_used_code_of(user_id: int, code: str) -> bool:
+    return RecoveryCode.objects.filter(user=user_id, code_hash=_hash(code), used_at__isnull=False).exists()
+
+
 def redeem_code(code_id: int, *, password_hash: str | None, address: str) -> User:
     """Use up a code that has passed `check_code`, replace the user's password, and return the user.
 

@@ -21,6 +21,7 @@ from quorate.dashboard.display.labels import request_title
 from quorate.dashboard.display.untrusted_text import reveal
 from quorate.dashboard.emails import offline_emails
 from quorate.dashboard.models import Letter, LetterKind
+from quorate.dashboard.onboarding.node_setup import node_page_url
 from quorate.dashboard.requests.summaries import summary_sentence
 from quorate.dashboard.selectors import open_votes
 from quorate.webhooks import smtp_errors
@@ -28,7 +29,6 @@ from tss.models import State, Voter
 from tss.representation import request_url
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
-from wire.holders.fingerprint import grouped_code
 
 logger = logging.getLogger(__name__)
 
@@ -153,23 +153,22 @@ def _compose_call_to_vote(email: Letter) -> tuple[str, str]:
     """Return the subject and the body of a notification or a reminder."""
     request = email.request
     try:
-        sentence, digest = summary_sentence(request), grouped_code(bytes.fromhex(request.digest))
+        sentence = summary_sentence(request, offline_emails.plain_name(request.vault.name))
+        node_link = node_page_url(f"/request/{request.digest}")
     except (CanonicalError, WireError):
         sentence = "The stored documents of this request are corrupt. Do not approve it."
-        digest = request.digest  # A corrupt digest may not be hex.
+        node_link = node_page_url("/")
     expiry = request.expires_at.strftime("%Y-%m-%d %H:%M UTC")
     subject_suffix = (
         "request expires soon" if email.kind == LetterKind.REMINDER else "your approval is needed"
     )
-    # Include no user-supplied text, because a mail client lacks the dashboard's protections against deceptive
-    # text.
+    # Include no free text, because a mail client lacks the dashboard's protections against deceptive text.
     body = (
         f"{sentence}\n\n"
-        f"Request {request.id} expires at {expiry}.\n"
-        f"Digest: {digest}\n\n"
-        f"{request_url(request)}\n\n"
-        "Opening the link does not approve anything. Before you approve, compare the digest with the\n"
-        "digest that your own node shows. This e-mail and the web console could be forged, but your\n"
-        "node verifies the request itself.\n"
+        f"Approve or reject it on the computer that runs your node:\n{node_link}\n\n"
+        f"With a confirmation code from your node, you can use the web console:\n{request_url(request)}\n\n"
+        f"Request {request.id} expires at {expiry}.\n\n"
+        "Opening a link does not approve anything. Decide by what your own node shows, because this\n"
+        "e-mail and the web console could be forged.\n"
     )
     return f"{request_title(request)}: {subject_suffix}", body

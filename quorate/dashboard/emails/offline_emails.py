@@ -68,7 +68,7 @@ def compose(request: TssRequest, member: Member) -> tuple[str, str] | None:
     if member.pk not in _find_recipients(request, nodes):
         return None
     is_own = any(node.owner_id == member.pk for node in nodes)
-    names = ", ".join(map(_plain_name, nodes))
+    names = ", ".join(plain_name(node.name) or node.pk for node in nodes)
     advice = (
         "Turn on the computer that runs your node, and keep it online until the request is finished."
         if is_own
@@ -84,9 +84,10 @@ def compose(request: TssRequest, member: Member) -> tuple[str, str] | None:
     return f"{request_title(request)}: {'your' if is_own else 'a'} node must come online", body
 
 
-def _plain_name(node: Node) -> str:
-    name = node.name.replace(".", " ")
-    return name if _PLAIN_NAME.fullmatch(name) else node.pk
+def plain_name(name: str) -> str:
+    """Return a name in a form that is safe in an e-mail, or "" if it has none."""
+    name = name.replace(".", " ")
+    return name if _PLAIN_NAME.fullmatch(name) else ""
 
 
 def _load_awaited(request: TssRequest) -> list[Node]:

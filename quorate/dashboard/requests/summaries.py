@@ -17,12 +17,14 @@ from wire.summaries.facts import Fact
 from wire.summaries.intent_summary import IntentSummary, summarize_intent
 
 
-def summary_sentence(request: TssRequest) -> str:
+def summary_sentence(request: TssRequest, vault_name: str = "") -> str:
     """Return the one-sentence summary of a request.
 
     Raises CanonicalError or WireError if the stored documents are corrupt.
     """
-    return headlines.describe_intent(load_documents(request))
+    return headlines.describe_intent(
+        replace(load_documents(request), context=VaultContext(vault_name=vault_name))
+    )
 
 
 def summarize_request(request: TssRequest) -> IntentSummary:

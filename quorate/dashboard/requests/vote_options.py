@@ -36,6 +36,7 @@ class VoteOptions:
     * `unlisted` are the holders whose card has gained a passkey that the request's roster lacks. Such a
       passkey counts only on the holder's own node (R33).
     * `obstacle` is the first thing that prevents an approval on this page.
+    * `needs_only_passkey` is true if a holder's node has approved, and only the passkey's vote is missing.
     """
 
     voters: tuple[Voter, ...] = ()
@@ -43,6 +44,7 @@ class VoteOptions:
     awaiting_node: tuple[Voter, ...] = ()
     unlisted: tuple[Voter, ...] = ()
     obstacle: VoteObstacle | None = None
+    needs_only_passkey: bool = False
 
 
 def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None:
@@ -83,6 +85,7 @@ def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None
         () if can_use_passkey else awaiting_node,
         unlisted,
         _find_setup_obstacle(request, voters, has_passkey=has_passkey),
+        any(lacking.get(node_id) == SignedBy.PASSKEY for node_id in can_use_passkey),
     )
 
 

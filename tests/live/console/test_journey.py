@@ -195,7 +195,7 @@ def _approve_on_the_node(person, subject):
     _open_waiting_request(laptop, subject)
     laptop.keep(f"{subject}-awaits-approval")
     laptop.follow("Review on my node")
-    laptop.see("Technical description", f"{subject}-on-the-node")
+    laptop.see("Reason for rejecting", f"{subject}-on-the-node")
     laptop.press("Approve")
     laptop.see("You have approved", f"{subject}-approved-on-the-node")
 
@@ -273,7 +273,7 @@ def _see_usdc_balance(laptop, amount, step):
 
 
 def approve_payment(installation, address, ann, bob, carol):
-    link = find_link(installation.smtp.wait_for(bob.email, "USDC to Acme Ltd"), "/request/")
+    link = find_link(installation.smtp.wait_for(bob.email, "USDC to Acme Ltd"), "/admin/request/")
     _approve_on_the_phone(bob, link, address)
     expect(bob.phone.page.get_by_text("You have approved this request.")).to_be_in_viewport(ratio=1)
     assert installation.usdc_balance(PAYEE_TEXT) == 0

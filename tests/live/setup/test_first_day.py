@@ -328,7 +328,6 @@ def _approve_on_the_node(person, what):
     person.keep(f"{what}-inbox")
     person.desk.page.locator(".q-card h3 a").first.click()
     person.keep(f"{what}-request")
-    person.desk.page.get_by_text("No code? Approve or reject on your node").click()
     link = person.desk.page.get_by_role("link", name="Open my node's page").get_attribute("href")
     person.follows_to_the_node(link)
     person.keep(f"{what}-node", person.node)

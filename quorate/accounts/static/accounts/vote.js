@@ -34,10 +34,11 @@ async function vote(section, decision, status) {
   location.reload();
 }
 
-document.addEventListener("click", ({ target }) => {
+document.addEventListener("click", ({ target, detail }) => {
   const button = target.closest("[data-decision]");
   const section = button?.closest("[data-vote]");
-  if (!section) return;
+  // After the first click of a double click, another button may be in the same place.
+  if (!section || detail > 1) return;
   const status = section.querySelector("[data-vote-status]");
   busy([...section.querySelectorAll("[data-decision]")], status, () => vote(section, button.dataset.decision, status));
 });

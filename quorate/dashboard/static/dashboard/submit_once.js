@@ -1,11 +1,15 @@
-// Prevents double submission by disabling a form's buttons when it is submitted.
-for (const form of document.querySelectorAll("form[data-once]")) {
-  form.addEventListener("submit", () =>
-    // Disable them only after the submit event, because a disabled button does not send its value.
-    setTimeout(() => form.querySelectorAll("button").forEach((button) => { button.disabled = true; })),
-  );
+// Prevents double submission. A form is marked as busy when it is submitted, and its buttons are disabled.
+function setBusy(form, isBusy) {
+  form.ariaBusy = isBusy;
+  // Disable them only after the submit event, because a disabled button does not send its value.
+  setTimeout(() => form.querySelectorAll("button").forEach((button) => { button.disabled = isBusy; }));
 }
-// The browser's back button restores the page with its buttons disabled, so enable them again.
-addEventListener("pageshow", () => document.querySelectorAll("form[data-once] button").forEach((button) => {
-  button.disabled = false;
-}));
+for (const form of document.querySelectorAll("form[data-once]")) {
+  form.addEventListener("submit", (event) => form.ariaBusy === "true" ? event.preventDefault() : setBusy(form, true));
+  // The browser's back button restores the page with its buttons disabled, so enable them again.
+  addEventListener("pageshow", () => setBusy(form, false));
+}
+// The second click of a double click does nothing, even if the next page has loaded under the pointer.
+addEventListener("click", (event) => {
+  if (event.detail > 1 && event.target.closest("form[data-once] button")) event.preventDefault();
+}, true);

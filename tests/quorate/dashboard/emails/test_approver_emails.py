@@ -23,8 +23,7 @@ from tss.models import State, TssRequest
 from tss.services import cancel_request
 from vaults import services as vaults
 from vaults.errors import ServiceError
-from vaults.models import Member
-from wire.holders.fingerprint import grouped_code
+from vaults.models import Member, Vault
 
 pytestmark = pytest.mark.embedded
 
@@ -49,9 +48,18 @@ def test_an_approver_with_open_votes_gets_one_email(
     assert email.subject == "Generate key: your approval is needed"
     assert f"http://localhost:8700/admin/request/{pending_request.id}/" in email.body
     assert email.body.startswith("Generate a new root key")
-    assert f"Digest: {grouped_code(bytes.fromhex(pending_request.digest))}\n" in email.body
+    assert f'vault "{pending_request.vault.name}"' in email.body
+    assert email.body.partition("http")[2].startswith(
+        f"://127.0.0.1:47113/request/{pending_request.digest}\n"
+    )
     assert "evil" not in email.body
     assert Letter.objects.get().sent_at is not None
+
+
+def test_a_vault_name_that_could_become_a_link_is_left_out(pending_request: TssRequest) -> None:
+    Vault.objects.update(name="http://evil.example")
+    send_due_emails()
+    assert "evil" not in mail.outbox[0].body
 
 
 def test_no_email_is_sent_after_the_approver_has_voted_or_the_request_has_ended(

@@ -20,6 +20,14 @@ from vaults.models import Member
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 _PATIENCE_MS = 60_000
+# This returns whether the page has prevented each submission.
+_SUBMIT_TWICE = """form => {
+  const prevented = [];
+  addEventListener("submit", event => prevented.push(event.defaultPrevented));
+  form.requestSubmit();
+  form.requestSubmit();
+  return prevented;
+}"""
 
 
 @pytest.mark.django_db(transaction=True)
@@ -52,9 +60,20 @@ def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(setting
         admin.keep_all("onboarding-invitation")
 
         page = ben.page
-        page.goto(find_link(smtp.wait_for("ben@example.com"), "/account/recover"))
+        link = find_link(smtp.wait_for("ben@example.com"), "/account/recover")
+        page.goto(f"{link}x")
+        expect(page.get_by_role("status")).to_contain_text("already used or expired")
+        expect(page.get_by_label("New password")).to_be_hidden()
+        ben.keep("onboarding-dead-link")
+        page.goto(link)
         page.get_by_label("New password").fill("a long enough password")
-        page.get_by_role("button", name="Set password").click()
+        assert page.locator("main form").evaluate(_SUBMIT_TWICE) == [False, True]
+        page.wait_for_url("**/account/passkeys")
+        # The app's Join opens the link again.
+        page.goto(link)
+        page.wait_for_url("**/account/passkeys")
+        admin.page.goto(link)
+        expect(admin.page.get_by_role("status")).to_contain_text("already used or expired")
         page.get_by_role("link", name="Setup checklist").click()
         page.get_by_role("link", name="Add my node").click()
         page.get_by_role("button", name="Show a new link for my node").click()
@@ -78,6 +97,14 @@ def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(setting
 
         commit(lambda: link_passkey(own, "ben"))
         commit(lambda: report(own, notifications=True))
+        page.reload()
+        ben.keep_all("onboarding-decide")
+        node_link = page.get_by_role("link", name="Open my node's page")
+        main_colour = node_link.evaluate("link => getComputedStyle(link).backgroundColor")
+        approve = page.get_by_role("button", name="Approve", exact=True)
+        expect(approve).not_to_have_css("background-color", main_colour)
+        page.get_by_label("Confirmation code").fill("123 456")
+        expect(approve).to_have_css("background-color", main_colour)
         page.set_viewport_size(PHONE)
         page.reload()
         ben.keep("onboarding-decide-phone")

@@ -103,6 +103,11 @@ def test_passkey_voting_is_offered_only_to_the_owner_of_a_holder_with_a_passkey(
     assert f'data-vote-url="/account/requests/{request.id}/vote"' in page
     assert '<button type="button" data-decision="reject">Reject</button>' in page
     assert "data-expected" not in page
+    assert page.index("Open my node's page") < page.index("data-vote")
+    assert "q-passkey-first" not in page
+    coordinator.signers[0].decide(request)
+    after = read_page(ann, "request", request.id)
+    assert ("q-passkey-first" in after, "Open my node's page" in after) == (True, False)
     assert '<script type="module" src="/static/accounts/vote.js"></script>' in page
     assert "data-vote" not in read_page(root, "request", request.id)
     assert '<a href="/account/">Account</a>' in page
