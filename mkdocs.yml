@@ -71,6 +71,7 @@ nav:
       - holders/questions.md
       - holders/server.md
       - holders/pairing.md
+      - holders/app.md
       - holders/approving.md
       - holders/contracts.md
       - holders/spending-limits.md

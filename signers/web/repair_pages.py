@@ -1,11 +1,12 @@
 """The page of the rare remedies: the clock, a quarantine, rules after a restore, and an ignored change."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from signers.checks.request_warnings import is_restored
 from signers.errors import NodeError
 from signers.store.store import clock
-from signers.web.alerts import is_clock_behind
+from signers.web.alerts import is_clock_behind, list_alerts
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import repairs
@@ -55,7 +56,7 @@ class RepairPages:
 
     def _page(self, *, done: str = "", error: str = "", change: tuple[str, ...] = ()) -> PageResponse:
         store = self._store
-        return self._renderer.render(
+        return replace(self._renderer, alerts=list_alerts(store)).render(
             "repairs.html",
             409 if error else 200,
             done=done,

@@ -167,6 +167,7 @@ class RequestPages:
             view=asdict(view) if view else None,
             description=request_status.full_description(store, record),
             rule_reasons=self._explain_waiting(record) if may_run else [],
+            passkey_status=request_status.passkey_status(store, record),
             is_live=not message,
             needs_decision=may_run and request_status.waits_for_holder(store, record),
             can_reject=may_run and own_decision != REJECT,

@@ -40,8 +40,6 @@ _READ_TIMEOUT_S = 10
 _QUEUE_POLL_S = 1.0
 _MAX_BODY_BYTES = 8192
 MAX_UPLOAD_BYTES = 64 << 20
-# After this time, a page is sent without the coordinator's answer, and reloads itself.
-_PATIENCE_S = 1.0
 _MAX_REMEMBERED_FORMS = 32
 # This is a view's response, and the calls whose answers it has lacked.
 _Outcome = tuple[PageResponse, list[Future[Any]]]
@@ -54,6 +52,8 @@ class PageServer(ThreadingHTTPServer):
     allow_reuse_address = processes.REUSE_ADDRESS
     # Only this path accepts a large body. It contains a session's name, which strangers do not know.
     upload_path = ""
+    # After this time, a page is sent without the coordinator's answer, and reloads itself.
+    patience_s = 1.0
 
     def __init__(self, port: int) -> None:
         try:
@@ -104,7 +104,7 @@ class PageServer(ThreadingHTTPServer):
 
         A form runs again only if it has failed for lack of an answer, so nothing is done twice.
         """
-        is_form, give_up_at = request.method == "POST", time.monotonic() + _PATIENCE_S
+        is_form, give_up_at = request.method == "POST", time.monotonic() + self.patience_s
         while True:
             future: Future[_Outcome] = Future()
             self._queue.put((request, future))

@@ -6,7 +6,7 @@ from urllib.parse import urlencode
 
 from signers.desktop.node_page import AppControls, DesktopPage
 from signers.desktop.welcome import WelcomePage
-from signers.web.app import PageRequest
+from signers.web.app import PageApp, PageRequest
 from signers.web.rendering import PageRenderer
 from signers.web.sessions import BrowserSession
 
@@ -17,6 +17,16 @@ def start_page(node, taken_port=0, set_start_at_login=lambda enabled: None):
     """Return the page as a start of the app creates it."""
     controls = AppControls((ORIGIN,), taken_port, Path("app.log"), list, set_start_at_login, None)
     return DesktopPage(node, controls)
+
+
+class LinkedPage(PageApp):
+    """The page without the wizard, for a `Visitor`."""
+
+    def __init__(self, node):
+        super().__init__(node, (ORIGIN,))
+
+    def log_in(self):
+        return self._log_in({"code": self.access_code})
 
 
 class Visitor:

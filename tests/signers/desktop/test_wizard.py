@@ -15,7 +15,7 @@ from signers.store.engine import encryption
 from signers.web.backup_pages import MAX_PASSWORD_ATTEMPTS
 from tests.signers.desktop.pages import ORIGIN, Visitor, start_page
 from tests.signers.holder_actions import change_policy
-from tests.signers.web.page_client import hidden_fields
+from tests.signers.web.page_client import hidden_fields, words
 from tests.signers.world import VAULT
 
 WRONG = "not the backup password"
@@ -40,7 +40,7 @@ def test_the_wizard_resumes_at_each_step_after_a_restart(world, tmp_path):
     visitor.post("/setup/skip", step="passkey")
     form = visitor.get("/messages").text
     assert resumed() == "/messages"
-    assert visitor.get("/messages").text == form
+    assert words(visitor.get("/messages").text) == words(form)
     password = visitor.read_password()
     assert resumed() == "/setup/password"
     visitor.post("/setup/password", password=password.lower().replace("-", " "))

@@ -22,6 +22,7 @@ from signers.store.tables.anchors import AnchorStore
 from signers.store.tables.pins import PinStore
 from signers.store.tables.request_ids import RequestIdBindings
 from signers.store.tables.signed_requests import SignedRequestStore
+from signers.store.tables.unique_names import TakenNames
 from signers.workflow.pairing import PairingRun
 from signers.workflow.policy_sync import PolicySync
 from wire.policy.address_book import AddressBook
@@ -78,6 +79,7 @@ FIXES = {
     "pairing commitments": ([(PairingRun, "_check_openings", _returns(None))], "chosen_code"),
     "pairing limit": ([(PairingRun, "_check_run_limit", _returns([]))], "unlimited_runs"),
     "pairing of unpinned nodes": ([(PinStore, "removed", _returns(frozenset()))], "false_pin"),
+    "pairing names": ([(TakenNames, "__contains__", _returns(False))], "same_name"),
     "pairing anchor": ([(PairingRun, "_fetch_new_anchor", _fetch_any_anchor)], "false_anchor"),
     "silent nodes": ([(verdict, "_find_silent_nodes", _returns(()))], "withheld_freeze"),
     "silence when frozen": ([(freeze_checks, "can_state_not_frozen", _returns(True))], "withheld_freeze"),

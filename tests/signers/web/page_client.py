@@ -4,6 +4,8 @@ import re
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing
+from html import unescape
 from http.client import HTTPConnection, HTTPResponse
 from urllib.parse import urlencode
 
@@ -12,12 +14,25 @@ import pytest
 from signers.web.app import PageApp
 from signers.web.server import PageServer
 from signers.web.sessions import BrowserSession
-from tests.signers.world import World
+from tests.signers.world import VAULT, World
+
+# These are valid fields for the form that sets a spending limit.
+LIMIT = {"vault": VAULT, "action": "auto", "any_recipient": "on", "any_requester": "on"}
+LIMIT |= {"asset_0": "eth", "most_0": "2,5", "per_day_0": "4"}
 
 
 def hidden_fields(text: str, action: str = "") -> dict[str, str]:
     form = re.search(rf'<form method="post" action="[^"]*{action}">(.*?)</form>', text, re.DOTALL)
-    return dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)">', form[1]))
+    fields = re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)">', form[1])
+    return {name: unescape(value) for name, value in fields}
+
+
+def words(html: str) -> str:
+    return " ".join(unescape(re.sub(r"<[^>]*>", " ", html)).split())
+
+
+def buttons(html: str) -> list[str]:
+    return re.findall(r"<button[^>]*>([^<]*)", html)
 
 
 class Browser:
@@ -25,6 +40,7 @@ class Browser:
 
     def __init__(self, world: World, *, persistent: bool = False) -> None:
         self.server = PageServer(0)
+        self.server.patience_s = 60
         self.app = PageApp(world.nodes["a"], self.server.origins, persistent=persistent)
         self.origin = self.server.origins[0]
         self.cookie = self.prefix = ""
@@ -49,6 +65,11 @@ class Browser:
         self.cookie = response.headers["Set-Cookie"].partition(";")[0]
         self.prefix = response.headers["Location"].rstrip("/")
         return BrowserSession(self.prefix.rpartition("/")[2], self.cookie.partition("=")[2]).csrf_token
+
+    def work(self) -> None:
+        """Do what the page does once a second."""
+        with self.server._calls.collecting():
+            self.app.do_periodic_work()
 
     def hidden(self, path: str, action: str = "") -> dict[str, str]:
         """Load a page, and return the hidden fields of its first form whose action ends like this."""
@@ -79,3 +100,11 @@ def browser(world: World) -> Iterator[Browser]:
     made = Browser(world)
     yield made
     made.close()
+
+
+@pytest.fixture
+def holder(keyed: World) -> Iterator[Browser]:
+    """Yield a browser that is logged in to a node with a key."""
+    with closing(Browser(keyed)) as made:
+        made.token = made.open()
+        yield made

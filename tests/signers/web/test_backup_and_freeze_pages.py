@@ -14,6 +14,7 @@ from tests.signers.http_server import reply, server
 from tests.signers.platforms.helpers import has_mode
 from tests.signers.web.page_client import Browser
 from tests.signers.world import VAULT
+from tests.waiting import wait_for
 
 PASSWORD = "a password for the backup"
 
@@ -102,12 +103,14 @@ def test_a_freeze_takes_effect_on_the_node_even_if_the_coordinator_refuses_it(ke
 
     with server(reply({}, 503)) as (url, _):
         store.set_setting("coordinator", url)
-        assert "the other nodes have not been told" in browser.post(path, token=token, reason="odd")[1]
+        assert browser.post(path, token=token, reason="odd")[0].status == 303
+        assert "the other nodes have not been told" in browser.get("/")[1]
     assert [freeze.reason for freeze in store.freezes.active(VAULT)] == ["odd"]
     with server(reply({})) as (url, received):
         store.set_setting("coordinator", url)
         assert browser.post(path, token=token, reason="odd payment")[0].status == 303
-    assert len(received) == 1
+        wait_for(lambda: browser.work() or "not been told" not in browser.get("/")[1])
+    assert [b"odd payment" in body for _, _, body in received].count(True) == 1
     assert "Lift the freeze" in browser.get("/vaults")[1]
 
 

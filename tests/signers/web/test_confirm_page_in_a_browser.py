@@ -9,7 +9,10 @@ from playwright.sync_api import Browser, expect
 from tests.chains.evm_builders import PAYEE_TEXT
 from tests.services.browser import DESKTOP, PHONE, chromium, tab
 from tests.signers.cli.running import command_of, confirm_page
+from tests.signers.desktop.browser_steps import press, see
+from tests.signers.holder_actions import freeze
 from tests.signers.http_server import reply, server
+from tests.signers.node_records import own_decision
 from tests.signers.sign_requests import request_payment
 from tests.signers.world import VAULT, World
 
@@ -54,7 +57,7 @@ def test_an_operator_opens_the_page_and_decides(
         if act == "reject":
             page.get_by_label("Reason").fill("not agreed")
         page.get_by_role("button", name=act.capitalize()).click()
-        expect(page.get_by_role("status")).to_contain_text("Your decision is stored")
+        expect(page.get_by_text("binds your node, but is not delivered yet")).to_be_visible()
         at.keep(f"confirm-{scheme}-{act}")
         at.check()
     own = world.store("a").requests.own_decision(request.digest, world.node_id("a"))
@@ -90,10 +93,8 @@ def test_a_holder_downloads_a_backup_and_freezes_a_vault(keyed, browser):
         page.get_by_role("link", name="Freeze in an emergency").click()
         page.get_by_role("button", name="Freeze this vault").click()
         # This node's coordinator refuses every request.
-        expect(page.get_by_role("alert")).to_contain_text("This node has frozen the vault")
+        expect(page.locator(".banner")).to_contain_text("the other nodes have not been told")
         at.keep_all("node-freeze")
-        at.expect_fault("502: ")
-        at.expect_fault("status of 502")
         at.check()
     assert keyed.store("a").freezes.active(VAULT)
 
@@ -121,4 +122,37 @@ def test_a_transfer_and_the_decision_fit_the_first_screen_of_a_phone(keyed, brow
             expect(part).to_be_in_viewport(ratio=1)
         at.page.set_viewport_size(DESKTOP)
         at.keep_all("node-transfer")
+        at.check()
+
+
+@pytest.mark.story
+def test_open_pages_follow_the_node_but_a_new_warning_must_be_read(keyed, browser):
+    with confirm_page(command_of(keyed.state("a"))) as (address, code), tab(browser, address) as at:
+        page = at.page
+        at.open("/", 403)
+        page.get_by_label("Access code").fill(code)
+        page.get_by_role("button", name="Log in").dblclick()
+        see(at, "No requests are waiting")
+        request = request_payment(keyed, 7)
+        keyed.sync("a")
+        page.get_by_role("link", name="Pay 1 ETH").click()
+        page.get_by_label("Reason").fill("not sure")
+        keyed.approve(request_payment(keyed, 8), "a")
+        see(at, "POSSIBLE DOUBLE PAYMENT")
+        expect(page.get_by_label("Reason")).to_have_value("not sure")
+        press(at, "Approve")
+        see(at, "Read the request again")
+        at.expect_fault("status of 409")
+        assert own_decision(keyed, request) == ""
+        press(at, "Approve")
+        see(at, "You have approved")
+        # Withdraw is now where Approve was, and gets the second click.
+        withdraw = page.get_by_role("button", name="Withdraw")
+        withdraw.dispatch_event("click", {"detail": 2})
+        freeze(keyed)
+        see(at, "You froze vault")
+        assert own_decision(keyed, request) == "approve"
+        at.keep_all("node-approved")
+        withdraw.click()
+        see(at, "You have withdrawn")
         at.check()

@@ -15,22 +15,17 @@ from tests.signers.holder_actions import change_policy
 from tests.signers.http_server import peers, server
 from tests.signers.pairing_relay import entry_of, stranger
 from tests.signers.vault_history import RULES
-from tests.signers.web.page_client import Browser, hidden_fields
+from tests.signers.web.page_client import Browser, hidden_fields, holder
 from tests.signers.world import VAULT
 from wire.holders.pairing import PairingProposal
+
+__all__ = ["holder"]
 
 
 @pytest.fixture
 def browser(world):
     with closing(Browser(world)) as made:
         made.open()
-        yield made
-
-
-@pytest.fixture
-def holder(keyed):
-    with closing(Browser(keyed)) as made:
-        made.token = made.open()
         yield made
 
 

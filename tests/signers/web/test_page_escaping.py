@@ -3,7 +3,7 @@
 import json
 import re
 import subprocess
-from contextlib import closing
+from contextlib import closing, suppress
 from html.parser import HTMLParser
 from pathlib import Path
 from urllib.parse import quote
@@ -12,21 +12,24 @@ import pytest
 from jinja2 import UndefinedError
 
 from quickstart.processes import ROOT, python_command
+from signers.coordinator.transport import TransportError
 from signers.desktop.wizard import describe_step
 from signers.store.identity import NodeIdentity
 from signers.web.rendering import TEMPLATES, PageRenderer
+from signers.workflow import event_notices
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.webhooks.receiver import Receiver
 from tests.signers.desktop.pages import visit_desktop_pages
-from tests.signers.holder_actions import approve_and_withhold, change_policy
+from tests.signers.holder_actions import approve_and_withhold, change_policy, write_policies
 from tests.signers.http_server import peers, server
 from tests.signers.pairing_relay import entry_of, origin_of, stranger
 from tests.signers.sign_requests import request_payment
-from tests.signers.web.page_client import Browser, hidden_fields
-from tests.signers.world import VAULT
+from tests.signers.web.page_client import LIMIT, Browser, hidden_fields
+from tests.signers.world import ASK_POLICY, VAULT
 from tests.wire.builders import many_recipients
 from wire.holders.pairing import PairingProposal
 from wire.policy.address_book import AddressBook
+from wire.votes.freeze import SignedFreeze
 
 # It ends an attribute in either kind of quotes, ends the title, and is a template expression itself.
 HOSTILE = "\"'></title><script>{{7*7}}</script>&lt;"
@@ -72,6 +75,12 @@ def visit_every_page(world, browser, name):
     token = browser.open()
     paths = ["/", f"/request/{request.digest}", "/none", "/vaults", f"/addresses/{VAULT}", "/addresses/none"]
     paths.append(f"/request/{change.digest}/address-book")
+    paths += ["/history", "/log", "/repairs", "/rules", "/rules/form", "/rules?link=1"]
+    with suppress(TransportError):
+        event_notices.notify_vault_frozen(store, SignedFreeze(VAULT, world.card("b"), 1, name[:-1]))
+        world.nodes["a"].freeze(VAULT, name)
+    write_policies(world, ASK_POLICY.replace("version = 1", "version = 4"))
+    pages += [browser.post("/rules/review", token=token, **LIMIT | more)[1] for more in ({}, {"to": name})]
     pages += [browser.get(path)[1] for path in (*paths, "/messages", "/backup", f"/freeze/{VAULT}")]
     with server(peers((name, NodeIdentity.generate()), (name, NodeIdentity.generate()))) as (url, _):
         store.set_setting("coordinator", url)
@@ -129,7 +138,7 @@ def test_no_value_of_any_template_becomes_markup(keyed, make_world, monkeypatch)
         harmless, hostile = (
             ParsedHtml(
                 render(
-                    PageRenderer(suffix, suffix, with_suffix(desktop, suffix)),
+                    PageRenderer(suffix, suffix, with_suffix(desktop, suffix), [(suffix,) * 3]),
                     template,
                     **with_suffix(context, suffix),
                 ).text

@@ -94,5 +94,5 @@ def test_r12_the_holder_lifts_a_restriction_on_the_page(keyed: World, holder: Br
     change = approve_and_withhold(keyed, change_policy(keyed, required_approvals=3), "a")
     assert change.intent.request_id in holder.get("/vaults")[1]
     form = holder.hidden("/vaults", "lift")
-    assert [holder.post("/lift", **form)[0].status for _ in range(2)] == [303, 500]
+    assert [holder.post("/lift", **form | {"once": page})[0].status for page in "112"] == [303, 303, 500]
     assert keyed.store("a").pending_changes.all() == []

@@ -3,6 +3,7 @@
 import shutil
 from contextlib import suppress
 from pathlib import Path
+from urllib.parse import urlencode
 
 from hypothesis import strategies as st
 
@@ -12,6 +13,7 @@ from signers.store.engine.encryption import parse_password
 from signers.workflow.compaction import compact_batch
 from signers.workflow.machine_binding import check_machine
 from signers.workflow.node import open_store
+from tests.signers.desktop.pages import LinkedPage, Visitor
 from tests.signers.hostile.facts import HOUR_MS, PEOPLE, Dealing, PolicyChange, RoleChange
 from tests.signers.hostile.scene import Scene, back
 from tests.signers.hostile.steps import shares
@@ -26,6 +28,7 @@ from tests.signers.hostile.steps.choices import (
     step,
     ways,
 )
+from tests.signers.web.page_client import LIMIT
 from tests.signers.world import CHEAP, SECRET, World
 
 _PASSWORD = parse_password("a password for backups")
@@ -78,6 +81,26 @@ def edit_rules(scene: Scene, names: str, file: str) -> None:
         # What the node has approved under the old rules is judged by the old rules.
         scene.coordinator.deliver(name)
         scene.write_rules(name, RULES_FILES[file])
+
+
+@step(name=person, which=recent)
+def follow_links(scene: Scene, name: str, which: int) -> None:
+    """Open the coordinator's links to the node's page, with every field that a form would need."""
+    node = scene.world.nodes[name]
+    visitor, rules = Visitor(LinkedPage(node)), node.policy_path.read_bytes()
+    query = urlencode(
+        LIMIT | {"token": visitor.token, "confirmed": "rules", "node": scene.world.node_id("b")}
+    )
+    paths = ["/", "/history", "/rules/form", "/rules/save", "/repairs", "/holders/unpin"]
+    if digests := node.store.requests.open_digests():
+        paths += [f"/request/{back(digests, which)}{action}" for action in ("", "/approve", "/reject")]
+    before = node.store.pins.removed(), node.store.requests.decided_by_people()
+    pages = [visitor.get(f"{path}?{query}") for path in paths]
+    after = node.store.pins.removed(), node.store.requests.decided_by_people()
+    if before != after or node.policy_path.read_bytes() != rules or pages[2].status == 200:
+        scene.model.violated("link_acts", f"a link has changed node {name} or filled in its form")
+    if "internal_error" in "".join(page.text for page in pages):
+        scene.model.violated("page_fails", f"the holder of node {name} cannot use the page")
 
 
 @step(name=person)

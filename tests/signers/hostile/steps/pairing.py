@@ -99,8 +99,15 @@ def pair(scene: Scene, forgery: str, position: int, shown_to: str, late: str, re
         for name, node in nodes.items():
             allowed = {(each.name, each.node_id, "api") for each in entries if name != "a" or not unpinned}
             for pin in set(node.store.pins.all()) ^ before[name]:
-                if (pin.label, pin.node_id, pin.kind) not in allowed or pin in before[name]:
+                if (
+                    pin.label.partition(" (new on")[0],
+                    pin.node_id,
+                    pin.kind,
+                ) not in allowed or pin in before[name]:
                     scene.model.violated("false_pin", f"node {name} has {pin}")
+            labels = [pin.label.casefold() for pin in node.store.pins.all()]
+            if len(set(labels)) < len(labels):
+                scene.model.violated("same_name", f"node {name} has the pins {labels}")
             if {each.anchor.vault_fingerprint_hash() for each in node.store.anchors.all()} - {real_key}:
                 scene.model.violated("false_anchor", f"node {name} has pinned another key")
         is_paired = bool(nodes["n"].store.anchors.all())
