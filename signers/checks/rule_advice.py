@@ -13,6 +13,8 @@ from signers.errors import RefusalError
 from signers.store.store import NodeStore
 from wire.policy.address_book import AddressBook
 from wire.policy.fee_limits import DEFAULT_FEES
+from wire.policy.vault_policy import policy_hash
+from wire.trust_anchor import TrustAnchor
 
 
 def explain_waiting(request: CheckedRequest, known: NodeSnapshot) -> Iterator[str]:
@@ -42,9 +44,13 @@ def _explain_rule(rule: LocalRule, request: CheckedRequest, known: NodeSnapshot)
     return f"matches, but {request.verdict.node_only_reason or 'a pending change of the vault is stricter'}"
 
 
-def find_address_book(store: NodeStore, policy_hash: bytes) -> AddressBook | None:
-    """Return the address book of a vault policy, or None if this node has not received it."""
-    if not (text := store.requests.find_policy(policy_hash)):
+def find_address_book(store: NodeStore, anchor: TrustAnchor) -> AddressBook | None:
+    """Return the address book of a vault, or None if this node has not received it."""
+    # The node keeps no request on which its holder did not vote, and a backup has only the history.
+    past = (each for digest in store.history.digests(anchor.vault_id) for each in store.history.get([digest]))
+    texts = (each.new_policy or each.policy for each in past)
+    text = next((text for text in texts if policy_hash(text.encode()) == anchor.policy_hash), "")
+    if not (text := text or store.requests.find_policy(anchor.policy_hash)):
         return None
     try:
         return load_vault_policy(store.attachments, text).book

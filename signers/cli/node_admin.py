@@ -110,7 +110,7 @@ def policy(context: CliContext) -> None:
         local_policy = load_policy(context.state / POLICY_FILE, store.setting("coordinator"))
         unreachable = local_policy.find_unreachable_rules(store.setting("organisation_id"))
         anchors = [record.anchor for record in store.anchors.all()]
-        vault_books = {anchor.vault_id: find_address_book(store, anchor.policy_hash) for anchor in anchors}
+        vault_books = {anchor.vault_id: find_address_book(store, anchor) for anchor in anchors}
         overlaps = list(_overlap_warnings(store))
     known_vaults = {"*", *vault_books}
     if local_policy.version == 1 and local_policy.rules:

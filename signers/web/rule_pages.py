@@ -81,7 +81,7 @@ class RulePages:
             rule, (text, policy) = file.policy.rules[position], file.draft(position, None, replaces=True)
         else:
             anchor = self._node.anchor(form.get("vault", ""))
-            book = find_address_book(self._store, anchor.policy_hash) or AddressBook()
+            book = find_address_book(self._store, anchor) or AddressBook()
             position, text, policy = _draft_rule(file, form, book)
             rule = policy.rules[position]
             if reason := policy.find_unreachable_rules(self._store.setting("organisation_id")).get(position):

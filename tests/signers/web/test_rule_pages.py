@@ -9,6 +9,7 @@ from signers.errors import NodeError
 from signers.web.rule_file import RuleFile
 from signers.web.rule_form import fill_form, read_rule
 from tests.chains.evm_builders import PAYEE_TEXT
+from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import own_decision
 from tests.signers.sign_requests import pay
 from tests.signers.web.page_client import LIMIT, buttons, hidden_fields, holder, words
@@ -85,6 +86,13 @@ def test_adding_changing_and_removing_a_rule_keeps_every_other_byte(keyed, holde
     assert "at most 3 ETH per request" in rule.description
     assert save(holder, holder.post("/rules/review", **holder.hidden("/rules", "review"))[1]) == 303
     assert file.read_bytes() == text.encode()
+
+
+def test_a_holder_who_did_not_vote_on_the_address_book_can_use_its_names(keyed, holder):
+    book = AddressBook((NamedRecipient("Acme", "chain 1", PAYEE_TEXT),))
+    keyed.approve(change_policy(keyed, book=book), "b", "c")
+    keyed.announce("a")
+    assert save(holder, review(holder, any_recipient="", to="Acme", action="passkey")) == 303
 
 
 def test_a_new_rule_keeps_the_restrictions_of_hand_written_rules(keyed, holder, file):
