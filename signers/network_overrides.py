@@ -1,5 +1,6 @@
 """The proxy and CA variables that the desktop app keeps, because a start at login does not get them."""
 
+import logging
 import os
 from pathlib import Path
 
@@ -28,19 +29,30 @@ def read_overrides(app_folder: Path) -> dict[str, str]:
     return kept
 
 
-def apply_overrides(app_folder: Path) -> None:
-    """Set the kept variables that this process was not started with. Raises NodeError."""
-    os.environ.update(read_overrides(app_folder) | _read_environment())
+def apply_overrides(app_folder: Path, *, keep: bool = False) -> None:
+    """Set the kept variables that this process was not started with. With `keep`, also keep its own.
+
+    A damaged file causes only a warning, because it must not stop a freeze or a rejection.
+    """
+    try:
+        kept = read_overrides(app_folder)
+        os.environ.update(wanted := kept | _read_environment())
+        if keep and wanted != kept:
+            partial = (app_folder / _FILE).with_suffix(".new")
+            partial.unlink(missing_ok=True)
+            write_private_text(partial, "\n".join(f"{name}={value}" for name, value in wanted.items()))
+            partial.replace(app_folder / _FILE)
+    except NodeError as error:
+        logging.getLogger("quorate.app").warning("event=network_settings_unused detail=%s", error.message)
 
 
-def keep_overrides(app_folder: Path) -> None:
-    """Add this process's variables to the kept ones. Raises NodeError."""
-    kept = read_overrides(app_folder)
-    if (wanted := kept | _read_environment()) != kept:
-        partial = (app_folder / _FILE).with_suffix(".new")
-        partial.unlink(missing_ok=True)
-        write_private_text(partial, "\n".join(f"{name}={value}" for name, value in wanted.items()))
-        partial.replace(app_folder / _FILE)
+def describe_overrides(app_folder: Path) -> str:
+    """Return a sentence about the kept variables, without their values, or "" if there are none."""
+    try:
+        names = ", ".join(read_overrides(app_folder))
+    except NodeError as error:
+        return f"The kept network settings are not used: {error.message}."
+    return names and f"Quorate Signer has kept these settings from an earlier start: {names}."
 
 
 def forget_overrides(app_folder: Path) -> None:

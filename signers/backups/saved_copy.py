@@ -9,7 +9,13 @@ import json
 from mpc.encoding import tagged_hash
 from signers.backups.retention import has_conflict
 from signers.errors import NodeError
-from signers.store.backup_records import BACKUP, DRILL, PASSWORD_STATE, record_backup_event
+from signers.store.backup_records import (
+    BACKUP,
+    DRILL,
+    PASSWORD_STATE,
+    record_backup_event,
+    retract_backup_event,
+)
 from signers.store.store import NodeStore, clock
 
 # Release 0.4.0 wrote the first setting after a mere download, so it counts only together with the second.
@@ -60,6 +66,13 @@ class SavedCopy:
         with self._store.database.transaction():
             for name, value in ((_SHARES, shares_hash), (_PLACE, place), (_TESTED, "")):
                 self._store.set_setting(name, value)
+            self.retract_unconfirmed()
+
+    def retract_unconfirmed(self) -> None:
+        """Stop reporting a laptop's backup that has no confirmed copy, such as an automatic one of 0.4.0."""
+        if self.needs_confirmation and not self._store.setting(_PLACE):
+            for event in (BACKUP, DRILL):
+                retract_backup_event(self._store, event)
 
     def record_destroyed(self) -> None:
         if self.is_obsolete:

@@ -35,9 +35,9 @@ from signers.workflow.node import SignerNode
     type=click.IntRange(0, 65535),
     help="The page's port at 127.0.0.1. If it is taken, the page uses a free port and shows a warning.",
 )
-@click.option("--standby", is_flag=True, hidden=True, help="Start only when the standard input is closed.")
+@click.option("--standby", type=int, hidden=True, help="Wait for a crash, after this many quick ones.")
 @pass_context
-def app(context: CliContext, no_browser: bool, port: int, standby: bool) -> None:
+def app(context: CliContext, no_browser: bool, port: int, standby: int | None) -> None:
     """Run the node, its page and its backups on a laptop.
 
     Opens the page in the browser, where a wizard sets up a new node. From then on, the app starts at login.
@@ -45,16 +45,13 @@ def app(context: CliContext, no_browser: bool, port: int, standby: bool) -> None
     """
     if context.database:
         raise click.UsageError("`app` cannot be used with --database. Use `unit` for such a node.")
-    if standby:
-        wait_for_crash()
+    crashes = 0 if standby is None else wait_for_crash(standby)
     # Imported here, so that the other commands do not load Jinja2.
     from signers.desktop.process import run_app
 
-    folder = _NodeFolder(context, port)
+    folder = _NodeFolder(context, port, crashes)
     run_app(folder, context.sibling_path(".app"), port, open_browser=not no_browser)
-    if folder.standby:
-        folder.standby.kill()
-        folder.standby.wait()
+    folder.stop_standby()
 
 
 @dataclass
@@ -63,6 +60,7 @@ class _NodeFolder:
 
     context: CliContext
     port: int
+    crashes: int = 0
     standby: Popen[bytes] | None = None
 
     def is_enrolled(self) -> bool:
@@ -112,7 +110,7 @@ class _NodeFolder:
                     raise NodeError("already_running", message)
             if not node.store.shares.all():
                 bind_to_next_machine(node.store)
-        self.standby = start_standby([*self._list_arguments(), "--standby"])
+        self.standby = start_standby([*self._list_arguments(), f"--standby={self.crashes}"])
 
         @contextmanager
         def open_node() -> Iterator[SignerNode]:
@@ -123,6 +121,11 @@ class _NodeFolder:
 
     def set_start_at_login(self, enabled: bool) -> None:
         program.set_start_at_login(self.context.state, self._list_arguments() if enabled else None)
+
+    def stop_standby(self) -> None:
+        if self.standby:
+            self.standby.kill()
+            self.standby.wait()
 
     def _list_arguments(self) -> list[str]:
         """Return the arguments for a start that the holder has not asked for."""

@@ -197,7 +197,7 @@ def main(
         key_command=key_command if "key_command" in chosen else "",
         database=database,
     )
-    # The app does this itself, because it must show an error in the browser.
+    # The app does this itself, and its standby only when it takes over.
     if ctx.invoked_subcommand != "app" and ctx.obj.state.absolute().name:
         apply_overrides(ctx.obj.sibling_path(".app"))
 

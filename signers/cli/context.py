@@ -122,7 +122,7 @@ class CliContext:
             )
         if create and self.folder is None and not (self.state / DATABASE_FILE).exists():
             try:
-                desktop.exclude_from_backups(self.state, self.sibling_path(".backups"))
+                desktop.exclude_from_backups(self.state, *map(self.sibling_path, (".backups", ".app")))
             except OSError as error:
                 logging.getLogger("quorate.app").warning("event=not_excluded_from_backups detail=%s", error)
         store = open_store(self.state, self.database)

@@ -10,7 +10,7 @@ from signers.checks.verdict import DELAYED
 from signers.errors import sanitize
 from signers.platforms.notifications import show_notification
 from signers.store.store import NodeStore, clock
-from signers.store.tables.notice_queue import TAKEOVER
+from signers.store.tables.notice_queue import EVENT, TAKEOVER
 from signers.threads import start_thread
 from signers.workflow import request_status
 from signers.workflow.event_notices import DESKTOP_SETTING
@@ -43,7 +43,7 @@ class Announcer:
         announced = texts.keys() & json.loads(stored or "[]")
         news = defaultdict(list)
         for key in (key for key in texts if key not in announced):
-            news[key.partition(" ")[0]].append(key)
+            news["freeze" if key.startswith(f"{EVENT} freeze ") else key.partition(" ")[0]].append(key)
         for kind, keys in news.items():
             recent = [time for time in self._shown_at[kind] if time > now - _HOUR_MS]
             if len(recent) < MAX_PER_HOUR:

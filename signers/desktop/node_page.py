@@ -11,6 +11,7 @@ from signers.backups.saved_copy import SavedCopy
 from signers.desktop.announcer import Announcer
 from signers.desktop.wizard import STEPS, Wizard, describe_step
 from signers.errors import NodeError
+from signers.network_overrides import describe_overrides, forget_overrides
 from signers.web.app import PageApp
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.sessions import BrowserSession
@@ -48,6 +49,7 @@ class DesktopPage(PageApp):
             # The other program can read the sessions that browsers remember for its port.
             self._sessions.delete_all()
         self._wizard.require_backup_password()
+        SavedCopy(node.store).retract_unconfirmed()
         # Each start renews the entry, because the holder may have moved or upgraded the program.
         if not node.store.setting(_MANUAL_START_SETTING):
             self._set_start_at_login(True)
@@ -76,6 +78,8 @@ class DesktopPage(PageApp):
 
     def _make_renderer(self, session: BrowserSession) -> PageRenderer:
         step, notices = self._wizard.current_step(), [*self._controls.problems(), self._login_item_error]
+        if any(notices) and describe_overrides(self._controls.log_file.parent):
+            notices.append("If your node is offline, check its network settings under This computer.")
         if port := self._controls.taken_port:
             notices.append(
                 f"Another program is using port {port}, so the web console's links to your node lead to that"
@@ -110,6 +114,10 @@ class DesktopPage(PageApp):
             case "POST", "/app/start-at-login" | "/app/manual-start":
                 self._set_start_at_login(path == "/app/start-at-login")
                 return renderer.redirect("/app")
+            case "POST", "/app/forget-network":
+                forget_overrides(self._controls.log_file.parent)
+                text = "Quit and start Quorate Signer. It then uses this computer's own network settings."
+                return renderer.message(200, "Settings removed", text)
             case "GET", "/app":
                 return renderer.render(
                     "desktop/app.html",
@@ -117,6 +125,7 @@ class DesktopPage(PageApp):
                     backups=str(self._backups.folder),
                     log=str(self._controls.log_file),
                     notification_problem=self._announcer.problem,
+                    overrides=describe_overrides(self._controls.log_file.parent),
                     version=__version__,
                 )
             case "POST", "/messages/off":

@@ -20,7 +20,7 @@ from signers.desktop.launcher import POLL_S, TICKET_PATH, Launcher
 from signers.desktop.node_page import AppControls, DesktopPage
 from signers.desktop.welcome import WelcomePage
 from signers.errors import NodeError
-from signers.network_overrides import apply_overrides, keep_overrides
+from signers.network_overrides import apply_overrides
 from signers.platforms.program import hold_lock
 from signers.store.engine.opening import ensure_private_folder
 from signers.threads import start_thread
@@ -49,6 +49,8 @@ class NodeFolder(Protocol):
 
     def set_start_at_login(self, enabled: bool) -> None: ...
 
+    def stop_standby(self) -> None: ...
+
 
 def run_app(node_folder: NodeFolder, app_folder: Path, port: int, *, open_browser: bool) -> None:
     """Run until the holder quits, or open the page of the app that already runs. Raises NodeError."""
@@ -56,8 +58,7 @@ def run_app(node_folder: NodeFolder, app_folder: Path, port: int, *, open_browse
     try:
         with suppress(StopSignal), raise_on_stop_signal():
             ensure_private_folder(app_folder)
-            apply_overrides(app_folder)
-            keep_overrides(app_folder)
+            apply_overrides(app_folder, keep=True)
             if open_browser:
                 launcher.request_file.touch()
             # The lock is tried again and again, because the other process may be about to end.
@@ -87,6 +88,7 @@ def _serve(node_folder: NodeFolder, launcher: Launcher, port: int, *, open_brows
     open_node = node_folder.unlock() if node_folder.is_enrolled() else None
     server = PageServer.preferring(port)
     respond = partial(_respond, launcher, server.origins)
+    quit_app = partial(_quit, node_folder)
     with server.accepting():
         log.info("event=listening page=%s", server.origins[0])
         if open_browser:
@@ -94,7 +96,7 @@ def _serve(node_folder: NodeFolder, launcher: Launcher, port: int, *, open_brows
             launcher.write_login_page(server.origins[0])
             start_thread(launcher.open_browser)  # Some browsers return only when they are closed.
         start_thread(partial(launcher.answer_requests, server.origins[0]))
-        welcome = WelcomePage(partial(_join, node_folder), partial(_restore, node_folder), _quit)
+        welcome = WelcomePage(partial(_join, node_folder), partial(_restore, node_folder), quit_app)
         if open_node is None:
             while not welcome.has_node:
                 server.process_next(partial(respond, welcome))
@@ -106,7 +108,7 @@ def _serve(node_folder: NodeFolder, launcher: Launcher, port: int, *, open_brows
             log_file=launcher.log_file,
             problems=background.problems,
             set_start_at_login=node_folder.set_start_at_login,
-            quit=_quit,
+            quit=quit_app,
         )
         with open_node() as node:
             page = DesktopPage(node, controls)
@@ -137,8 +139,9 @@ def _respond(
     return page.log_in() if is_valid else PageRenderer().redirect("/")
 
 
-def _quit() -> PageResponse:
+def _quit(node_folder: NodeFolder) -> PageResponse:
     """Silence the node at once, and stop the app when the browser has had time to load the last page."""
     QUITTING.set()
+    node_folder.stop_standby()
     Timer(1, signal.raise_signal, (signal.SIGINT,)).start()
     return PageRenderer().render("desktop/stopped.html")

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from signers.desktop.wizard import describe_step
 from signers.errors import NodeError, refuse_on_error
+from signers.invitation_links import unwrap_link
 from signers.web.app import PageRequest
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.sessions import BrowserSession, claimed_sessions, split_session_path
@@ -87,7 +88,7 @@ class WelcomePage:
             raise NodeError("step_required", "you have not confirmed that the old node will never run again")
         self.has_node = True
         if form.get("open") and (
-            invitation := re.search(r"http[!-~]{1,2048}&node=[\w-]+", form.get("link", ""))
+            invitation := re.search(r"http[!-~]{1,2048}&node=[\w-]+", unwrap_link(form.get("link", "")))
         ):
             # The Content-Security-Policy forbids a form to redirect to another origin.
             return PageResponse(200, "", {"Refresh": f"0; url={invitation[0]}"})

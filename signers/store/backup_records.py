@@ -25,6 +25,12 @@ def record_backup_event(store: NodeStore, event: str, certificate_hashes: Iterab
         store.set_setting(f"last_{event}_more", json.dumps({"time": time, "sets": sets[MAX_BACKED_UP:]}))
 
 
+def retract_backup_event(store: NodeStore, event: str) -> None:
+    """Replace the last event by one without share sets. Only a new time makes the node report it."""
+    if _load_sets(store, event):
+        record_backup_event(store, event, (), (load_event_time(store, event) or 0) + 1)
+
+
 def load_backup_status(store: NodeStore) -> dict[str, Json]:
     """Return the time and certificate hashes of the last backup and restore test, or null for each, for the
     coordinator.

@@ -1,6 +1,7 @@
 """The inbox, the history, and the page where the holder approves, rejects or withdraws."""
 
 import json
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict
@@ -18,7 +19,7 @@ from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow import request_status
 from signers.workflow.approval_view import ApprovalView, load_approval_view
 from signers.workflow.node import SignerNode
-from wire.intents.intent import Intent
+from wire.intents.intent import RECOVERY, Intent
 from wire.summaries.descriptor_previews import has_unlisted_previews
 from wire.summaries.documents import ChangeRow
 from wire.summaries.policy_changes import MAX_ADDRESS_BOOK_ROWS
@@ -52,6 +53,11 @@ def _parse_intent(record: RequestRecord) -> Intent | None:
     return None
 
 
+def _is_recovery(record: RequestRecord) -> bool:
+    # Parsing every open request would be slow. Canonical JSON escapes these quotes in users' text.
+    return f'"type":"{RECOVERY}"' in record.intent
+
+
 class RequestPages:
     """The views of requests, for one browser session."""
 
@@ -70,8 +76,7 @@ class RequestPages:
         digest, _, action = path.removeprefix("/request/").partition("/")
         record = self._node.store.requests.get(digest)
         if record is None:
-            state = self._node.store.request_ids.final_state(digest)
-            return self._renderer.render("no_request.html", 200 if state else 404, state=state)
+            return self._missing_request_page(digest, form, rejects=(method, action) == ("POST", "reject"))
         if record.is_compacted:
             text = f"Request {request_status.describe_compacted(record)}."
             return self._renderer.message(410, "Request has ended", text)
@@ -93,13 +98,30 @@ class RequestPages:
             return self._decide(record, action, form.get("reason", ""))
         return self._renderer.message(405, "Action not allowed", "This page does not support that action.")
 
+    def _missing_request_page(self, digest: str, form: Mapping[str, str], *, rejects: bool) -> PageResponse:
+        """Store a rejection even without the request, which the coordinator can close and present again."""
+        store = self._node.store
+        if rejects and re.fullmatch("[0-9a-f]{64}", digest):
+            self._node.decisions.reject(digest, form.get("reason", ""))
+            return self._renderer.redirect(f"/request/{digest}")
+        if own := store.requests.own_decision(digest, self._node.identity.node_id):
+            return self._renderer.message(200, "Request has ended", _DECISION_TEXTS[own.decision])
+        state = store.request_ids.final_state(digest)
+        return self._renderer.render(
+            "no_request.html",
+            200 if state else 404,
+            state=state,
+            digest=digest,
+            is_known=store.request_ids.is_known(digest),
+        )
+
     def _list_rows(self, records: list[RequestRecord]) -> list[tuple[str, str, str, str, int]]:
         return [
             (
                 record.digest,
                 request_status.request_title(self._node.store, record),
                 self._vault_name(record),
-                self._setup_step(record) or self._status_line(record),
+                self._next_step(record, self._setup_step(record)),
                 record.received_at,
             )
             for record in records[:_PER_PAGE]
@@ -129,6 +151,7 @@ class RequestPages:
         records = sorted(
             store.requests.all(open_only=True),
             key=lambda record: (
+                not _is_recovery(record),
                 record.code != DELAYED and record.verdict != NOTICE,
                 not request_status.waits_for_holder(store, record),
             ),
@@ -154,12 +177,21 @@ class RequestPages:
         own_decision = self._own_decision(record)
         # A request that the coordinator reports as Failed can run again, with the approvals that it has.
         may_run = not (record.result or store.request_ids.final_state(record.digest))
+        # A ceremony or a change goes on whatever the coordinator reports, while a signature is checked again.
+        intent = _parse_intent(record)
+        may_object = may_run or bool(
+            own_decision == APPROVE
+            and not record.result
+            and intent
+            and not intent.sign
+            and not store.history.has(record.digest)
+        )
         return self._renderer.render(
             "request.html",
             status,
             digest=record.digest,
             digest_bytes=bytes.fromhex(record.digest),
-            status_line=message or step or self._status_line(record),
+            status_line=message or self._next_step(record, step),
             vault_name=self._vault_name(record),
             is_needed=self._is_needed(record),
             console_url=store.setting("coordinator"),
@@ -170,8 +202,8 @@ class RequestPages:
             passkey_status=request_status.passkey_status(store, record),
             is_live=not message,
             needs_decision=may_run and request_status.waits_for_holder(store, record),
-            can_reject=may_run and own_decision != REJECT,
-            can_withdraw=may_run and own_decision == APPROVE,
+            can_reject=may_object and own_decision != REJECT,
+            can_withdraw=may_object and own_decision == APPROVE,
             has_vote=record.verdict != NOTICE,
             is_undelivered=any(item.key[0] == record.digest for item in store.unsent.of_kind(DECISION)),
             is_refused=record.verdict == REFUSED and record.code not in (DELAYED, "rejected", "withdrawn"),
@@ -210,6 +242,11 @@ class RequestPages:
         except NodeError as error:
             return _SETUP_REFUSALS.get(error.code, f"Refused: {error.code}: {error.message}")
         return "" if record.attempt else _RECHECKING
+
+    def _next_step(self, record: RequestRecord, setup_step: str) -> str:
+        if setup_step and _is_recovery(record):
+            return f"{setup_step} If you did not expect this Recovery, reject it now."
+        return setup_step or self._status_line(record)
 
     def _vault_name(self, record: RequestRecord) -> str:
         return self._node.store.vault_names.get(record.vault_id)

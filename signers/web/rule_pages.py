@@ -5,6 +5,7 @@ A link can lead here from anywhere, so a GET never fills in the form. Only the r
 
 from collections.abc import Mapping
 
+from mpc.xpub import path_text
 from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalPolicy, LocalRule
 from signers.checks.rule_advice import find_address_book, list_rule_warnings
 from signers.errors import NodeError
@@ -87,6 +88,13 @@ class RulePages:
             if reason := policy.find_unreachable_rules(self._store.setting("organisation_id")).get(position):
                 raise NodeError("bad_rule", f"this rule would never match: {reason}")
             warnings = list(list_rule_warnings(rule, [book]))
+            if any(
+                each is not rule and each.pays_unattended and _signs_in(each, *rule.vaults)
+                for each in policy.rules
+            ):
+                warnings.append(
+                    "this rule does not lower your other automatic rules: change or remove those to pay less"
+                )
         if saves:
             if form.get("shown") != content_hash(text):
                 raise stale_page_error()
@@ -116,6 +124,15 @@ class RulePages:
         types = ", ".join(sign if each == SIGN else each for each in rule.types)
         conditions = (
             rule.description,
+            "operations such as staking count as payments"
+            if rule.for_payments and rule.pays_unattended
+            else "",
+            ""
+            if () in rule.paths
+            else f"only from the keys {', '.join(map(path_text, rule.paths))} and those below",
+            "" if rule.schemes == LocalRule.schemes else f"only with {', '.join(rule.schemes)}",
+            f"only in groups that need {rule.minimum_threshold} or more holders"
+            * (rule.minimum_threshold > 2),
             f"after a delay of {rule.delay / 3600:g} hours" if rule.delay else "",
             "also with blind signing" if rule.bare_digests else "",
             'only with "not frozen" statements of other nodes' if rule.not_frozen_by else "",
@@ -128,14 +145,19 @@ class RulePages:
 def _draft_rule(file: RuleFile, form: Mapping[str, str], book: AddressBook) -> tuple[int, str, LocalPolicy]:
     """Return the position of the form's rule, and the text and the policy that have it.
 
-    A new rule comes just before the vault's general Sign rule, so the more specific rules still decide first.
+    A new rule comes just before the vault's last Sign rule without limits, so the others still decide first.
     It inherits that rule's restrictions, such as `paths` and `delay`.
     """
     rules, vault_id, replaces = file.policy.rules, form["vault"], bool(form.get("rule"))
-    general = (
-        at for at, each in enumerate(rules) if _signs_in(each, vault_id) and not each.names_of_set_limits
-    )
-    position = _find(file, form) if replaces else next(general, len(rules))
+    by_hand = [at for at, each in enumerate(rules) if _signs_in(each, vault_id) and not file.is_from_page(at)]
+    general = [at for at in by_hand if not rules[at].names_of_set_limits]
+    if by_hand and not (general or replaces):
+        raise NodeError(
+            "bad_rule",
+            "your hand-written rules refuse every payment outside their limits, which a new rule would undo:"
+            " use an editor",
+        )
+    position = _find(file, form) if replaces else max(general, default=len(rules))
     if replaces and rules[position].vaults != (vault_id,):
         raise NodeError("bad_rule", "a rule cannot move to another vault: add a new rule there")
     base = file.tables[position] if position < len(rules) else {}

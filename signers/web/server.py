@@ -10,6 +10,7 @@ from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
 from hashlib import sha256
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import count
 from socketserver import TCPServer
 from threading import Thread
 from typing import Any
@@ -54,6 +55,8 @@ class PageServer(ThreadingHTTPServer):
     upload_path = ""
     # After this time, a page is sent without the coordinator's answer, and reloads itself.
     patience_s = 1.0
+    # A form fails after this time. If it ran much later, it could undo what the holder has done since.
+    form_patience_s = 120.0
 
     def __init__(self, port: int) -> None:
         try:
@@ -62,7 +65,9 @@ class PageServer(ThreadingHTTPServer):
             raise NodeError(
                 "port_in_use", f"cannot listen on port {port} ({error.strerror}): choose another --port"
             ) from None
-        self._queue: queue.SimpleQueue[tuple[PageRequest, Future[_Outcome]]] = queue.SimpleQueue()
+        # Forms come first, so that a Freeze does not wait for the updates of open pages.
+        self._queue = queue.PriorityQueue[tuple[bool, int, PageRequest, Future[_Outcome]]]()
+        self._arrivals = count()
         self._calls = BackgroundCalls()
         self._form_responses: dict[bytes, PageResponse] = {}
         self._next_work_at = 0.0
@@ -104,16 +109,17 @@ class PageServer(ThreadingHTTPServer):
 
         A form runs again only if it has failed for lack of an answer, so nothing is done twice.
         """
-        is_form, give_up_at = request.method == "POST", time.monotonic() + self.patience_s
+        is_form = request.method == "POST"
+        give_up_at = time.monotonic() + (self.form_patience_s if is_form else self.patience_s)
         while True:
             future: Future[_Outcome] = Future()
-            self._queue.put((request, future))
+            self._queue.put((not is_form, next(self._arrivals), request, future))
             response, missing = future.result()
             if not missing or (is_form and response.status < 400):
                 return response
-            wait(missing, None if is_form else give_up_at - time.monotonic())
-            if not is_form and time.monotonic() >= give_up_at:
-                return response.reloading()
+            wait(missing, give_up_at - time.monotonic())
+            if time.monotonic() >= give_up_at:
+                return response if is_form else response.reloading()
 
     def process_next(
         self, respond: Callable[[PageRequest], PageResponse], work: Callable[[], None] | None = None
@@ -126,7 +132,7 @@ class PageServer(ThreadingHTTPServer):
             self._next_work_at = time.monotonic() + _QUEUE_POLL_S
         try:
             # The wait has a timeout, because a signal that arrives just before it is handled only after it.
-            request, future = self._queue.get(timeout=_QUEUE_POLL_S)
+            _, _, request, future = self._queue.get(timeout=_QUEUE_POLL_S)
         except queue.Empty:
             return
         try:

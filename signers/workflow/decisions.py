@@ -107,18 +107,18 @@ class RequestDecisions(NodePart):
         """
         self._approve(checked, CODE)
 
-    def reject(self, record: RequestRecord, reason: str) -> NodeApproval:
+    def reject(self, digest: str, reason: str) -> NodeApproval:
         """Sign and store the holder's rejection, and abort the request's ceremonies.
 
         A rejection ends the request in whatever state it is, and binds this node at once and for ever (R13).
         """
-        decision = self._sign_objection(record, REJECT, reason)
+        decision = self._sign_objection(digest, REJECT, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
-            decision_facts.record_veto(self._store, record.digest)
+            decision_facts.record_veto(self._store, digest)
             message = "the holder of this node rejected the request"
-            self._store.requests.refuse(record.digest, "rejected", message)
-            self._runner.reject(record.digest, reason)
+            self._store.requests.refuse(digest, "rejected", message)
+            self._runner.reject(digest, reason)
         return decision
 
     def withdraw(self, record: RequestRecord, reason: str) -> NodeApproval:
@@ -132,7 +132,7 @@ class RequestDecisions(NodePart):
                 "nothing_to_withdraw",
                 "this node has not approved this request, so there is no approval to withdraw",
             )
-        decision = self._sign_objection(record, WITHDRAW, reason)
+        decision = self._sign_objection(record.digest, WITHDRAW, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
             decision_facts.record_veto(self._store, record.digest)
@@ -141,10 +141,10 @@ class RequestDecisions(NodePart):
             self._runner.withdraw(record.digest)
         return decision
 
-    def _sign_objection(self, record: RequestRecord, decision: str, reason: str) -> NodeApproval:
+    def _sign_objection(self, digest: str, decision: str, reason: str) -> NodeApproval:
         """Return a signed rejection or withdrawal of the request."""
         return NodeApproval(
-            digest=bytes.fromhex(record.digest),
+            digest=bytes.fromhex(digest),
             decision=decision,
             node_id=self._identity.node_id,
             time=self._store.now(),

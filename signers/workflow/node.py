@@ -252,7 +252,7 @@ class SignerNode:
 
     def reject(self, record: RequestRecord, reason: str) -> NodeApproval:
         """Sign and store the operator's rejection, which binds this node for ever (R13)."""
-        return self.decisions.reject(record, reason)
+        return self.decisions.reject(record.digest, reason)
 
     def withdraw(self, record: RequestRecord, reason: str) -> NodeApproval:
         """Sign and store the withdrawal of this node's approval (R13)."""
@@ -294,6 +294,12 @@ class SignerNode:
         with self.store.database.transaction():
             if self.updates.accept_freeze(freeze):
                 self.store.freezes.mark_unsent(freeze)
+        if not self.store.freezes.active(vault_id):
+            raise NodeError(
+                "bad_freeze",
+                "the vault is NOT frozen, because your last lifted freeze is dated later than this computer's"
+                " clock: stop your node, and ask another holder to freeze the vault",
+            )
         self._send_freeze(freeze)
         return freeze
 

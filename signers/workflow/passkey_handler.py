@@ -89,7 +89,7 @@ class PasskeyVoteHandler(NodePart):
         if vote.decision == REJECT:
             if own_decision is not None and own_decision.decision == REJECT:
                 return False
-            self._decisions.reject(record, vote.reason)
+            self._decisions.reject(record.digest, vote.reason)
             return True
         if vote.decision != APPROVE:
             if own_decision is None or own_decision.decision != APPROVE:

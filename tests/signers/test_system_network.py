@@ -9,7 +9,6 @@ import truststore
 
 from signers import network_overrides
 from signers.coordinator.transport import HttpTransport, TransportError
-from signers.errors import NodeError
 from signers.outbound_http import NETWORK_VARIABLES, find_proxy, new_system_context
 from signers.platforms import desktop, files
 from signers.store.engine.encryption import write_new_private_file
@@ -84,7 +83,7 @@ def test_a_ca_file_of_the_holder_replaces_the_system_but_the_default_of_the_bund
 def test_kept_variables_apply_to_later_commands_unless_these_have_their_own(tmp_path):
     (folder := tmp_path / "node.app").mkdir()
     os.environ.update(https_proxy="http://a:b=c@proxy", SSL_CERT_FILE="ca.pem", SSL_CERT_DIR="/etc/ssl/certs")
-    network_overrides.keep_overrides(folder)
+    network_overrides.apply_overrides(folder, keep=True)
     kept = {"HTTPS_PROXY": "http://a:b=c@proxy", "SSL_CERT_FILE": os.path.abspath("ca.pem")}
     assert network_overrides.read_overrides(folder) == kept
     assert files.is_private(folder / "network.env")
@@ -102,8 +101,9 @@ def test_the_file_may_be_written_by_hand(tmp_path):
 
 
 @pytest.mark.parametrize("line", [b"PATH=secret", b"http://a:secret@proxy", b"HTTPS_PROXY"])
-def test_any_other_line_is_refused_without_being_quoted(tmp_path, line):
+def test_any_other_line_is_reported_without_being_quoted_and_stops_no_command(tmp_path, line):
     write_new_private_file(tmp_path / "network.env", line)
-    with pytest.raises(NodeError, match="line 1 of") as caught:
-        network_overrides.apply_overrides(tmp_path)
-    assert "secret" not in caught.value.message
+    network_overrides.apply_overrides(tmp_path, keep=True)
+    shown = network_overrides.describe_overrides(tmp_path)
+    assert ("line 1 of" in shown, "secret" in shown) == (True, False)
+    assert (tmp_path / "network.env").read_bytes() == line

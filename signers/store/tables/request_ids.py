@@ -44,6 +44,9 @@ class RequestIdBindings(Table):
             sql = "UPDATE request_ids SET final_state = ? WHERE digest = ? AND final_state = ''"
             self._execute(sql, state, digest)
 
+    def is_known(self, digest: str) -> bool:
+        return bool(self._rows("SELECT 1 FROM request_ids WHERE digest = ?", digest))
+
     def final_state(self, digest: str) -> str:
         """Return the state in which the request ended for good, or "" while it may still run."""
         rows = self._rows("SELECT final_state FROM request_ids WHERE digest = ?", digest)

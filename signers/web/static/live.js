@@ -20,6 +20,11 @@ async function update(main, content) {
       const focused = document.activeElement;
       const before = new Map([...main.querySelectorAll(KEPT)].map((each) => [keyOf(each), each]));
       content = contentOf(fresh);
+      // An update can move Approve under the pointer, just before a click that was meant for another button.
+      for (const button of fresh.querySelectorAll('form[action$="/approve"] button')) {
+        button.disabled = true;
+        setTimeout(() => { button.disabled = false; }, 1500);
+      }
       main.replaceWith(fresh);
       [main, document.title] = [fresh, page.title];
       for (const each of main.querySelectorAll(KEPT)) {

@@ -137,7 +137,9 @@ def test_only_a_new_node_in_the_default_folder_is_excluded_from_time_machine(hom
         with CliContext(folder).open_node_store(create=True):
             pass
     state = home / ".quorate/node"
-    tmutil.assert_called_once_with("/usr/bin/tmutil", "addexclusion", str(state), f"{state}.backups")
+    tmutil.assert_called_once_with(
+        "/usr/bin/tmutil", "addexclusion", str(state), f"{state}.backups", f"{state}.app"
+    )
 
 
 def test_a_mac_is_identified_by_its_hardware(monkeypatch):

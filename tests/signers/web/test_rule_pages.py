@@ -156,3 +156,23 @@ def test_a_name_stays_text_and_a_file_of_another_layout_is_refused(file):
     file.write_text('version = 4\nrule = [{types = ["Sign"], vaults = ["*"], action = "ask"}]')
     with pytest.raises(NodeError, match="use an editor"):
         RuleFile(file, "").draft(0, rule, replaces=False)
+
+
+def test_a_rule_that_protects_one_key_still_decides_first(keyed, holder, file):
+    file.write_text(f'version = 4\n{SIGN}paths = ["m/7"]\naction = "node"\n{SIGN}action = "ask"')
+    page = review(holder)
+    assert "only from the keys m/7" in page
+    save(holder, page)
+    assert [each.action for each in keyed.nodes["a"].policy().rules] == ["node", "auto", "ask"]
+
+
+def test_no_rule_is_added_below_hand_written_limits(holder, file):
+    file.write_text(f'version = 4\n{SIGN}hours = "08:00-18:00"\naction = "ask"')
+    assert "which a new rule would undo" in review(holder)
+
+
+def test_a_second_limit_says_that_it_does_not_lower_the_first(holder):
+    page = review(holder)
+    assert "does not lower" not in page
+    save(holder, page)
+    assert "does not lower" in review(holder, most_0="1", per_day_0="1")

@@ -10,6 +10,7 @@ import pytest
 from signers.coordinator import connection_pool
 from signers.coordinator.transport import HttpTransport, TransportError
 from signers.desktop import process
+from signers.errors import NodeError
 from signers.web.server import PageServer
 from signers.workflow.node import SignerNode
 from tests.signers.holder_actions import freeze, write_policies
@@ -130,7 +131,8 @@ def test_nothing_leaves_the_process_after_quit(keyed, monkeypatch, request):
     with server(reply({})) as (url, calls):
         transport = HttpTransport(url, keyed.node_id("a"), keyed.nodes["a"].identity.sign)
         transport.call("/first", {}, 0)
-        process._quit()
+        process._quit(folder := Mock())
+        folder.stop_standby.assert_called_once()
         with pytest.raises(TransportError, match="quitting"):
             transport.submit({})
     assert len(calls) == 1
@@ -151,3 +153,36 @@ def test_the_page_listens_without_a_reverse_lookup(monkeypatch):
     monkeypatch.delattr(socket, "getfqdn")
     with PageServer(0) as listening:
         assert listening.server_port == listening.socket.getsockname()[1]
+
+
+def close(store, request, state):
+    store.request_ids.close(request.digest, state)
+    store.requests.close(request.digest, state)
+
+
+def test_a_ceremony_can_be_stopped_although_the_coordinator_calls_it_cancelled(keyed, holder):
+    keyed.approve(request := keyed.ask.refresh())
+    keyed.sync("a")
+    close(store := keyed.store("a"), request, "Cancelled")
+    assert store.sessions.active()
+    path = f"/request/{request.digest}"
+    holder.post(f"{path}/reject", **holder.hidden(path, "reject"))
+    assert not store.sessions.active()
+
+
+def test_a_rejection_binds_although_the_coordinator_has_just_closed_the_request(keyed, holder):
+    request = text_to_sign(keyed)
+    keyed.sync("a")
+    close(keyed.store("a"), request, "AwaitingApproval")
+    path = f"/request/{request.digest}"
+    holder.post(f"{path}/reject", **holder.hidden(path, "reject"))
+    keyed.sync("a", "a")
+    assert stored_record(keyed, request, "a").code == "rejected"
+    assert request.decisions[keyed.node_id("a")].decision == "reject"
+
+
+def test_a_freeze_that_takes_no_effect_is_an_error(keyed):
+    freeze(keyed)
+    keyed.store("a").database.execute("UPDATE freezes SET lifted = 1, time = time + 86400000")
+    with pytest.raises(NodeError, match="NOT frozen"):
+        keyed.nodes["a"].freeze(VAULT, "")
