@@ -49,6 +49,7 @@ nav:
       - operators/network.md
       - operators/high-availability.md
       - operators/monitoring.md
+      - operators/alerts.md
       - operators/retention.md
       - operators/failures.md
       - operators/upgrading.md

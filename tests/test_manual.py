@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 
 from config.settings.base import QUORATE
 from signers.store.engine.schema import STEPS
@@ -91,6 +92,14 @@ def test_the_protocol_docs_list_every_error_code_and_domain_tag() -> None:
         for tag in re.findall(r'"(quorate/[\w/-]+)"', text)
     }
     assert not {tag for tag in tags if tag not in PROTOCOL}
+
+
+def test_every_alert_links_to_its_own_section_of_the_manual() -> None:
+    groups = yaml.safe_load((ROOT / "quorate/setup/monitoring/alerts.yml").read_text())["groups"]
+    links = {rule["alert"]: rule["annotations"]["runbook_url"] for each in groups for rule in each["rules"]}
+    page = "docs/operators/alerts.md"
+    sections = re.findall(r"^### (\w+)$", (ROOT / page).read_text(), re.M)
+    assert links == {name: f"{page}#{name.lower()}" for name in sections}
 
 
 def test_the_protocol_docs_state_the_actual_limits_of_a_sync_request() -> None:

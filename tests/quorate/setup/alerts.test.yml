@@ -18,7 +18,9 @@ tests:
         eval_time: 4m
         exp_alerts:
           - exp_labels: {part: worker, severity: critical}
-            exp_annotations: {summary: "No worker is running, so ceremonies do not start and webhooks are not delivered."}
+            exp_annotations:
+              summary: "No worker is running, so ceremonies do not start and webhooks are not delivered."
+              runbook_url: docs/operators/alerts.md#quoratenoworker
       - {alertname: QuorateNoBeat, eval_time: 12m, exp_alerts: []}
       - {alertname: QuorateNoSweep, eval_time: 3m, exp_alerts: []}
       - alertname: QuorateNoSweep
@@ -27,17 +29,22 @@ tests:
           - exp_labels: {part: sweep, severity: critical}
             exp_annotations:
               summary: The periodic sweep is not running, so requests do not expire and lost jobs are not retried.
+              runbook_url: docs/operators/alerts.md#quoratenosweep
       - alertname: QuorateJobsLate
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: A job has been due for 2m 0s and no worker is processing it.}
+            exp_annotations:
+              summary: A job has been due for 2m 0s and no worker is processing it.
+              runbook_url: docs/operators/alerts.md#quoratejobslate
       - {alertname: QuorateRequestFailed, eval_time: 4m, exp_alerts: []}
       - alertname: QuorateRequestFailed
         eval_time: 8m
         exp_alerts:
           - exp_labels: {state: Failed, severity: warning}
-            exp_annotations: {summary: A request has ended in the state Failed. The request's page shows why and what to do.}
+            exp_annotations:
+              summary: A request has ended in the state Failed. The request's page shows why and what to do.
+              runbook_url: docs/operators/alerts.md#quoraterequestfailed
       - {alertname: QuorateAuditDelayed, eval_time: 5m, exp_alerts: []}
       - alertname: QuorateAuditDelayed
         eval_time: 7m
@@ -45,12 +52,15 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: Audit events are not being added to the hash chain. Check that a worker runs, and read its log.
+              runbook_url: docs/operators/alerts.md#quorateauditdelayed
       - {alertname: QuorateAuditNotCountersigned, eval_time: 20m, exp_alerts: []}
       - alertname: QuorateAuditNotCountersigned
         eval_time: 110m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: No node has countersigned the audit log for an hour.}
+            exp_annotations:
+              summary: No node has countersigned the audit log for an hour.
+              runbook_url: docs/operators/alerts.md#quorateauditnotcountersigned
   - interval: 1m
     input_series:
       - {series: 'quorate_transfers_stuck{chain_id="1"}', values: "0 1x10"}
@@ -64,6 +74,7 @@ tests:
           - exp_labels: {chain_id: "1", severity: warning}
             exp_annotations:
               summary: A mined transfer has no evidence of whether it paid. An administrator can settle it on its page.
+              runbook_url: docs/operators/alerts.md#quoratetransferunsettled
       - {alertname: QuorateTransferNotFinal, eval_time: 3m, exp_alerts: []}
       - alertname: QuorateTransferNotFinal
         eval_time: 8m
@@ -71,6 +82,7 @@ tests:
           - exp_labels: {chain_id: "1", severity: warning}
             exp_annotations:
               summary: A mined transfer is not becoming final. Check the finality of the chain and its RPC providers.
+              runbook_url: docs/operators/alerts.md#quoratetransfernotfinal
       - {alertname: QuorateTransferStuck, eval_time: 3m, exp_alerts: []}
       - alertname: QuorateTransferStuck
         eval_time: 8m
@@ -78,6 +90,7 @@ tests:
           - exp_labels: {chain_id: "1", severity: warning}
             exp_annotations:
               summary: A signed transfer is not being mined. Its page shows the reason, and can speed it up or cancel it.
+              runbook_url: docs/operators/alerts.md#quoratetransferstuck
   - interval: 1m
     input_series:
       - {series: quorate_signing_oldest_seconds, values: "0 45 0 1 60 120 180"}
@@ -91,13 +104,17 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: A Sign request was approved 2m 0s ago and is still not signed.}
+            exp_annotations:
+              summary: A Sign request was approved 2m 0s ago and is still not signed.
+              runbook_url: docs/operators/alerts.md#quoratesigningstuck
       - {alertname: QuorateSigningSlow, eval_time: 4m, exp_alerts: []}
       - alertname: QuorateSigningSlow
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: At least one in ten signatures takes 1m 10s or more after its approval.}
+            exp_annotations:
+              summary: At least one in ten signatures takes 1m 10s or more after its approval.
+              runbook_url: docs/operators/alerts.md#quoratesigningslow
       - {alertname: QuorateCannotCommit, eval_time: 3m, exp_alerts: []}
       - alertname: QuorateRedisDown
         eval_time: 3m
@@ -105,12 +122,14 @@ tests:
           - exp_labels: {check: redis, severity: critical}
             exp_annotations:
               summary: Redis is down or full. Signing continues more slowly, and all work that needs a worker waits.
+              runbook_url: docs/operators/alerts.md#quorateredisdown
       - alertname: QuorateCannotCommit
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: The coordinator cannot write to its database, so nothing is signed. /readyz names the failed check.
+              runbook_url: docs/operators/alerts.md#quoratecannotcommit
   - interval: 1m
     input_series:
       - {series: 'quorate_compaction_backlog_seconds{instance="stuck"}', values: "4000+60x70"}
@@ -124,6 +143,7 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: Old requests are not being compacted fast enough, so the database grows. Read the workers' logs.
+              runbook_url: docs/operators/alerts.md#quoratecompactionbehind
   - interval: 1m
     input_series:
       - {series: 'quorate_pruning_backlog_seconds{instance="stuck"}', values: "4000+60x70"}
@@ -137,6 +157,7 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: Expired rows are not being deleted fast enough, so the database grows. Read the workers' logs.
+              runbook_url: docs/operators/alerts.md#quoratepruningbehind
   - interval: 1m
     input_series:
       - {series: 'quorate_search_backlog_seconds{instance="stuck"}', values: "4000+60x70"}
@@ -150,6 +171,7 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: The search index is not catching up, so searches miss requests. Read the workers' logs.
+              runbook_url: docs/operators/alerts.md#quoratesearchindexbehind
   - interval: 1m
     input_series:
       - {series: 'quorate_transfer_tracking_backlog_seconds{instance="stuck"}', values: "4000+60x70"}
@@ -162,6 +184,7 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: The transfers of a chain are broadcast and tracked late. Check the workers and the RPC providers.
+              runbook_url: docs/operators/alerts.md#quoratetransfertrackingbehind
   - interval: 1m
     input_series:
       - {series: 'quorate_upgrade_unfinished{instance="stuck"}', values: "1x70"}
@@ -174,6 +197,7 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: New features are off. When all processes are upgraded, run `quorate manage upgrade finish`.
+              runbook_url: docs/operators/alerts.md#quorateupgradeunfinished
   - interval: 1m
     input_series:
       - {series: 'quorate_deposit_scan_delay_seconds{instance="stuck"}', values: "4000+60x70"}
@@ -185,6 +209,7 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: Deposits on a chain are reported late. A vault's Receive tab shows the reason.
+              runbook_url: docs/operators/alerts.md#quoratedepositscanbehind
   - interval: 1m
     input_series:
       - {series: 'quorate_vaults_in_conflict{instance="stuck"}', values: "1x70"}
@@ -196,6 +221,7 @@ tests:
           - exp_labels: {instance: stuck, severity: critical}
             exp_annotations:
               summary: The history of a vault has a conflict, which can stop its payments. See the vault's Overview tab.
+              runbook_url: docs/operators/alerts.md#quoratevaultconflict
   - interval: 1m
     input_series:
       - {series: 'quorate_vaults_allocation_stopped{instance="stuck"}', values: "1x70"}
@@ -207,6 +233,7 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: No deposit address is allocated since a restore or failover. See `quorate manage address_allocation`.
+              runbook_url: docs/operators/alerts.md#quorateallocationstopped
   - interval: 1m
     input_series:
       - {series: 'quorate_balance_changes_unattributed{instance="stuck"}', values: "5 6x70"}
@@ -218,6 +245,7 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: A balance changed, and no deposit or payment was found. See the vault's Receive tab.
+              runbook_url: docs/operators/alerts.md#quoratebalanceunattributed
   - interval: 1m
     input_series:
       - {series: 'quorate_deposits_held{instance="stuck"}', values: "1x70"}
@@ -229,6 +257,7 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: A deposit cannot be confirmed. An administrator decides on the vault's Receive tab.
+              runbook_url: docs/operators/alerts.md#quoratedepositheld
   - interval: 1m
     input_series:
       - {series: 'quorate_deposit_scan_untraced_blocks{instance="stuck"}', values: "5 6x70"}
@@ -240,3 +269,4 @@ tests:
           - exp_labels: {instance: stuck, severity: warning}
             exp_annotations:
               summary: The RPC provider gave no traces of some blocks, so payments from contracts may be missing.
+              runbook_url: docs/operators/alerts.md#quoratetracesmissing
