@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from config.settings.base import QUORATE
+from quorate.payments.lifecycle import TRANSITIONS
 from signers.store.engine.schema import STEPS
 from tests.campaigns.releases import RELEASES, TODAY, documented_downgrade_steps
 from wire.node_api import node_api_limits
@@ -100,6 +101,11 @@ def test_every_alert_links_to_its_own_section_of_the_manual() -> None:
     page = "docs/operators/alerts.md"
     sections = re.findall(r"^### (\w+)$", (ROOT / page).read_text(), re.M)
     assert links == {name: f"{page}#{name.lower()}" for name in sections}
+
+
+def test_the_diagram_of_transfer_states_shows_every_transition() -> None:
+    arrows = re.findall(r"^ +(\w+) --> (.+)$", (DOCS / "api/transfers.md").read_text(), re.M)
+    assert {state: set(targets.split(" & ")) for state, targets in arrows} == TRANSITIONS
 
 
 def test_the_protocol_docs_state_the_actual_limits_of_a_sync_request() -> None:
