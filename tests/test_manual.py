@@ -108,6 +108,11 @@ def test_the_diagram_of_transfer_states_shows_every_transition() -> None:
     assert {state: set(targets.split(" & ")) for state, targets in arrows} == TRANSITIONS
 
 
+@pytest.mark.parametrize("version", RELEASES)
+def test_the_changelog_begins_each_release_with_its_commit(version: str) -> None:
+    assert f"## {version}\n\nCommit `{RELEASES[version][:7]}" in (ROOT / "CHANGELOG.md").read_text()
+
+
 def test_the_protocol_docs_state_the_actual_limits_of_a_sync_request() -> None:
     shown = dict(re.findall(r"^\| `(\w+)` \| (\d+) \|", PROTOCOL, re.M))
     sizes = {
