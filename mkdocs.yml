@@ -30,11 +30,13 @@ validation:
 nav:
   - Overview: index.md
   - Tutorial: tutorial.md
+  - Questions: faq.md
   - Concepts:
       - concepts/vaults-and-groups.md
       - concepts/requests.md
       - concepts/share-sets.md
       - concepts/trust-model.md
+      - concepts/alternatives.md
   - Running a coordinator:
       - operators/requirements.md
       - operators/small-teams.md
