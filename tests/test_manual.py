@@ -113,6 +113,11 @@ def test_the_changelog_begins_each_release_with_its_commit(version: str) -> None
     assert f"## {version}\n\nCommit `{RELEASES[version][:7]}" in (ROOT / "CHANGELOG.md").read_text()
 
 
+def test_the_readme_explains_every_top_level_package() -> None:
+    named = set(re.findall(r"`(\w+)/`", (ROOT / "README.md").read_text()))
+    assert {path.parent.name for path in ROOT.glob("*/__init__.py")} <= named
+
+
 def test_the_protocol_docs_state_the_actual_limits_of_a_sync_request() -> None:
     shown = dict(re.findall(r"^\| `(\w+)` \| (\d+) \|", PROTOCOL, re.M))
     sizes = {

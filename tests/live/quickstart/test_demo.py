@@ -201,6 +201,16 @@ def test_the_tutorial_works_as_written(finished_demo: tuple[Path, str], second_r
     follow_tutorial(finished_demo[0])
 
 
+@pytest.mark.long_story
+def test_the_readme_example_gets_a_signature(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
+    page = (ROOT / "README.md").read_text().replace("var/quickstart", str(finished_demo[0]))
+    (example,) = re.findall(r"^```python\n(.*?)^```", page, re.M | re.S)
+    output = subprocess.check_output(
+        [ROOT / ".venv/bin/python", "-c", example], cwd=ROOT, env=environment(), text=True, timeout=200
+    )
+    assert len(bytes.fromhex(output)) == 65
+
+
 def follow_tutorial(state: Path) -> None:
     """Run the shell blocks of docs/tutorial.md in one shell, and compare the output with the page."""
     page = (ROOT / "docs" / "tutorial.md").read_text().replace("var/quickstart", str(state))
