@@ -1,0 +1,34 @@
+# This workflow has not run on GitHub. It starts only by hand, because .ci/run fails without the files in ../shared.
+# See "Hosted workflows" in docs/development/testing.md.
+name: Tests
+
+on:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  tests:
+    runs-on: ubuntu-24.04
+    # The tests install Postgres, Redis and browsers under Debian's package names.
+    container:
+      image: debian:12
+      options: --init --shm-size=2g
+    env:
+      LANG: C.UTF-8
+    steps:
+      - name: Install Git and Python
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends \
+            build-essential ca-certificates curl git openssl procps python3 python3-venv
+          # The checkout belongs to the runner's user, and the container runs as root.
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+          git config --system --add safe.directory "$GITHUB_WORKSPACE/.git"
+      - uses: actions/checkout@v5
+        with:
+          # The compatibility tests run the code of earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: .ci/run
