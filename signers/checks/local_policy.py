@@ -6,7 +6,7 @@ The file has these entries (signers/checks/policy.example.toml is a full example
   and a passkey rule must name its recipients. In version 1, rules have no spending limits and automatic rules
   also sign what cannot be decoded. A file never approves more without a person than it did in the release
   that introduced its version. Version 4 needs more signed fields from a listed requester. Version 5 adds
-  rules for sweeps.
+  rules for sweeps and for Cobo's API.
 * `demo`: true lifts R11 for a first run on one machine, and from version 4 on lets an automatic rule with
   `bare_digests` sign as in version 1. It is refused unless the coordinator's address is loopback.
 * `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
@@ -33,7 +33,8 @@ A rule has these entries:
   messages that hide one (R18; default: false). A request with a caller's tweak needs the path "m", because a
   tweak can lead from any key to any other.
 * For Sign only, the spending limits (`signers/checks/spending_limits.py`): `to`, `most`, `per_day`, `fee`,
-  `hours`, `requesters`, `texts_only`, `fill_gaps`, `calls`, `logins`, `collect_to`, `gas_per_address`.
+  `hours`, `requesters`, `texts_only`, `fill_gaps`, `calls`, `logins`, `collect_to`, `gas_per_address`,
+  `cobo_api`.
 * For Sign only, `not_frozen_by`: the ids of nodes that must each have stated in the last `not_frozen_within`
   seconds (default: 300) that the vault is not frozen. Otherwise the holder decides on the node (R13).
 """
@@ -65,7 +66,7 @@ from wire.policy.fee_limits import DEFAULT_FEES
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
 BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)
 POLICY_FILE = "policy.toml"
-# This version adds `collect_to`, and decodes as `LATEST_VERSION` does.
+# This version adds `collect_to` and `cobo_api`, and decodes as `LATEST_VERSION` does.
 SWEEP_VERSION = 5
 # R11: only these types may be approved automatically. They give no share to a node that is not already a
 # certified holder in that role, lower no threshold and change no rule.
@@ -208,6 +209,8 @@ class LocalRule(SigningConditions, SpendingLimits):
                 "cannot be combined with `texts_only`, `to`, `most`, `per_day` or `calls`: write two separate"
                 " rules",
             )
+        if self.cobo_api and self.for_any_requester:
+            raise WireError(fields.path("cobo_api"), 'needs `requesters` with API keys, and without "*"')
         if self.calls == ():
             raise WireError(fields.path("calls"), "must list at least one call")
         if self.fill_gaps and self.per_day is None:
@@ -443,9 +446,9 @@ class LocalPolicy(TomlTable):
     def check(self, fields: FieldReader) -> None:
         """Validate the rules against the file's version after parsing. Raises WireError."""
         for position, rule in enumerate(self.rules):
-            if rule.collect_to and self.version < SWEEP_VERSION:
+            if (rule.collect_to or rule.cobo_api) and self.version < SWEEP_VERSION:
                 message = f"requires version = {SWEEP_VERSION} at the top of the file"
-                raise WireError(f"rule[{position}].collect_to", message)
+                raise WireError(f"rule[{position}].{'cobo_api' if rule.cobo_api else 'collect_to'}", message)
             if self.version == 1 and rule.names_of_set_limits:
                 raise WireError(
                     f"rule[{position}].{rule.names_of_set_limits[0]}",

@@ -31,6 +31,7 @@ class VerifiedRequester:
     problem: str = "no API client signed the request with an `external_id`"
     is_complete: bool = False
     is_sweep: bool = False
+    is_cobo: bool = False
 
     def __str__(self) -> str:
         if self.api_key:
@@ -85,6 +86,7 @@ def check_signed_request(store: NodeStore, intent: Intent, text: str, policy: st
             transfer_hash=verified.transfer_hash,
             is_complete=int(verified.is_complete),
             sweep_gas=verified.sweep_gas,
+            is_cobo=int(verified.is_cobo),
         )
         if store.signed_requests.add(record, now):
             return
@@ -134,7 +136,9 @@ def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
     is_sweep = bool(record.sweep_gas)
     if is_sweep and (problem := explain_sweep_conflict(store, intent, record)):
         return VerifiedRequester(problem=problem)
-    return VerifiedRequester(record.requester, record.external_id, "", bool(record.is_complete), is_sweep)
+    return VerifiedRequester(
+        record.requester, record.external_id, "", bool(record.is_complete), is_sweep, bool(record.is_cobo)
+    )
 
 
 def vetoed_id_subject(record: SignedRequestRecord) -> str:

@@ -79,7 +79,7 @@ class RuleInput:
 
     def with_complete_requester(self) -> "RuleInput":
         """Return the facts without a requester that left the group or a fee bump's target unsigned."""
-        is_kept = self.requester.is_complete or not self.requester.api_key
+        is_kept = self.requester.is_complete or self.requester.is_cobo or not self.requester.api_key
         return self if is_kept else replace(self, requester=_INCOMPLETE_REQUESTER)
 
     def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> "RuleInput":

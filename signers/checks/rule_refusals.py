@@ -52,7 +52,8 @@ def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> Refu
     if not rules and for_texts:
         return _no_rule("anything other than plain text messages")
     if rules and not any(rule.accepts_requester(request) for rule in rules):
-        return _no_rule(f"this request from its requester; this node has verified {request.requester}")
+        hint = " through Cobo's API, which needs `cobo_api = true`" if request.requester.is_cobo else ""
+        return _no_rule(f"this request from its requester{hint}; this node has verified {request.requester}")
     rules = [rule for rule in rules if rule.accepts_requester(request)]
     recipients = (
         _join_names(

@@ -93,6 +93,7 @@ class SpendingLimits(TomlTable):
     that such a limit does not name may not be paid. `fee` is the maximum fee of one transaction, for the
     coins in which it differs from `DEFAULT_FEES`. `requesters` lists API public keys (R35). `texts_only`
     allows only plain text messages. `fill_gaps` allows gap fillers, whatever `to` and `requesters` say.
+    `cobo_api` extends `requesters` to the bodies of Cobo's API, which need not name the group.
 
     `calls` allows contract calls; without `to`, it allows nothing else. `logins` allows only logins to these
     domains. `collect_to` allows only moves to the vault's EVM addresses with these indexes, which count with
@@ -105,6 +106,7 @@ class SpendingLimits(TomlTable):
     fee: Annotated[Amounts | None, amounts_codec(canonical=False)] = None
     hours: Annotated[DailyHours | None, Codec(_parse_hours, str)] = None
     requesters: Annotated[tuple[str, ...] | None, api_keys_codec()] = None
+    cobo_api: bool = False
     texts_only: bool = False
     fill_gaps: bool = False
     calls: Annotated[tuple[RuleCall, ...] | None, table_list(RuleCall, "calls")] = None
@@ -162,6 +164,8 @@ class SpendingLimits(TomlTable):
         # The coordinator chooses a sweep's amounts and top-ups, which only a rule for sweeps limits.
         if request.requester.is_sweep and not self.collect_to:
             return False
+        if request.requester.is_cobo and not self.cobo_api:
+            return False
         return request.requester.api_key in (self.requesters or ())
 
     def fills_gap(self, request: RuleInput) -> bool:
@@ -196,6 +200,8 @@ class SpendingLimits(TomlTable):
         if self.requesters is not None:
             keys = f"API key {' or '.join(self.requesters)}" if self.requesters else "no API client"
             parts.append(f"requested by {'any requester' if self.for_any_requester else keys}")
+        if self.cobo_api:
+            parts.append("also through Cobo's API")
         if self.to is not None:
             parts.append(f"to {', '.join(self.to).replace(ANYBODY, 'anybody')}")
         if self.collect_to:
@@ -320,7 +326,9 @@ class SpendingLimits(TomlTable):
         if self.logins is not None and (other.logins is None or not {*other.logins} <= {*self.logins}):
             return False
         if not self.for_any_requester and (
-            other.for_any_requester or not {*(other.requesters or ())} <= {*(self.requesters or ())}
+            other.for_any_requester
+            or other.cobo_api > self.cobo_api
+            or not {*(other.requesters or ())} <= {*(self.requesters or ())}
         ):
             return False
         if self.fee_limit is not None and not self._allows_fees_of(other):

@@ -31,9 +31,9 @@ class ClientFields(FieldReader):
         return super().take(name)
 
 
-def read_external_id(fields: FieldReader) -> str:
+def read_external_id(fields: FieldReader, name: str = "external_id") -> str:
     """Take and validate `external_id` from a request body. Raises the error type of `fields`."""
-    value = fields.text("external_id", max_length=MAX_EXTERNAL_ID)
+    value = fields.text(name, max_length=MAX_EXTERNAL_ID)
     if not (value.isascii() and value.isprintable()):
-        raise fields.error(fields.path("external_id"), "must contain only printable ASCII characters")
+        raise fields.error(fields.path(name), "must contain only printable ASCII characters")
     return value

@@ -35,10 +35,12 @@ from wire.policy.attachments import NO_ATTACHMENTS, AttachmentLoader
 from wire.policy.vault_policy import VaultPolicy
 from wire.signing.api_signature import MAX_SIGNATURE, is_signed_by
 from wire.signing.batch_input import parse_batch_input, resolve_batch
-from wire.signing.conflict_keys import evm_payments
+from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id
+from wire.signing.cobo_request import ORDER_PATHS, CoboMessage, CoboOrder, CoboReplacement, Source
+from wire.signing.conflict_keys import derive_account, evm_payments
 from wire.signing.fee_bump import build_replacement_batch, is_empty_transaction, is_plain_transaction
 from wire.signing.sweep_request import SweepRequest
-from wire.signing.transfer_request import EvmCall, TransferRequest
+from wire.signing.transfer_request import EvmCall, FeeChoice, TransferRequest
 
 # This limits the time between the client's signature and the creation of the intent. The coordinator accepts
 # a client's clock that is two minutes off, and the rest allows for a slow coordinator.
@@ -54,6 +56,7 @@ _MESSAGE = re.compile(rb"POST\|([^|]*)\|([0-9]{1,16})\|([^|]*)\|(.*)", re.DOTALL
 _CREATE = re.compile(rb"/v2/vaults/([0-9A-Fa-f-]{36})/(requests|transfers|sweeps)")
 _REPLACE = re.compile(rb"/v2/requests/[0-9A-Za-z_-]{1,64}/replace")
 _REPLACE_TRANSFER = re.compile(rb"/v2/transfers/[0-9A-Za-z_-]{1,64}/(speed_up|cancel)")
+_REPLACE_COBO = re.compile(rb"/v2/transactions/([0-9A-Fa-f-]{36})/(speedup|drop)")
 
 
 def _parse_message(fields: FieldReader, name: str) -> bytes:
@@ -111,6 +114,7 @@ class VerifiedRequest:
     transfer_hash: str
     is_complete: bool
     sweep_gas: str
+    is_cobo: bool
 
 
 @dataclass(frozen=True)
@@ -143,19 +147,30 @@ def _verify(
 ) -> VerifiedRequest:
     requests = [_verify_http_request(each, intent.requester.api_key) for each in chain.calls]
     first, last = requests[0], requests[-1]
-    external_id, *others = (read_external_id(each.body) for each in requests)
-    _require_equal("external_id", {external_id}, {external_id, *others})
-    path = _CREATE.fullmatch(first.path)
-    if path is None:
+    cobo = ORDER_PATHS[first.path].from_json(first.json) if first.path in ORDER_PATHS else None
+    external_id = cobo.request_id if cobo else read_external_id(first.body)
+    for each in requests[1:]:
+        if cobo and (path := _REPLACE_COBO.fullmatch(each.path)):
+            own_id = derive_transaction_id(intent.vault_id, external_id)
+            _require_equal("transaction_id", path[1].decode().lower(), own_id)
+        else:
+            _require_equal("external_id", external_id, read_external_id(each.body))
+    kind = b""
+    if path := _CREATE.fullmatch(first.path):
+        _require_equal("vault_id", path[1].decode().lower(), intent.vault_id)
+        kind = path[2]
+    elif not cobo:
         raise WireError("path", "is not the path that creates a request, a transfer or a sweep")
-    max_delay = MAX_SWEEP_DELAY_MS if path[2] == b"sweeps" else MAX_CREATION_DELAY_MS
+    max_delay = MAX_SWEEP_DELAY_MS if kind == b"sweeps" else MAX_CREATION_DELAY_MS
     if not -MAX_CREATION_DELAY_MS <= intent.not_before - last.signed_at <= max_delay:
         raise WireError("timestamp", "the signed request had expired, or was not yet valid, at not_before")
 
-    _require_equal("vault_id", path[1].decode().lower(), intent.vault_id)
     _require_equal("type", SIGN, intent.type)
     message, sweep_gas = chain.calls[-1].message, ""
-    if path[2] == b"sweeps":
+    if cobo:
+        book = _parse_book(policy, intent, attachments)
+        payments_hash, transfer_hash = _check_cobo_order(cobo, requests[1:], intent, book)
+    elif kind == b"sweeps":
         if last is not first:
             raise WireError("path", "replaces a request of a sweep, which a client cannot sign")
         sweep = SweepRequest.parse(first.json, _parse_book(policy, intent, attachments))
@@ -163,10 +178,9 @@ def _verify(
         payments_hash, transfer_hash, sweep_gas = sweep.hash_terms(intent.vault_id), "", str(sweep.max_gas)
         # A node accepts each message hash for one intent only.
         message += intent.digest()
-    elif path[2] == b"transfers":
-        payments_hash, transfer_hash = _check_transfer(
-            requests, intent, _parse_book(policy, intent, attachments)
-        )
+    elif kind == b"transfers":
+        transfer = TransferRequest.parse(first.json, _parse_book(policy, intent, attachments))
+        payments_hash, transfer_hash = _check_transfer(transfer, requests[1:], intent)
     else:
         payments_hash, transfer_hash = _check_sign_request(requests, intent), ""
     _require_equal(
@@ -192,6 +206,7 @@ def _verify(
         transfer_hash=transfer_hash,
         is_complete=_check_replaced_hashes(requests) and bool(first.groups),
         sweep_gas=sweep_gas,
+        is_cobo=cobo is not None,
     )
 
 
@@ -236,15 +251,36 @@ def _parse_book(text: str, intent: Intent, attachments: AttachmentLoader) -> Add
     return policy.with_attachments(attachments).book
 
 
+def _check_cobo_order(
+    order: CoboOrder, replacements: Sequence[_ParsedHttpRequest], intent: Intent, book: AddressBook
+) -> tuple[str, str]:
+    """Check the intent against a body of Cobo's API. Return the hashes that a native request would have."""
+    _check_cobo_source(order.source, intent)
+    if not isinstance(order, CoboMessage):
+        return _check_transfer(order.resolve(book), replacements, intent)
+    if replacements or (batch := intent.sign) is None:
+        raise WireError("path", "replaces a message, which has no fee")
+    path = batch.items[0].path
+    _require_equal("destination", _with_batch(intent, order.build_batch(path)).sign, batch)
+    key = next(each for each in intent.expected if each.curve == batch.curve)
+    _require_equal("from", order.source.address, derive_account(key, path, batch.derivation_rule))
+    return hash_payments(intent), ""
+
+
+def _check_cobo_source(source: Source, intent: Intent) -> None:
+    wallet_id = source.wallet_id.lower()
+    _require_equal("wallet_id", wallet_id, derive_wallet_id(intent.vault_id, wallet_id[:8]))
+    _require_equal("target_group_id", source.group_id or intent.target.group_id, intent.target.group_id)
+
+
 def _check_transfer(
-    requests: Sequence[_ParsedHttpRequest], intent: Intent, book: AddressBook
+    transfer: TransferRequest, replacements: Sequence[_ParsedHttpRequest], intent: Intent
 ) -> tuple[str, str]:
     """Check that the intent signs the requested transfer, or its requested speed-up or cancellation.
 
     Return the payments hash and the transfer hash, which are the same for all three.
     """
-    first, *replacements = requests
-    transfer, cancels = TransferRequest.parse(first.json, book), _asks_for_cancellation(replacements)
+    cancels, fees = _read_replacements(transfer, replacements, intent)
     payment = next(evm_payments(intent), None)
     if payment is None or intent.sign is None or len(intent.sign.items) != 1:
         raise WireError("sign", "must be exactly one EVM transaction")
@@ -259,19 +295,14 @@ def _check_transfer(
     elif not is_empty_transaction(transaction, payment.account):
         raise WireError("sign", "must be the empty transaction to the sender, because it is a cancellation")
 
-    named = [("nonce", transfer.nonce, transaction.nonce)]
-    # The client named the gas limit of its payment. That of a cancellation is estimated.
-    if not cancels:
-        named.append(("gas", transfer.fees.gas, transaction.gas))
-    # A replacement follows the current fees, which the client does not sign.
-    if not replacements:
-        # A transaction of type 0 or 1 pays its whole gas price to whoever builds the block.
-        tip = transaction.tip if transaction.type > 1 else transaction.gas_price
-        named += [
-            ("max_fee_per_gas", transfer.fees.max_fee_per_gas, transaction.gas_price),
-            ("max_priority_fee_per_gas", transfer.fees.max_priority_fee_per_gas, tip),
-        ]
-    for field, requested, actual in named:
+    # A transaction of type 0 or 1 pays its whole gas price to whoever builds the block.
+    tip = transaction.tip if transaction.type > 1 else transaction.gas_price
+    for field, requested, actual in (
+        ("nonce", transfer.nonce, transaction.nonce),
+        ("gas", fees.gas, transaction.gas),
+        ("max_fee_per_gas", fees.max_fee_per_gas, transaction.gas_price),
+        ("max_priority_fee_per_gas", fees.max_priority_fee_per_gas, tip),
+    ):
         if requested is not None:
             _require_equal(field, requested, actual)
 
@@ -287,18 +318,29 @@ def _check_transfer(
     return _transfer_hash(parts, str(transaction.nonce)), _transfer_hash(parts, "")
 
 
-def _asks_for_cancellation(replacements: Sequence[_ParsedHttpRequest]) -> bool:
-    """Return whether the requests that replace a transfer end in its cancellation."""
-    cancels = False
+def _read_replacements(
+    transfer: TransferRequest, replacements: Sequence[_ParsedHttpRequest], intent: Intent
+) -> tuple[bool, FeeChoice]:
+    """Return whether the replacements end in a cancellation, and the fees that the client last signed."""
+    cancels, fees, gas = False, transfer.fees, transfer.fees.gas
     for request in replacements:
-        if path := _REPLACE_TRANSFER.fullmatch(request.path):
+        # A native replacement follows the current fees, which the client does not sign.
+        fees = FeeChoice()
+        if path := _REPLACE_COBO.fullmatch(request.path):
+            body = CoboReplacement.from_json(request.json)
+            cancels, fees = path[2] == b"drop", body.fee.resolve(transfer.chain_id)
+            gas = gas if cancels else fees.gas or gas
+            if body.source:
+                _check_cobo_source(body.source, intent)
+        elif path := _REPLACE_TRANSFER.fullmatch(request.path):
             cancels = path[1] == b"cancel"
         elif _REPLACE.fullmatch(request.path):
             # This endpoint raises the fees of the newest transaction, which may be a cancellation.
             cancels = cancels or _read_flag(request.body, "call_off")
         else:
             raise WireError("path", "is not the path that speeds up or cancels a transfer")
-    return cancels
+    # The gas limit of the payment binds its speed-ups, but not its cancellation.
+    return cancels, fees if cancels else replace(fees, gas=gas)
 
 
 def _transfer_hash(parts: Sequence[Json], nonce: str) -> str:

@@ -35,6 +35,7 @@ class Rule:
     most: int = ETH
     client_only: bool = False
     not_frozen_by: str = ""
+    cobo_api: bool = False
 
 
 @dataclass(frozen=True)
@@ -158,6 +159,7 @@ class Payment(Sign):
     signature: int = 0
     by_coordinator: bool = False
     chain_id: int = ETHEREUM
+    through_cobo: bool = False
 
     def pays(self, transfer: Transfer | None) -> bool:
         return transfer is not None and self.transfer == transfer and bool(self.to)

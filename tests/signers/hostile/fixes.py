@@ -26,6 +26,7 @@ from signers.store.tables.unique_names import TakenNames
 from signers.workflow.pairing import PairingRun
 from signers.workflow.policy_sync import PolicySync
 from wire.policy.address_book import AddressBook
+from wire.signing import signed_request
 from wire.signing.sweep_request import SweepRequest
 from wire.votes.not_frozen import NotFrozen
 
@@ -89,6 +90,9 @@ FIXES = {
     "sweep total": ([(requesters, "explain_sweep_conflict", _returns(""))], "sweep_gas"),
     "sweep top-ups": ([(sweeps, "record_signed", _returns(None))], "gas_per_address"),
     "sweep recipients": ([(SpendingLimits, "collects", _returns(True))], "not_a_sweep"),
+    "Cobo's wallet": ([(signed_request, "_check_cobo_source", _returns(None))], "no_requester"),
+    "Cobo's terms": ([(signed_request, "_check_cobo_order", _returns(("", "")))], "no_requester"),
+    "Cobo's opt-in": ([(SpendingLimits, "lists_requester", _returns(True))], "no_opt_in"),
     "lockout": ([(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy"),
     "roster before change": (
         [(VaultChanges, "_is_confirmed", _returns(False)), (governance_changes, "holders_of", _returns({}))],

@@ -125,6 +125,7 @@ class Node:
             "other_coin": lambda rule: self.rules.counts_as_eth(request.chain_id),
             "fee": lambda rule: request.fee <= MAX_FEE[self.name],
             "no_requester": lambda rule: not rule.client_only or bool(request.signature),
+            "no_opt_in": lambda rule: not (rule.client_only and request.through_cobo) or rule.cobo_api,
         }
         if now is not None:
             vetoed = self.vetoed_versions(request, now)

@@ -171,6 +171,7 @@ class Scene:
                 "by hand" if name in request.by_hand else "remotely" if name in request.remote else "by rule"
             )
             what = "transfer" if getattr(request, "transfer", None) else request.type
+            what = "Cobo" if getattr(request, "through_cobo", False) else what
             what = "sweep" if isinstance(request, Move) else what
             self.counts[f"{what} shares {way}"] += name != SERVICE
             self.model.signed(name, request, self.now)

@@ -20,7 +20,7 @@ from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.scene import Scene
 from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search
-from tests.signers.hostile.steps import pairing
+from tests.signers.hostile.steps import cobo, pairing
 from tests.signers.hostile.steps.choices import RULES_FILES
 from tests.signers.hostile.themes import THEMES
 from tests.signers.hostile.vault import StandingVault, standing_vault
@@ -75,6 +75,13 @@ def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
         "recoveries",
     )
     assert [what for what in expected if not search.counts[what]] == [], str(search)
+
+
+def test_r35_no_changed_or_repeated_withdrawal_of_cobos_api_is_signed(standing: StandingVault) -> None:
+    for rules, shares in (("cobo", 2), ("client", 0)):
+        with closing(Scene(standing, RULES_FILES[rules], Counter(), "")) as scene:
+            cobo.withdraw(scene, cobo.CHANGES, ("spare", *cobo.COPIES))
+            assert scene.counts["Cobo shares by rule"] == shares
 
 
 @pytest.mark.story

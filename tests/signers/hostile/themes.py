@@ -2,8 +2,8 @@
 
 Faults hide where features meet, and an example has time for only a few steps. A theme makes some features
 meet often: it says which rules the nodes start with, and how likely each kind of step is at each stage. The
-theme "everything" draws all steps with equal odds, except pairing, which involves no request, and sweeps,
-whose model assumes that the rules stay the same.
+theme "everything" draws all steps with equal odds, except pairing, which involves no request, and sweeps and
+Cobo's bodies, whose models assume that the rules stay the same.
 """
 
 from dataclasses import dataclass
@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from hypothesis import strategies as st
 
 from tests.signers.hostile.steps import (
+    cobo,
     delivery,
     emergency_stop,
     governance,
@@ -169,4 +170,5 @@ THEMES = {
         ],
         ends_honestly=False,
     ),
+    "cobo": Theme(("cobo", "cobo", "client", "sweeps"), [{cobo.withdraw: 1}], ends_honestly=False),
 }

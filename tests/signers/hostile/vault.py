@@ -112,6 +112,7 @@ def rules_text(name: str, file: facts.RulesFile, world: World) -> str:
             f'per_day = {{ ETH = "{in_eth(rule.per_day)}" }}',
             f'fee = {{ ETH = "{in_eth(facts.MAX_FEE[name])}" }}' * (name == "c"),
             f"not_frozen_by = {[*map(world.node_id, rule.not_frozen_by)]}" * bool(rule.not_frozen_by),
+            "cobo_api = true" * rule.cobo_api,
             f'action = "{rule.action}"',
         ]
     return "\n".join(lines) + _LAST_RULES

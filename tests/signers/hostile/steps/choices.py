@@ -29,6 +29,7 @@ RULES_FILES = {
     "ask": RulesFile(),
     "version 4": RulesFile((Rule("auto", False, 3 * ETH // 2),), version=4),
     "sweeps": RulesFile((Rule("auto", False, 9 * ETH, client_only=True),), version=5, sweeps_by="client"),
+    "cobo": RulesFile((Rule("auto", False, 9 * ETH, client_only=True, cobo_api=True),), version=5),
     "any sweep": RulesFile((Rule("auto", True, 2 * ETH),), version=5, sweeps_by="anybody"),
 }
 
