@@ -2,6 +2,7 @@
 
 from uuid import UUID
 
+from django.dispatch import Signal
 from django.utils import timezone
 
 from foundation.events import outbox
@@ -11,6 +12,8 @@ from quorate.deposits.responses import Deposit as DepositPayload
 from tss.requests.lifecycle import batched_request_writes
 
 ROWS_PER_WRITE = 500
+# This is sent with the argument `ids`, at most `ROWS_PER_WRITE`, in the transaction of their change.
+deposits_changed = Signal()
 
 
 class DepositChanges:
@@ -63,3 +66,6 @@ class DepositChanges:
                         data={"data_type": "Deposit", **payload},
                         resource_version=payload["version"],
                     )
+        ids = list(dict.fromkeys(deposit_id for deposit_id, _ in self._events))
+        for start in range(0, len(ids), ROWS_PER_WRITE):
+            deposits_changed.send(Deposit, ids=ids[start : start + ROWS_PER_WRITE])

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from django.db import transaction
+from django.dispatch import Signal
 from django.utils import timezone
 
 from foundation.events import outbox
@@ -20,6 +21,9 @@ from tss.requests.lifecycle import batched_request_writes, record_event, retry_o
 from vaults.actors import Actor
 
 ACTOR = Actor.system("payments")
+# This is sent with the argument `transfer` in the transaction that creates or changes it. A receiver may
+# refuse a new transfer with ServiceError.
+transfer_changed = Signal()
 _MAX_REASON = 500
 _NONCE_USED_OTHERWISE = frozenset({TransferState.REPLACED, TransferState.CANCELLED})
 
@@ -84,6 +88,7 @@ def announce(transfer: Transfer, attempts: list[Attempt], event: str, actor: Act
         data={"data_type": "Transfer", **payload},
         resource_version=transfer.version,
     )
+    transfer_changed.send(Transfer, transfer=transfer)
     pubsub.notify([wakeup_key(transfer)])
     detail = {
         "state": transfer.state,

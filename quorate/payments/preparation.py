@@ -25,6 +25,7 @@ from vaults import policies
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Vault
 from wire.policy.address_book import AddressBook, NamedToken
+from wire.signing.fee_bump import raise_fees
 from wire.signing.transfer_request import (
     COIN_DECIMALS,
     EvmCall,
@@ -64,6 +65,10 @@ class TransferOrder:
     # See `Transfer` for these two.
     sweep_id: UUID | None = None
     gas_for: int | None = None
+    # The id is random unless the caller derives it.
+    transfer_id: UUID | None = None
+    # The prices that the coordinator chooses are raised by this percentage.
+    rise: int = 0
 
 
 @dataclass(frozen=True)
@@ -164,7 +169,7 @@ def prepare_transfers(
                 raise nonce_too_low(nonce, next_nonce)
             transaction = _build_transaction(order, chain_id, nonce, market)
             if order.fees.gas is not None:
-                _check_named_gas(provider, head, sender, transaction)
+                check_named_gas(provider, head, sender, transaction)
             # A call may depend on a transaction that is not mined yet, as a deposit depends on its approval.
             # It cannot be simulated then, so the caller's gas limit is taken on trust.
             is_behind = order.may_depend_on_queue and nonce > first_unused
@@ -180,6 +185,7 @@ def prepare_transfers(
                 gas = order.fees.gas or choose_gas(provider, head, sender.address, estimate)
                 transaction = replace(transaction, gas=gas)
         if order.fees.max_fee_per_gas is None:
+            transaction = raise_fees(transaction, order.rise) if order.rise else transaction
             transaction = fee_limit.fit(transaction, market)
         warnings = (*token_warnings.get(token, ()), *fee_limit.warn(transaction))
         prepared.append(PreparedRow(order, transaction, payment, warnings))
@@ -264,7 +270,7 @@ def row_errors(position: int, row_count: int) -> Iterator[None]:
         raise RowError(position, error) from None
 
 
-def _check_named_gas(provider: RpcProvider, head: Block, sender: Sender, transaction: EvmTransaction) -> None:
+def check_named_gas(provider: RpcProvider, head: Block, sender: Sender, transaction: EvmTransaction) -> None:
     """Raise ServiceError 2006 for a named gas limit with which the chain would refuse the transaction."""
     gas = transaction.gas
     minimum = fees.intrinsic_gas(EvmCall(transaction.to, transaction.value, transaction.data))

@@ -4,13 +4,14 @@ Each is a new transaction for an existing nonce, which the holders or their rule
 """
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from django.db.models import F
 
 from chains.amounts import format_decimal
-from chains.decoders.ethereum import EvmTransaction
+from chains.decoders.ethereum import ACCESS_LIST, DYNAMIC_FEE, LEGACY, EvmTransaction
 from quorate.payments import accounts, fees, gas_cap, lifecycle, queue, services
 from quorate.payments.errors import ProviderRefusal
 from quorate.payments.l1_fee import read_l1_reserve
@@ -19,6 +20,7 @@ from quorate.payments.node_fee_limit import NodeFeeLimit
 from quorate.payments.preparation import (
     PreparedTransfers,
     TransferOrder,
+    check_named_gas,
     choose_gas,
     estimate_gas,
     prepare_transfers,
@@ -32,16 +34,17 @@ from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
 from vaults import policies
 from vaults.actors import Actor
-from vaults.errors import as_api_errors, wrong_state
+from vaults.errors import as_api_errors, invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from wire.signing.fee_bump import (
     MIN_RISE,
     build_cancellation,
     choose_rise,
+    outbids,
     raise_fees,
 )
 from wire.signing.signed_request import SignedHttpRequest, SignedRequestChain
-from wire.signing.transfer_request import COIN_DECIMALS, EvmCall
+from wire.signing.transfer_request import COIN_DECIMALS, EvmCall, FeeChoice
 
 
 @dataclass(frozen=True)
@@ -50,6 +53,7 @@ class PreparedReplacement:
 
     `rise` is the fee increase in percent if the caller named one. `gas` is the new gas limit, if any.
     `balance` and `l1_reserve` are in wei. `estimate` is the gas that a speed-up needs now, if that is known.
+    `named` has the fees if the caller chose them. Without a tip, they mean a transaction of type 0.
     """
 
     transfer: Transfer
@@ -61,9 +65,12 @@ class PreparedReplacement:
     l1_reserve: int = 0
     warnings: Sequence[str] = ()
     estimate: int | None = None
+    named: FeeChoice | None = None
 
 
-def prepare_replacement(transfer: Transfer, *, cancels: bool, rise: int | None = None) -> PreparedReplacement:
+def prepare_replacement(
+    transfer: Transfer, *, cancels: bool, rise: int | None = None, named: FeeChoice | None = None
+) -> PreparedReplacement:
     """Read the fees and the gas for `replace_transfer`, outside a transaction. Raises ServiceError."""
     with as_api_errors():
         choose_rise(rise)
@@ -71,7 +78,7 @@ def prepare_replacement(transfer: Transfer, *, cancels: bool, rise: int | None =
     chain_id, address = transfer.account.chain_id, transfer.account.address
     # A request that has not started can be cancelled while the provider is down.
     if not has_provider(chain_id) or (cancels and _find_cancellable_request(transfer)):
-        return PreparedReplacement(transfer, cancels, rise)
+        return PreparedReplacement(transfer, cancels, rise, named=named)
     provider = RpcProvider(chain_id)
     head = provider.latest_block()
     market = fees.read_market_fees(provider, head)
@@ -84,8 +91,15 @@ def prepare_replacement(transfer: Transfer, *, cancels: bool, rise: int | None =
         gas = choose_gas(provider, head, address, estimate_gas(provider, address, unsigned))
     else:
         gas, estimate, warnings = estimate_again(provider, head, newest)
+    if named and named.gas is not None:
+        gas, warnings = named.gas, []
+        check_named_gas(provider, head, accounts.sender_of(transfer.account), replace(unsigned, gas=gas))
+        if gas < (estimate or 0):
+            raise invalid("gas", f"must be at least {estimate} for this transaction")
     l1_reserve = read_l1_reserve(provider, [replace(unsigned, gas=gas)])
-    return PreparedReplacement(transfer, cancels, rise, market, gas, balance, l1_reserve, warnings, estimate)
+    return PreparedReplacement(
+        transfer, cancels, rise, market, gas, balance, l1_reserve, warnings, estimate, named
+    )
 
 
 def estimate_again(provider: RpcProvider, head: Block, attempt: Attempt) -> tuple[int, int | None, list[str]]:
@@ -126,6 +140,27 @@ def is_gas_named(attempt: Attempt) -> bool | None:
     return json.loads(body).get("gas") is not None
 
 
+@contextmanager
+def locked_transfer(transfer: Transfer) -> Iterator[None]:
+    """Open a transaction in which the transfer and its account are locked, and reload the transfer."""
+    with services.locked_account(
+        transfer.vault, transfer.account.chain_id, accounts.sender_of(transfer.account)
+    ):
+        # The UPDATE locks the transfer, which must happen before its request is locked.
+        Transfer.objects.filter(pk=transfer.pk).update(version=F("version"))
+        transfer.refresh_from_db()
+        yield
+
+
+def cancel_if_unsigned(transfer: Transfer, actor: Actor) -> bool:
+    """Cancel a transfer if its signing has not begun, and return whether that was so. Raises 2029."""
+    with locked_transfer(transfer):
+        _check_replaceable(transfer)
+        if request := _find_cancellable_request(transfer):
+            _cancel_unsigned(transfer, request, actor)
+        return request is not None
+
+
 def replace_transfer(
     prepared: PreparedReplacement,
     *,
@@ -140,12 +175,7 @@ def replace_transfer(
     ServiceError like `create_request`, and 2029 if the transfer cannot be replaced.
     """
     transfer = prepared.transfer
-    with services.locked_account(
-        transfer.vault, transfer.account.chain_id, accounts.sender_of(transfer.account)
-    ):
-        # The UPDATE locks the transfer, which must happen before its request is locked.
-        Transfer.objects.filter(pk=transfer.pk).update(version=F("version"))
-        transfer.refresh_from_db()
+    with locked_transfer(transfer):
         _check_replaceable(transfer)
         if prepared.cancels and (request := _find_cancellable_request(transfer)):
             return _cancel_unsigned(transfer, request, actor)
@@ -159,7 +189,8 @@ def replace_transfer(
         if prepared.balance is not None:
             check_replacement_funds(transfer, replacement, prepared.balance, prepared.l1_reserve)
         warnings = (*prepared.warnings, *fee_limit.warn(replacement))
-        details = services.AttemptDetails(prepared.l1_reserve, attempts[-1].gas_named, warnings)
+        gas_named = bool(prepared.named and prepared.named.gas) or attempts[-1].gas_named
+        details = services.AttemptDetails(prepared.l1_reserve, gas_named, warnings)
         return request_attempt(
             transfer, replacement, details, actor=actor, description=description, signed_call=signed_call
         )
@@ -187,11 +218,30 @@ def _build_replacement(
     # A JSON-RPC client may have named a gas limit since the estimate.
     if prepared.gas and (prepared.cancels or not newest.gas_named):
         old = replace(old, gas=prepared.gas)
+    if prepared.named:
+        return _apply_named_fees(old, prepared.named, prepared.market or fees.MarketFees(0, 0))
     raised = raise_fees(old, choose_rise(prepared.rise))
     if prepared.market is None:
         return raised
     min_price = raise_fees(old, prepared.rise or MIN_RISE).gas_price
     return fee_limit.fit(fees.at_least_market(raised, prepared.market), prepared.market, min_price)
+
+
+def _apply_named_fees(old: EvmTransaction, named: FeeChoice, market: fees.MarketFees) -> EvmTransaction:
+    """Return the transaction with exactly these fees. Raises ServiceError 2006 unless they outbid its own."""
+    type = LEGACY if named.max_priority_fee_per_gas is None else DYNAMIC_FEE
+    if type == LEGACY and old.access_list:
+        type = ACCESS_LIST
+    _, price, tip = fees.choose_prices(named, type, market)
+    new = replace(old, type=type, gas_price=price, tip=tip, gas=named.gas or old.gas)
+    if not outbids(new, old):
+        least = raise_fees(old, MIN_RISE)
+        raise invalid(
+            "fee",
+            f"must offer at least {least.gas_price} wei per gas, and a priority fee of"
+            f" {least.tip or least.gas_price} wei, to replace the transaction",
+        )
+    return new
 
 
 def check_replacement_funds(

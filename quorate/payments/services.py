@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from itertools import islice
+from uuid import uuid4
 
 from django.db import IntegrityError, connection, transaction
 from django.db.models import QuerySet
@@ -372,6 +373,7 @@ def describe_l1(reserve: int) -> str:
 def _insert_transfer(account: Account, row: PreparedRow, *, fills_gap: bool) -> Transfer:
     call, payment = row.order.call, row.payment
     return Transfer.objects.create(
+        id=row.order.transfer_id or uuid4(),
         organisation_id=account.vault.organisation_id,
         vault=account.vault,
         account=account,

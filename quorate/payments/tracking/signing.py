@@ -42,7 +42,7 @@ def follow_requests(account: Account) -> None:
             outputs = signatures.assemble_signed_payloads(request, signatures.serialize_signatures(request))
             for attempt in attempts:
                 _record_signed(attempt, outputs[attempt.position]["transaction"])
-        elif not _will_be_retried(request):
+        elif not will_be_retried(request):
             for attempt in attempts:
                 _record_unsigned(attempt, request)
     unsigned = queue.unmined_transfers(account).filter(state=TransferState.AWAITING_APPROVAL)
@@ -68,7 +68,7 @@ def _adopt_replacements(account: Account) -> None:
                     services.add_attempt(transfer, request, payment.transaction, position, withheld=withheld)
 
 
-def _will_be_retried(request: TssRequest) -> bool:
+def will_be_retried(request: TssRequest) -> bool:
     """Return whether a request that is not open can still be signed, and retry it when that is due."""
     if request.state != State.FAILED or not request.retryable:
         return False
