@@ -13,6 +13,15 @@ ALL_SCOPES = (
     "mpc_key_group.read",
     "mpc_key_group.update",
     "mpc_key_group.delete",
+    "wallet.create",
+    "wallet.read",
+    "wallet.create_address",
+    "transaction.read",
+    "transaction.estimate_fee",
+    "transaction.withdraw",
+    "transaction.contract_call",
+    "transaction.message_sign",
+    "transaction.manage",
     "webhook.edit",
     "webhook.read",
     "webhook.resend",
@@ -21,6 +30,10 @@ ALL_SCOPES = (
     "callback.resend",
 )
 READ_SCOPES = tuple(scope for scope in ALL_SCOPES if scope.endswith(".read"))
+# A key with these scopes can request signatures only through the endpoints that ask the callback.
+WALLET_SCOPES = tuple(
+    scope for scope in ALL_SCOPES if scope.startswith(("wallet.", "transaction.")) or scope in READ_SCOPES
+)
 
 # Members with these roles may vote with a passkey for the holders that they own.
 VOTING_ROLES = (Role.ADMIN, Role.OPERATOR, Role.APPROVER)

@@ -40,7 +40,10 @@ _TABLES: dict[str, type[Upgrade | ReleaseUpgrade]] = {"0.4.0": Upgrade, "0.5.0":
 ROLLBACK_TARGETS = (ROLLING_SINCE, *_TABLES)[:-1]
 # This is the release that introduced each periodic task, if that is newer than `ROLLING_SINCE`. Older workers
 # log an error for an unknown task, so beat sends it only after that upgrade (`config.beat_scheduler`).
-TASK_VERSIONS: dict[str, str] = {"payments.tasks.advance_sweeps": "0.5.0"}
+TASK_VERSIONS: dict[str, str] = {
+    "payments.tasks.advance_sweeps": "0.5.0",
+    "cobo.tasks.advance_orders": "0.5.0",
+}
 REMINDER = (
     f"The upgrade to {VERSION} is not finished, so some features and security fixes are off. When all"
     " processes run the new version, run `quorate manage upgrade finish`."

@@ -1,6 +1,7 @@
 """The OpenAPI 3.1 document at /v2/openapi.json, built from the URL patterns and each view's operations.
 
-msgspec derives the response schemas from the views' return types. Request schemas are written by hand.
+msgspec derives the response schemas from the views' return types. Request schemas are written by hand,
+except those that `quorate.cobo.api.schemas` derives.
 """
 
 import json
@@ -15,6 +16,7 @@ from django.http import HttpResponse
 from django.urls import URLPattern, URLResolver, get_resolver
 
 import product
+import quorate.cobo.api.schemas
 import quorate.deposits.api.schemas
 import quorate.payments.api.schemas
 import quorate.webhooks.api.schemas
@@ -63,7 +65,9 @@ _ERROR_MEANINGS = {
     ErrorCode.NOT_FOUND: "The object does not exist, or belongs to another organisation.",
     ErrorCode.WRONG_STATE: "The object's state does not allow the action.",
     ErrorCode.DUPLICATE: "The name is already taken, or the object already exists.",
-    ErrorCode.IDEMPOTENCY_MISMATCH: "The `Idempotency-Key` was already used for a different request.",
+    ErrorCode.TOKEN_UNSUPPORTED: "The `token_id` names no asset of the vault.",
+    ErrorCode.INSUFFICIENT_BALANCE: "The wallet's address cannot pay the amount and the fee.",
+    ErrorCode.IDEMPOTENCY_MISMATCH: "The `Idempotency-Key` or `request_id` was used for a different request.",
     ErrorCode.PROVIDER_UNAVAILABLE: "No RPC provider of the chain responded. Nothing was changed.",
 }
 
@@ -108,6 +112,7 @@ def document() -> dict[str, Any]:
                 **components,
                 **vaults.api.schemas.REQUEST_BODIES,
                 **tss.api.schemas.REQUEST_BODIES,
+                **quorate.cobo.api.schemas.REQUEST_BODIES,
                 **quorate.deposits.api.schemas.REQUEST_BODIES,
                 **quorate.payments.api.schemas.REQUEST_BODIES,
                 **quorate.webhooks.api.schemas.REQUEST_BODIES,

@@ -8,6 +8,10 @@ COBO_EVENT_TYPES = {
     "mpc_vaults.created": "A vault was created.",
     "mpc_vaults.updated": "A vault was renamed, or its root keys were created or exported.",
     "mpc_vaults.deleted": "A vault was deleted. Quorate does not support deleting vaults.",
+    "wallets.transaction.created": "A wallet has a new deposit, withdrawal, contract call or message.",
+    "wallets.transaction.updated": "A wallet's transaction was updated.",
+    "wallets.transaction.succeeded": "A wallet's transaction is completed, which is final.",
+    "wallets.transaction.failed": "A wallet's transaction failed or was rejected, which is final.",
 }
 NATIVE_EVENT_TYPES = {
     "quorate.tss_request.created": "A request of a Quorate-specific type was created.",

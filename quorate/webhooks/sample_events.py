@@ -21,6 +21,23 @@ _VAULT: dict[str, Any] = {
     "root_pubkeys": [],
     "created_timestamp": 1720690000000,
 }
+_TRANSACTION: dict[str, Any] = {
+    "data_type": "Transaction",
+    "transaction_id": "00000000-0000-4000-8000-000000000003",
+    "wallet_id": "00000000-0000-4000-8000-000000000004",
+    "type": "Withdrawal",
+    "status": "Submitted",
+    "chain_id": "SETH",
+    "token_id": "SETH",
+    "source": {"source_type": "Org-Controlled", "wallet_id": "00000000-0000-4000-8000-000000000004"},
+    "destination": {
+        "destination_type": "Address",
+        "account_output": {"address": f"0x{0:040}", "amount": "0"},
+    },
+    "initiator_type": "API",
+    "created_timestamp": 1720690000000,
+    "updated_timestamp": 1720690000000,
+}
 
 
 def sample_data(type: str) -> dict[str, Any]:
@@ -29,6 +46,8 @@ def sample_data(type: str) -> dict[str, Any]:
         data = _TSS_REQUEST
     elif type.startswith("mpc_vaults."):
         data = _VAULT
+    elif type.startswith("wallets.transaction."):
+        data = _TRANSACTION
     else:
         data = {"data_type": "Test"}
     return data | {"test": True}

@@ -67,12 +67,10 @@ class WebhookSigner:
 
     def headers(self, *, event_id: str, body: bytes, now: datetime) -> dict[str, str]:
         """Return the signature headers for one attempt. The id is the event's, but the timestamp is `now`."""
-        milliseconds = str(int(now.timestamp() * 1000))
         seconds = str(int(now.timestamp()))
         message = b".".join((event_id.encode(), seconds.encode(), body))
         return {
-            "BIZ-TIMESTAMP": milliseconds,
-            "BIZ-RESP-SIGNATURE": sign_response(self.response_key, body, milliseconds),
+            **cobo_headers(self.response_key, body, now),
             "webhook-id": event_id,
             "webhook-timestamp": seconds,
             "webhook-signature": " ".join(generation.sign(message) for generation in self.secrets),
@@ -84,6 +82,12 @@ class WebhookSigner:
         for generation in self.secrets:
             text = text.replace(generation.secret.removeprefix(_PREFIX), _MASK)
         return text
+
+
+def cobo_headers(response_key: SigningKey, body: bytes, now: datetime) -> dict[str, str]:
+    """Return the signature headers in Cobo's format, which webhooks and callbacks share."""
+    timestamp = str(int(now.timestamp() * 1000))
+    return {"BIZ-TIMESTAMP": timestamp, "BIZ-RESP-SIGNATURE": sign_response(response_key, body, timestamp)}
 
 
 def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[EndpointSecrets, ...]:

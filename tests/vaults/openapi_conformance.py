@@ -16,6 +16,9 @@ _PARAMETER = re.compile(r"\{\w+\}")
 def assert_conforms(method: str, path: str, status: int, headers: dict[str, str], body: bytes) -> None:
     """Assert that the document describes the response's status, headers and body."""
     template = _template(unquote(path))
+    # Below these two paths, a word is not an id but one of Cobo's other operations.
+    if template and re.match(r"/v2/(wallets|transactions)/\{", template):
+        template = None if re.fullmatch("[a-z_]{3,}", path.split("/")[3]) else template
     if template is None:
         assert status in (400, 404), f"{method} {path}: the document has no such path"
         return

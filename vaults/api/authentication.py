@@ -172,14 +172,19 @@ def _check_usable(api_key: ApiKey, request: ASGIRequest) -> None:
     That is the case if it is revoked or expired, if the client's IP address is not allowed, or if its member
     is disabled. Reads `member` and the member's user.
     """
+    check_not_disabled(api_key)
+    if api_key.valid_ips and not _is_allowed_ip(request.META.get("REMOTE_ADDR", ""), api_key.valid_ips):
+        raise ServiceError(ErrorCode.KEY_UNKNOWN, "The API key may not be used from this IP address.")
+
+
+def check_not_disabled(api_key: ApiKey) -> None:
+    """Raise ServiceError 2024 if the API key is revoked or expired, or if its member is disabled."""
     if api_key.revoked_at is not None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "The API key has been revoked.")
     if api_key.member is not None and not api_key.member.user.is_active:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "The member who owns the API key is disabled.")
     if api_key.expires_at is not None and api_key.expires_at <= timezone.now():
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "The API key has expired.")
-    if api_key.valid_ips and not _is_allowed_ip(request.META.get("REMOTE_ADDR", ""), api_key.valid_ips):
-        raise ServiceError(ErrorCode.KEY_UNKNOWN, "The API key may not be used from this IP address.")
 
 
 def _is_allowed_ip(text: str, networks: list[str]) -> bool:

@@ -92,6 +92,10 @@ def describe_request(request: HttpRequest) -> str:
     return f"{request.method} {ascii(request.path)[1:-1]}"
 
 
+def _explain_unsupported(request: HttpRequest) -> str:
+    return f"Quorate does not support {describe_request(request)[:200]}."
+
+
 def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse:
     """Convert an exception from a DRF view to its response. This is DRF's EXCEPTION_HANDLER."""
     return error_response(error, context["request"]._request, allowed=context["view"].allowed_methods)
@@ -99,9 +103,10 @@ def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse
 
 def error_response(error: Exception, request: HttpRequest, *, allowed: Collection[str]) -> HttpResponse:
     """Return the response for an exception from a view. `allowed` lists the methods for the Allow header."""
-    response = serialize_error(
-        as_service_error(error), where=describe_request(request), cause=error
-    ).to_http_response()
+    shown = as_service_error(error)
+    if isinstance(error, exceptions.MethodNotAllowed):
+        shown.message += f" {_explain_unsupported(request)}"
+    response = serialize_error(shown, where=describe_request(request), cause=error).to_http_response()
     if isinstance(error, exceptions.MethodNotAllowed):
         response["Allow"] = ", ".join(allowed)
     if isinstance(error, RateLimitError):
@@ -141,7 +146,9 @@ def permission_denied(request: HttpRequest, exception: Exception) -> HttpRespons
 def page_not_found(request: HttpRequest, exception: Exception) -> HttpResponseBase:
     if not is_api_path(request.path):
         return defaults.page_not_found(request, exception)
-    error = ServiceError(ErrorCode.NO_ENDPOINT, "There is no API endpoint at this path.")
+    error = ServiceError(
+        ErrorCode.NO_ENDPOINT, f"There is no API endpoint at this path. {_explain_unsupported(request)}"
+    )
     if _has_malformed_id(request):
         error = ServiceError(ErrorCode.NOT_FOUND, "The object was not found.")
     return serialize_error(error, where=describe_request(request)).to_http_response()

@@ -36,6 +36,15 @@ NEWEST_FIRST = PageOrder()
 CREATION_ORDER = PageOrder(time="", descending=False)
 
 
+def parse_page_parameters(request: ApiRequest) -> tuple[int, str, str]:
+    """Return `limit`, `after` and `before`. Raises ServiceError 2006."""
+    limit = request.query_int("limit", low=1, high=MAX_LIMIT, default=DEFAULT_LIMIT)
+    after, before = request.query_value("after"), request.query_value("before")
+    if after and before:
+        raise invalid("before", "cannot be used together with after")
+    return limit, after, before
+
+
 def paginate(
     rows: QuerySet[M],
     request: ApiRequest,
@@ -56,10 +65,7 @@ def paginate_without_total(
 
     The cost does not depend on the number of rows, because a page starts at its cursor.
     """
-    limit = request.query_int("limit", low=1, high=MAX_LIMIT, default=DEFAULT_LIMIT)
-    after, before = request.query_value("after"), request.query_value("before")
-    if after and before:
-        raise invalid("before", "cannot be used together with after")
+    limit, after, before = parse_page_parameters(request)
     backwards = bool(before)
     cursors = _CursorSigner(rows.model._meta.label, order)
     field, text = ("before", before) if backwards else ("after", after)

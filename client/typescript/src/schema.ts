@@ -166,6 +166,311 @@ export type ChainTotal = {
   untraced_blocks: number;
 };
 
+export type CoboAddress = {
+  address: string;
+  chain_id: string;
+  path: string;
+};
+
+export type CoboAddressValidity = {
+  validity: boolean;
+};
+
+export type CoboCallEstimate = {
+  source: {
+    source_type: "Org-Controlled";
+    wallet_id: string;
+    address?: string | null;
+    mpc_used_key_share_holder_group?: {
+      used_key_share_holder_group_id: string;
+    } | null;
+  };
+  request_type: "ContractCall";
+  chain_id: string;
+  destination: {
+    destination_type: "EVM_Contract";
+    address: string;
+    calldata: string;
+    value?: string | null;
+  };
+  request_id?: string | null;
+  fee_type?: "EVM_EIP_1559" | "EVM_Legacy" | null;
+  replaced_transaction_id?: string | null;
+};
+
+export type CoboCallbackMessage = {
+  /** Unix milliseconds */
+  created_timestamp: number;
+  data: CoboTransaction;
+  id: string;
+  request_id: string;
+  result: string | null;
+  status: "Approved" | "Denied" | "Failed";
+  transaction_id: string;
+  /** Unix milliseconds */
+  updated_timestamp: number;
+  url: string;
+  wallet_id: string;
+};
+
+export type CoboChain = {
+  caip2_chain_id: string;
+  chain_id: string;
+  require_memo: boolean;
+  symbol: string;
+};
+
+export type CoboContractCall = {
+  request_id: string;
+  source: {
+    source_type: "Org-Controlled";
+    wallet_id: string;
+    address?: string | null;
+    mpc_used_key_share_holder_group?: {
+      used_key_share_holder_group_id: string;
+    } | null;
+  };
+  chain_id: string;
+  destination: {
+    destination_type: "EVM_Contract";
+    address: string;
+    calldata: string;
+    value?: string | null;
+  };
+  description?: string | null;
+  category_names?: Array<string> | null;
+  fee?: {
+    fee_type: "EVM_EIP_1559" | "EVM_Legacy";
+    token_id: string;
+    gas_limit?: string | null;
+    gas_price?: string | null;
+    max_fee_per_gas?: string | null;
+    max_priority_fee_per_gas?: string | null;
+  } | null;
+  fee_level?: "Slow" | "Recommended" | "Fast" | null;
+  transaction_process_type?: "AutoProcess" | null;
+  auto_fuel?: "DisableAutoFuel" | null;
+};
+
+export type CoboFeeEstimate = {
+  /** The fields depend on the type, as in Cobo's API */
+  fast: Record<string, unknown>;
+  fee_type: string;
+  /** The fields depend on the type, as in Cobo's API */
+  recommended: Record<string, unknown>;
+  /** The fields depend on the type, as in Cobo's API */
+  slow: Record<string, unknown>;
+  token_id: string;
+};
+
+export type CoboMessage = {
+  request_id: string;
+  source: {
+    source_type: "Org-Controlled";
+    wallet_id: string;
+    address?: string | null;
+    mpc_used_key_share_holder_group?: {
+      used_key_share_holder_group_id: string;
+    } | null;
+  };
+  chain_id: string;
+  destination: {
+    destination_type: "EVM_EIP_191_Signature" | "EVM_EIP_712_Signature";
+    message?: string | null;
+    structured_data?: Record<string, unknown> | null;
+  };
+  description?: string | null;
+  category_names?: Array<string> | null;
+};
+
+export type CoboNewAddresses = {
+  chain_id: string;
+  count?: number | null;
+  encoding?: "ENCODING_DEFAULT" | null;
+};
+
+export type CoboNewWallet = {
+  wallet_type: "MPC";
+  wallet_subtype: "Org-Controlled";
+  name: string;
+  vault_id: string;
+  enable_auto_sweep?: false | null;
+};
+
+export type CoboReplacement = {
+  request_id: string;
+  fee: {
+    fee_type: "EVM_EIP_1559" | "EVM_Legacy";
+    token_id: string;
+    gas_limit?: string | null;
+    gas_price?: string | null;
+    max_fee_per_gas?: string | null;
+    max_priority_fee_per_gas?: string | null;
+  };
+  description?: string | null;
+  category_names?: Array<string> | null;
+  source?: {
+    source_type: "Org-Controlled";
+    wallet_id: string;
+    address?: string | null;
+    mpc_used_key_share_holder_group?: {
+      used_key_share_holder_group_id: string;
+    } | null;
+  } | null;
+  auto_fuel?: "DisableAutoFuel" | null;
+};
+
+export type CoboSubmission = {
+  request_id: string;
+  status: "Submitted"
+    | "PendingScreening"
+    | "PendingAuthorization"
+    | "PendingSignature"
+    | "Broadcasting"
+    | "Confirming"
+    | "Pending"
+    | "Completed"
+    | "Failed"
+    | "Rejected";
+  transaction_id: string;
+};
+
+export type CoboToken = {
+  can_deposit: boolean;
+  can_withdraw: boolean;
+  chain_id: string;
+  decimal: number;
+  fee_token_id: string;
+  symbol: string;
+  token_address: string | null;
+  token_id: string;
+};
+
+export type CoboTokenBalance = {
+  /** The amounts total, available, pending, locked and frozen */
+  balance: Record<string, string>;
+  token_id: string;
+};
+
+export type CoboTransaction = {
+  block_info?: Record<string, number | string>;
+  category?: Array<string>;
+  chain_id: string;
+  cobo_category?: Array<string>;
+  cobo_id: string;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  description?: string;
+  /** The fields depend on the type, as in Cobo's API */
+  destination: Record<string, unknown>;
+  failed_reason?: string;
+  /** The fields depend on the type, as in Cobo's API */
+  fee?: Record<string, unknown>;
+  initiator_type: string;
+  raw_tx_info?: Record<string, number>;
+  /** The fields depend on the type, as in Cobo's API */
+  replacement?: Record<string, unknown>;
+  request_id?: string;
+  /** The fields depend on the type, as in Cobo's API */
+  result?: Record<string, unknown>;
+  /** The fields depend on the type, as in Cobo's API */
+  source: Record<string, unknown>;
+  /** Quorate's explanation of any status */
+  state_reason?: string;
+  status: "Submitted"
+    | "PendingScreening"
+    | "PendingAuthorization"
+    | "PendingSignature"
+    | "Broadcasting"
+    | "Confirming"
+    | "Pending"
+    | "Completed"
+    | "Failed"
+    | "Rejected";
+  sub_status?: string;
+  token_id?: string;
+  transaction_hash?: string;
+  transaction_id: string;
+  type: "Deposit" | "Withdrawal" | "ContractCall" | "MessageSign";
+  /** Unix milliseconds */
+  updated_timestamp: number;
+  wallet_id: string;
+};
+
+export type CoboTransfer = {
+  request_id: string;
+  source: {
+    source_type: "Org-Controlled";
+    wallet_id: string;
+    address?: string | null;
+    mpc_used_key_share_holder_group?: {
+      used_key_share_holder_group_id: string;
+    } | null;
+  };
+  token_id: string;
+  destination: {
+    destination_type: "Address";
+    account_output: {
+      address: string;
+      amount: string;
+      memo?: "" | null;
+    };
+    utxo_outputs?: [] | null;
+    force_internal?: false | null;
+    force_external?: boolean | null;
+  };
+  description?: string | null;
+  category_names?: Array<string> | null;
+  fee?: {
+    fee_type: "EVM_EIP_1559" | "EVM_Legacy";
+    token_id: string;
+    gas_limit?: string | null;
+    gas_price?: string | null;
+    max_fee_per_gas?: string | null;
+    max_priority_fee_per_gas?: string | null;
+  } | null;
+  fee_level?: "Slow" | "Recommended" | "Fast" | null;
+  transaction_process_type?: "AutoProcess" | null;
+  auto_fuel?: "DisableAutoFuel" | null;
+};
+
+export type CoboTransferEstimate = {
+  source: {
+    source_type: "Org-Controlled";
+    wallet_id: string;
+    address?: string | null;
+    mpc_used_key_share_holder_group?: {
+      used_key_share_holder_group_id: string;
+    } | null;
+  };
+  request_type: "Transfer";
+  token_id: string;
+  request_id?: string | null;
+  fee_type?: "EVM_EIP_1559" | "EVM_Legacy" | null;
+  replaced_transaction_id?: string | null;
+  destination?: {
+    destination_type: "Address";
+    account_output: {
+      address: string;
+      amount: string;
+      memo?: "" | null;
+    };
+    utxo_outputs?: [] | null;
+    force_internal?: false | null;
+    force_external?: boolean | null;
+  } | null;
+};
+
+export type CoboWallet = {
+  name: string;
+  org_id: string;
+  vault_id: string;
+  vault_name: string;
+  wallet_id: string;
+  wallet_subtype: string;
+  wallet_type: string;
+};
+
 export type ConflictingMessages = {
   /** Base64 */
   first: string;
@@ -699,6 +1004,10 @@ export type NewWebhookEndpoint = {
     | "mpc_vaults.created"
     | "mpc_vaults.updated"
     | "mpc_vaults.deleted"
+    | "wallets.transaction.created"
+    | "wallets.transaction.updated"
+    | "wallets.transaction.succeeded"
+    | "wallets.transaction.failed"
     | "quorate.tss_request.created"
     | "quorate.tss_request.updated"
     | "quorate.tss_request.succeeded"
@@ -775,6 +1084,41 @@ export type OutdatedNode = {
   /** The version that the node last reported; empty if it has reported none */
   software: string;
   tss_node_id: string;
+};
+
+export type Page_CoboAddress_ = {
+  data: Array<CoboAddress>;
+  pagination: Pagination;
+};
+
+export type Page_CoboCallbackMessage_ = {
+  data: Array<CoboCallbackMessage>;
+  pagination: Pagination;
+};
+
+export type Page_CoboChain_ = {
+  data: Array<CoboChain>;
+  pagination: Pagination;
+};
+
+export type Page_CoboTokenBalance_ = {
+  data: Array<CoboTokenBalance>;
+  pagination: Pagination;
+};
+
+export type Page_CoboToken_ = {
+  data: Array<CoboToken>;
+  pagination: Pagination;
+};
+
+export type Page_CoboTransaction_ = {
+  data: Array<CoboTransaction>;
+  pagination: Pagination;
+};
+
+export type Page_CoboWallet_ = {
+  data: Array<CoboWallet>;
+  pagination: Pagination;
 };
 
 export type Page_KeyShareHolderGroup_ = {
@@ -883,6 +1227,16 @@ export type Queries = {
     after?: string;
     before?: string;
   };
+  "/developers/callback_messages": {
+    callback_message_ids?: string;
+    transaction_ids?: string;
+    wallet_ids?: string;
+    request_ids?: string;
+    status?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
   "/events/stream": {
     types?: string;
     last_event_id?: number;
@@ -926,6 +1280,28 @@ export type Queries = {
     text?: string;
     sort_by?: "created_timestamp" | "updated_timestamp" | "expires_timestamp";
     direction?: "DESC" | "ASC";
+  };
+  "/transactions": {
+    request_id?: string;
+    direction?: "DESC" | "ASC";
+    /** Unix milliseconds */
+    min_created_timestamp?: number;
+    /** Unix milliseconds */
+    max_created_timestamp?: number;
+    wallet_type?: "MPC";
+    wallet_subtype?: "Org-Controlled";
+    transaction_ids?: string;
+    cobo_ids?: string;
+    wallet_ids?: string;
+    vault_id?: string;
+    transaction_hashes?: string;
+    types?: string;
+    statuses?: string;
+    chain_ids?: string;
+    token_ids?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
   };
   "/transfers": {
     vault_id?: string;
@@ -1065,6 +1441,62 @@ export type Queries = {
     after?: string;
     before?: string;
   };
+  "/wallets": {
+    wallet_type?: "MPC";
+    wallet_subtype?: "Org-Controlled";
+    vault_id?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/wallets/{wallet_id}/addresses": {
+    chain_ids?: string;
+    addresses?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/wallets/{wallet_id}/addresses/{address}/tokens": {
+    token_ids?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/wallets/{wallet_id}/tokens": {
+    token_ids?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/wallets/chains": {
+    wallet_type?: "MPC";
+    wallet_subtype?: "Org-Controlled";
+    chain_ids?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/wallets/check_address_validity": {
+    chain_id: string;
+    address: string;
+  };
+  "/wallets/enabled_chains": {
+    wallet_type?: "MPC";
+    wallet_subtype?: "Org-Controlled";
+    chain_ids?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/wallets/enabled_tokens": {
+    wallet_type?: "MPC";
+    wallet_subtype?: "Org-Controlled";
+    chain_ids?: string;
+    token_ids?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
   "/wallets/mpc/projects": {
     limit?: number;
     after?: string;
@@ -1095,6 +1527,15 @@ export type Queries = {
     after?: string;
     before?: string;
   };
+  "/wallets/tokens": {
+    wallet_type?: "MPC";
+    wallet_subtype?: "Org-Controlled";
+    chain_ids?: string;
+    token_ids?: string;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
   "/webhooks/endpoints": {
     status?: "STATUS_ACTIVE" | "STATUS_INACTIVE";
     event_type?: "wallets.mpc.tss_request.created"
@@ -1104,6 +1545,10 @@ export type Queries = {
       | "mpc_vaults.created"
       | "mpc_vaults.updated"
       | "mpc_vaults.deleted"
+      | "wallets.transaction.created"
+      | "wallets.transaction.updated"
+      | "wallets.transaction.succeeded"
+      | "wallets.transaction.failed"
       | "quorate.tss_request.created"
       | "quorate.tss_request.updated"
       | "quorate.tss_request.succeeded"
@@ -1157,6 +1602,10 @@ export type Queries = {
       | "mpc_vaults.created"
       | "mpc_vaults.updated"
       | "mpc_vaults.deleted"
+      | "wallets.transaction.created"
+      | "wallets.transaction.updated"
+      | "wallets.transaction.succeeded"
+      | "wallets.transaction.failed"
       | "quorate.tss_request.created"
       | "quorate.tss_request.updated"
       | "quorate.tss_request.succeeded"
@@ -1669,6 +2118,10 @@ export type WebhookDefinition = {
     | "mpc_vaults.created"
     | "mpc_vaults.updated"
     | "mpc_vaults.deleted"
+    | "wallets.transaction.created"
+    | "wallets.transaction.updated"
+    | "wallets.transaction.succeeded"
+    | "wallets.transaction.failed"
     | "quorate.tss_request.created"
     | "quorate.tss_request.updated"
     | "quorate.tss_request.succeeded"
@@ -1729,6 +2182,10 @@ export type WebhookEndpoint = {
     | "mpc_vaults.created"
     | "mpc_vaults.updated"
     | "mpc_vaults.deleted"
+    | "wallets.transaction.created"
+    | "wallets.transaction.updated"
+    | "wallets.transaction.succeeded"
+    | "wallets.transaction.failed"
     | "quorate.tss_request.created"
     | "quorate.tss_request.updated"
     | "quorate.tss_request.succeeded"
@@ -1782,6 +2239,10 @@ export type WebhookEndpointChange = {
     | "mpc_vaults.created"
     | "mpc_vaults.updated"
     | "mpc_vaults.deleted"
+    | "wallets.transaction.created"
+    | "wallets.transaction.updated"
+    | "wallets.transaction.succeeded"
+    | "wallets.transaction.failed"
     | "quorate.tss_request.created"
     | "quorate.tss_request.updated"
     | "quorate.tss_request.succeeded"
@@ -1846,6 +2307,10 @@ export type WebhookEvent = {
     | "mpc_vaults.created"
     | "mpc_vaults.updated"
     | "mpc_vaults.deleted"
+    | "wallets.transaction.created"
+    | "wallets.transaction.updated"
+    | "wallets.transaction.succeeded"
+    | "wallets.transaction.failed"
     | "quorate.tss_request.created"
     | "quorate.tss_request.updated"
     | "quorate.tss_request.succeeded"
@@ -1910,6 +2375,10 @@ export type WebhookPayload = {
     | "mpc_vaults.created"
     | "mpc_vaults.updated"
     | "mpc_vaults.deleted"
+    | "wallets.transaction.created"
+    | "wallets.transaction.updated"
+    | "wallets.transaction.succeeded"
+    | "wallets.transaction.failed"
     | "quorate.tss_request.created"
     | "quorate.tss_request.updated"
     | "quorate.tss_request.succeeded"
@@ -1980,6 +2449,10 @@ export type WebhookTest = {
     | "mpc_vaults.created"
     | "mpc_vaults.updated"
     | "mpc_vaults.deleted"
+    | "wallets.transaction.created"
+    | "wallets.transaction.updated"
+    | "wallets.transaction.succeeded"
+    | "wallets.transaction.failed"
     | "quorate.tss_request.created"
     | "quorate.tss_request.updated"
     | "quorate.tss_request.succeeded"

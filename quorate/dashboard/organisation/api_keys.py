@@ -16,7 +16,7 @@ from quorate.dashboard.forms.base import (
 )
 from vaults import services
 from vaults.models import ApiKey, Member
-from vaults.scopes import ALL_SCOPES, READ_SCOPES
+from vaults.scopes import ALL_SCOPES, READ_SCOPES, WALLET_SCOPES
 from vaults.text_validation import split_commas
 
 
@@ -24,7 +24,9 @@ from vaults.text_validation import split_commas
 def api_keys(request: HttpRequest, organisation_id: str) -> HttpResponse:
     ctx = require_member(request, organisation_id)
     keys = ApiKey.objects.filter(organisation=ctx.organisation).select_related("member")
-    return ctx.render("api_keys", title="API keys", keys=keys.order_by("revoked_at", "-created_at"))
+    keys = keys.order_by("revoked_at", "-created_at")
+    writers = {key for key in keys if set(key.scopes) - set(READ_SCOPES)}
+    return ctx.render("api_keys", title="API keys", keys=keys, writers=writers)
 
 
 class NewApiKeyForm(forms.Form):
@@ -42,7 +44,11 @@ class NewApiKeyForm(forms.Form):
     )
     scopes = forms.ChoiceField(
         label="Permissions",
-        choices=(("read", "Read only"), ("all", "Everything that the owner's role allows")),
+        choices=(
+            ("read", "Read only"),
+            ("wallets", "Read, and use Cobo's wallets and transactions"),
+            ("all", "Everything that the owner's role allows"),
+        ),
         widget=forms.RadioSelect,
         initial="read",
     )
@@ -80,7 +86,7 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
             "actor": ctx.actor,
             "organisation": ctx.organisation,
             "name": values["name"],
-            "scopes": ALL_SCOPES if values["scopes"] == "all" else READ_SCOPES,
+            "scopes": {"read": READ_SCOPES, "wallets": WALLET_SCOPES, "all": ALL_SCOPES}[values["scopes"]],
             "member": members.get(values["member"]),
             "valid_ips": split_commas(values["valid_ips"]),
             "expires_at": values["expires_at"] and datetime.combine(values["expires_at"], time.max, UTC),

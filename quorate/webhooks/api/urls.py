@@ -21,5 +21,4 @@ urlpatterns = [
     path(f"{_EVENT}/resend", views.EventResendView.as_view()),
     path("webhooks/events/definitions", views.EventTypeListView.as_view()),
     path("webhooks/events/trigger", views.TestEventView.as_view()),
-    path("developers/callback_messages", views.CallbackMessageListView.as_view()),
 ]

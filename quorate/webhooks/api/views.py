@@ -208,16 +208,6 @@ class TestEventView(ApiView):
         return {"triggered": True}
 
 
-class CallbackMessageListView(ApiView):
-    """An empty list of callback messages, because Quorate has no API callbacks (docs/reference/rest-
-    api.md).
-    """
-
-    @ApiOperation("callback.read", "List API callback messages (always empty)", _TAG)
-    def handle_get(self, call: ApiRequest, **ids: str) -> Page[responses.WebhookEvent]:
-        return {"data": [], "pagination": {"before": "", "after": "", "total_count": 0}}
-
-
 def _serialize_keys(secrets: signing.EndpointSecrets) -> responses.WebhookKeys:
     return {"secret": secrets.secret, "public_key": secrets.public_key}
 

@@ -8,6 +8,7 @@ import pytest
 from django.urls import URLPattern, URLResolver, get_resolver
 from django.utils import timezone
 
+from quorate.cobo.models import Entry, Wallet
 from quorate.deposits.models import Deposit
 from quorate.payments.models import Account, Attempt, Transfer, WatchedAddress
 from tests.quorate.deposits.sweeping import create_finished_sweep
@@ -25,6 +26,9 @@ UNKNOWN = {
     "transfer_id": "00000000-0000-4000-8000-000000000006",
     "deposit_id": "00000000-0000-4000-8000-000000000007",
     "sweep_id": "00000000-0000-4000-8000-000000000008",
+    "wallet_id": "00000000-0000-4000-8000-000000000009",
+    "transaction_id": "00000000-0000-4000-8000-00000000000a",
+    "address": "0x" + "22" * 20,
 }
 
 
@@ -40,7 +44,7 @@ def patterns(resolver: URLResolver, prefix: str = "") -> Iterator[tuple[str, URL
 def routes() -> list[tuple[str, str]]:
     """(method, path after /v2 with its parameters) of everything under /v2, from the URL map."""
     found = [
-        (method, path.removeprefix("v2"))
+        (method, path.removeprefix("v2").replace("<cobo_id:", "<id:"))
         for path, entry in patterns(get_resolver())
         if path.startswith("v2/")
         for method in entry.callback.view_class.operations  # type: ignore[attr-defined]
@@ -79,11 +83,22 @@ def insert_deposit(user: Tenant, vault_id: str) -> str:
     return str(deposit.pk)
 
 
+def insert_wallet(user: Tenant, vault_id: str) -> dict[str, str]:
+    wallet = Wallet.objects.create(id=uuid.uuid4(), vault_id=vault_id)
+    watched = WatchedAddress.objects.create(vault_id=vault_id, index=1, address=f"0x{wallet.pk.hex:0>40}")
+    wallet.addresses.create(watched=watched, chain_id=1)
+    details = {"source": {"address": ""}, "destination": {"address": ""}, "initiator_type": "External"}
+    values = {"type": "Deposit", "status": "Completed", "chain_id": "ETH", "details": details}
+    entry = Entry.objects.create(id=uuid.uuid4(), organisation=user.organisation, wallet=wallet, **values)
+    return {"wallet_id": str(wallet.pk), "address": watched.address, "transaction_id": str(entry.pk)}
+
+
 def ids_of(user: Tenant) -> dict[str, str]:
     vault_id = user.vault()
     group_id = user.group(vault_id)
     endpoint_id, request_id = user.endpoint(), user.request(vault_id, group_id)
     return {
+        **insert_wallet(user, vault_id),
         "deposit_id": insert_deposit(user, vault_id),
         "transfer_id": insert_transfer(user, vault_id, request_id),
         "sweep_id": str(create_finished_sweep(vault_id).pk),

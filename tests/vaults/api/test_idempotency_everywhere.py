@@ -169,6 +169,16 @@ def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() 
         "/vaults/{vault_id}/transfers/estimate",
         "/transfers/{transfer_id}/speed_up",
         "/transfers/{transfer_id}/cancel",
+        # These are in tests/quorate/cobo/.
+        "/wallets",
+        "/wallets/{wallet_id}/addresses",
+        "/transactions/transfer",
+        "/transactions/estimate_fee",
+        "/transactions/contract_call",
+        "/transactions/message_sign",
+        "/transactions/{transaction_id}/cancel",
+        "/transactions/{transaction_id}/speedup",
+        "/transactions/{transaction_id}/drop",
     }
     assert set(POSTS) <= mapped
 

@@ -77,7 +77,8 @@ def test_an_id_of_another_tenant_in_any_path_returns_the_same_404_as_an_unknown_
 @pytest.mark.parametrize("path", LISTS)
 def test_lists_show_own_objects_only(tenant: Tenant, other_tenant: Tenant, path: str) -> None:
     mine, theirs = ids_of(tenant), ids_of(other_tenant)
-    reply = tenant.client.get(path, "vault_type=Org-Controlled" if path.endswith("/vaults") else "")
+    required = {"vaults": "vault_type=Org-Controlled", "check_address_validity": "chain_id=ETH&address=1"}
+    reply = tenant.client.get(path, required.get(path.rpartition("/")[2], ""))
     assert reply.status == 200
     text = reply.body.decode()
     for name, value in theirs.items():
@@ -195,6 +196,28 @@ OTHERWISE = {
     ("POST /vaults/{vault_id}/addresses", "external_id"),
     ("GET /vaults/{vault_id}/addresses/allocated", "external_id"),
     ("POST /vaults/{vault_id}/deposits/rescan", "chain_id"),
+    # tests/quorate/cobo/test_wallets.py sends another organisation's requests for a vault that has a key.
+    *itertools.product(["GET /wallets", "POST /wallets", "GET /transactions"], ["vault_id"]),
+    *itertools.product(["GET /transactions"], ("request_id", "cobo_ids", "transaction_ids", "wallet_ids")),
+    *itertools.product(
+        ["GET /developers/callback_messages"],
+        ("callback_message_ids", "request_ids", "transaction_ids", "wallet_ids"),
+    ),
+    *itertools.product(
+        [
+            *(
+                f"POST /transactions/{each}"
+                for each in ("transfer", "contract_call", "message_sign", "estimate_fee")
+            ),
+            *(f"POST /transactions/{{transaction_id}}/{each}" for each in ("speedup", "drop")),
+        ],
+        (
+            "request_id",
+            "source.wallet_id",
+            "source.mpc_used_key_share_holder_group.used_key_share_holder_group_id",
+        ),
+    ),
+    ("POST /transactions/estimate_fee", "replaced_transaction_id"),
 }
 
 
@@ -220,6 +243,9 @@ def test_the_tenant_isolation_test_lists_every_id_in_queries_and_bodies() -> Non
             if body := operation.get("requestBody"):
                 names += schema_fields(body["content"]["application/json"]["schema"])
             call = f"{method.upper()} {path.removeprefix('/v2')}"
+            if operation["tags"][0].startswith("Cobo "):
+                # Chains and tokens are no objects.
+                names = [name for name in names if not re.search("(chain|token)_ids?$", name)]
             # A place in the stream is no object.
             found |= {(call, name) for name in names if re.search(r"(_ids?|^group)$", name)} - {
                 ("GET /events/stream", "last_event_id")

@@ -1,0 +1,1 @@
+"""The endpoints for Cobo's wallets, transactions and callback messages."""

@@ -1,0 +1,122 @@
+"""API views that estimate, create, cancel and replace transactions."""
+
+import json
+from collections.abc import Callable
+from functools import partial
+from typing import ClassVar
+from uuid import UUID
+
+from django.http import HttpRequest
+
+from quorate.cobo import estimates, orders, selectors
+from quorate.cobo.api.transaction_views import TAG
+from quorate.cobo.drafts import BODIES, Draft
+from quorate.cobo.errors import cobo_errors
+from quorate.cobo.models import Entry, Order
+from quorate.cobo.responses import CoboFeeEstimate, CoboSubmission
+from vaults.api.base import ApiRequest, ApiView, PreparingApiView
+from vaults.api.operations import ApiOperation, ref
+from wire.codec.client_fields import ClientFields
+from wire.signing.cobo_request import CoboReplacement
+
+_operation = partial(ApiOperation, tag=TAG, references_objects=True, uses_provider=True)
+_ESTIMATES = {"anyOf": [ref("CoboTransferEstimate"), ref("CoboCallEstimate")]}
+# This is an order, and the function that places it and returns the id of its entry.
+_Placement = tuple[Order, Callable[[], UUID]]
+
+
+def _respond(request_id: str, entry_id: UUID) -> CoboSubmission:
+    status = Entry.objects.values_list("status", flat=True).get(pk=entry_id)
+    return {"request_id": request_id, "transaction_id": str(entry_id), "status": status}
+
+
+class _OrderView(PreparingApiView[_Placement]):
+    @cobo_errors()
+    def place(self) -> CoboSubmission:
+        order, place = self.prepared()
+        return _respond(order.request_id, orders.place_once(order, place))
+
+
+class _CreationView(_OrderView):
+    type: ClassVar[str]
+
+    @staticmethod
+    def concurrency_key(request: HttpRequest) -> tuple[str, ...] | None:
+        """Return the address whose lock the order will need. The request is not authenticated yet."""
+        try:
+            source = json.loads(request.body)["source"]
+            return str(source["wallet_id"]), str(source["address"]).lower()
+        except (LookupError, RecursionError, TypeError, ValueError):
+            return None
+
+    def prepare(self, request: ApiRequest, **ids: str) -> _Placement:
+        body = BODIES[self.type].from_json(request.body().fields())
+        order = orders.build_order(request.credential.api_key, self.type, body)
+        if earlier := orders.find_earlier(order):
+            return order, lambda: earlier
+        draft = Draft.prepare(request.organisation, self.type, request.credential.signed_request)
+        return order, partial(orders.submit, order, draft)
+
+
+class TransferView(_CreationView):
+    type = "Withdrawal"
+
+    @_operation(orders.SCOPES[type], "Transfer a coin or a token", body=ref("CoboTransfer"))
+    def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
+        return self.place()
+
+
+class ContractCallView(_CreationView):
+    type = "ContractCall"
+
+    @_operation(orders.SCOPES[type], "Call a contract", body=ref("CoboContractCall"))
+    def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
+        return self.place()
+
+
+class MessageSignView(_CreationView):
+    type = "MessageSign"
+
+    @_operation(orders.SCOPES[type], "Sign a message", body=ref("CoboMessage"), uses_provider=False)
+    def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
+        return self.place()
+
+
+class ReplacementView(_OrderView):
+    action = ""
+
+    def prepare(self, request: ApiRequest, **ids: str) -> _Placement:
+        entry = selectors.get_entry(request.organisation, ids["transaction_id"])
+        body = CoboReplacement.from_json(request.body().fields())
+        order = orders.build_order(request.credential.api_key, f"{self.action} {entry.pk}", body)
+        if earlier := orders.find_earlier(order):
+            return order, lambda: earlier
+        prepared = orders.prepare_replacement(entry, body, drops=self.action == "drop")
+        return order, partial(orders.replace, order, body, prepared, request.credential.signed_request)
+
+    @_operation("transaction.manage", "Replace a signed transaction", body=ref("CoboReplacement"))
+    def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
+        return self.place()
+
+
+class CancelView(ApiView):
+    @ApiOperation("transaction.manage", "Cancel a transaction before it is signed", TAG)
+    def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
+        entry = selectors.get_entry(request.organisation, ids["transaction_id"])
+        with cobo_errors():
+            ClientFields(request.optional_body().fields(), "").end()
+        orders.cancel(request.actor, entry)
+        return _respond(entry.details["request_id"], entry.pk)
+
+
+class EstimateView(PreparingApiView[CoboFeeEstimate]):
+    @cobo_errors()
+    def prepare(self, request: ApiRequest, **ids: str) -> CoboFeeEstimate:
+        fields = request.body().fields()
+        is_call = fields.get("request_type") == "ContractCall"
+        record = estimates.CoboCallEstimate if is_call else estimates.CoboTransferEstimate
+        return estimates.estimate_fee(request.organisation, record.from_json(fields))
+
+    @_operation("transaction.estimate_fee", "Estimate the fee of a transaction", body=_ESTIMATES)
+    def handle_post(self, request: ApiRequest, **ids: str) -> CoboFeeEstimate:
+        return self.prepared()

@@ -1,0 +1,18 @@
+"""The Django application of Cobo's wallets and transactions."""
+
+from django.apps import AppConfig
+
+
+class CoboConfig(AppConfig):
+    name = "quorate.cobo"
+    default_auto_field = "django.db.models.BigAutoField"
+
+    def ready(self) -> None:
+        from quorate.cobo import publishing, wallets
+        from quorate.deposits.changes import deposits_changed
+        from quorate.payments.lifecycle import transfer_changed
+        from vaults.signals import upgrade_reopening
+
+        deposits_changed.connect(publishing.publish_deposits)
+        transfer_changed.connect(publishing.publish_transfer)
+        upgrade_reopening.connect(wallets.check_rollback)

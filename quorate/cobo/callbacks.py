@@ -1,0 +1,76 @@
+"""An organisation's callback, which approves or denies each new transaction before the holders see it."""
+
+import json
+from contextlib import closing
+
+from django.db import transaction
+from django.utils import timezone
+from nacl.signing import SigningKey
+
+from foundation.app_settings import app_settings
+from foundation.runtime.thread_pool import release_connection
+from quorate.cobo.models import Callback, Order
+from quorate.cobo.representation import serialize_entry
+from quorate.webhooks import ssrf
+from quorate.webhooks.delivery_worker import USER_AGENT
+from quorate.webhooks.http_client import WebhookClient
+from quorate.webhooks.signing import cobo_headers
+from vaults.actors import Actor
+from vaults.errors import ErrorCode, ServiceError, invalid
+from vaults.models import ApiKey, Organisation
+from vaults.scopes import has_scope
+
+# This scope requests signatures through the native API, which has no callback.
+NATIVE_SCOPE = "mpc_key_group.create"
+RESULTS = {"Approved": "ok", "Denied": "deny"}
+
+
+class NoDecision(Exception):
+    """The callback responded with neither `ok` nor `deny`."""
+
+
+@transaction.atomic
+def set_url(*, actor: Actor, organisation: Organisation, url: str | None) -> None:
+    """Set the URL for new orders, or remove the callback with None. Raises ServiceError 2006."""
+    subject = f"organisation:{organisation.pk}"
+    if url is None:
+        Callback.objects.filter(organisation=organisation).delete()
+        actor.record_audit_event("organisation.callback_removed", subject, {}, organisation.pk)
+        return
+    try:
+        ssrf.validate_url(url)
+    except ssrf.ForbiddenUrlError as error:
+        raise invalid("url", str(error)) from None
+    Callback.objects.update_or_create(organisation=organisation, defaults={"url": url})
+    detail = {"host": ssrf.parse_target(url).host}
+    actor.record_audit_event("organisation.callback_set", subject, detail, organisation.pk)
+
+
+def find_url(api_key: ApiKey) -> str:
+    """Return the URL for the key's orders, or "". Raises ServiceError 2025 if a thief could avoid it."""
+    callback = Callback.objects.filter(organisation=api_key.organisation_id).first()
+    if callback and has_scope(api_key, NATIVE_SCOPE):
+        raise ServiceError(
+            ErrorCode.FORBIDDEN,
+            f"This API key could pay without the organisation's callback, because it has the scope"
+            f" {NATIVE_SCOPE}. Use a key without that scope for transactions.",
+        )
+    return callback.url if callback else ""
+
+
+def ask(order: Order) -> str:
+    """Send the order's transaction to the callback, and return a key of `RESULTS`. Raises `NoDecision`."""
+    body = json.dumps(serialize_entry(order.entry), ensure_ascii=False, separators=(",", ":")).encode()
+    headers = cobo_headers(SigningKey(app_settings.RESPONSE_SIGNING_KEY), body, timezone.now())
+    try:
+        target = ssrf.parse_target(order.callback_url)
+    except ssrf.ForbiddenUrlError as error:
+        raise NoDecision(f"The callback's URL {error}.") from None
+    release_connection()
+    with closing(WebhookClient(target, timeout=app_settings.WEBHOOK_TIMEOUT_S)) as client:
+        response = client.post(body, headers | {"Content-Type": "application/json", "User-Agent": USER_AGENT})
+    for status, result in RESULTS.items():
+        if response.status in (200, 201) and response.body.strip() == result:
+            return status
+    problem = response.failure or f"HTTP status {response.status}"
+    raise NoDecision(f"The callback responded with neither ok nor deny ({problem}).")

@@ -1,0 +1,155 @@
+"""The translation of a signed body to a transfer or a Sign request."""
+
+import json
+from dataclasses import dataclass
+from typing import Any
+from uuid import UUID
+
+from chains.decoders.ethereum import LEGACY
+from quorate.cobo import selectors, statuses
+from quorate.cobo.models import Entry, Wallet
+from quorate.cobo.publishing import publish
+from quorate.cobo.representation import describe_source
+from quorate.payments.accounts import Sender
+from quorate.payments.balances import read_balances
+from quorate.payments.errors import ProviderRefusal
+from quorate.payments.orders import OrderedTransfers, Plan
+from quorate.payments.preparation import TransferOrder, describe_payment
+from tss.builders import RequestParams
+from tss.builders.params import NATIVE
+from tss.models import RequestType
+from tss.services import create_request
+from vaults import policies
+from vaults.actors import Actor
+from vaults.errors import duplicate, invalid, wrong_state
+from vaults.models import Organisation
+from vaults.text_validation import check_text
+from wire.codec.canonical_json import parse_json
+from wire.signing import cobo_ids
+from wire.signing.cobo_request import (
+    LEGACY_FEE,
+    CoboBody,
+    CoboContractCall,
+    CoboMessage,
+    CoboOrder,
+    CoboTransfer,
+)
+from wire.signing.fee_bump import DEFAULT_RISE
+from wire.signing.signed_request import SignedHttpRequest
+
+BODIES: dict[str, type[CoboOrder]] = {
+    "Withdrawal": CoboTransfer,
+    "ContractCall": CoboContractCall,
+    "MessageSign": CoboMessage,
+}
+
+
+def describe_labels(body: CoboBody) -> dict[str, Any]:
+    """Return the client's own names for a transaction. Raises ServiceError 2006."""
+    names = [check_text(each, field="category_names", max_length=100) for each in body.category_names]
+    return {
+        "request_id": body.request_id,
+        "description": body.description,
+        "category": names,
+        "initiator_type": "API",
+    }
+
+
+def order_transfer(wallet: Wallet, body: CoboTransfer | CoboContractCall) -> OrderedTransfers:
+    if body.fee and body.fee_level:
+        raise invalid("fee_level", "cannot be used together with fee")
+    wanted = body.resolve(policies.current_policy(wallet.vault).book)
+    field = "token_id" if isinstance(body, CoboTransfer) else "chain_id"
+    selectors.get_chain(cobo_ids.chain_name(wanted.chain_id), field)
+    order = TransferOrder(
+        wanted.call,
+        body.request_id,
+        body.description,
+        fees=wanted.fees,
+        type=LEGACY if body.fee and body.fee.fee_type == LEGACY_FEE else None,
+        may_depend_on_queue=isinstance(body, CoboContractCall),
+        transfer_id=_derive_id(wallet, body),
+        rise=DEFAULT_RISE if body.fee_level == "Fast" else 0,
+    )
+    sender = selectors.get_sender(wallet, wanted.sender)
+    return OrderedTransfers(
+        wallet.vault, wanted.chain_id, sender, [order], body.description, wanted.target_group_id
+    )
+
+
+def _derive_id(wallet: Wallet, body: CoboBody) -> UUID:
+    return UUID(cobo_ids.derive_transaction_id(str(wallet.vault_id), body.request_id))
+
+
+def _plan(ordered: OrderedTransfers) -> Plan:
+    try:
+        return ordered.plan()
+    except ProviderRefusal:
+        # Each token has its own way to refuse an amount that the sender does not have.
+        book = policies.current_policy(ordered.vault).book
+        payment = describe_payment(ordered.orders[0].call, book, ordered.chain_id)
+        (held,) = read_balances(ordered.vault, [ordered.chain_id], ordered.sender)
+        if any(each.asset == payment.asset and each.balance < payment.amount for each in held.assets):
+            raise wrong_state(
+                f"insufficient funds: {held.address} has too little {payment.asset.symbol}."
+            ) from None
+        raise
+
+
+@dataclass(frozen=True)
+class Draft:
+    """A checked order with its unsaved entry. A message has no `payment`."""
+
+    entry: Entry
+    body: CoboOrder
+    signed_call: SignedHttpRequest
+    sender: Sender
+    payment: tuple[OrderedTransfers, Plan] | None
+
+    @classmethod
+    def prepare(cls, organisation: Organisation, type: str, signed_call: SignedHttpRequest) -> "Draft":
+        """Ask the RPC provider, outside any transaction. Raises ServiceError or WireError."""
+        # Composing the accents in typed data would change what is signed, so they are refused there.
+        fields = parse_json(signed_call.message.split(b"|", 4)[4], compose=type != "MessageSign")
+        body = BODIES[type].from_json(fields)
+        wallet = selectors.get_wallet(organisation, body.source.wallet_id)
+        sender, payment = selectors.get_sender(wallet, body.source.address), None
+        entry = Entry(pk=_derive_id(wallet, body), organisation=organisation, wallet=wallet, type=type)
+        # A callback compares these with its own records, so they keep the client's spelling.
+        entry.details = describe_labels(body) | {
+            "source": describe_source(wallet.pk, fields["source"]["address"]),
+            "destination": fields["destination"],
+            "fee": fields.get("fee"),
+        }
+        if isinstance(body, CoboMessage):
+            entry.chain_id = cobo_ids.chain_name(cobo_ids.find_chain(body.chain_id))
+            if "\\u0000" in json.dumps(entry.details):
+                raise invalid("destination.structured_data", "must not contain U+0000")
+        else:
+            ordered = order_transfer(wallet, body)
+            payment, entry.chain_id = (ordered, _plan(ordered)), cobo_ids.chain_name(ordered.chain_id)
+            entry.token_id = body.token_id if isinstance(body, CoboTransfer) else entry.chain_id
+        return cls(entry, body, signed_call, sender, payment)
+
+    def carry_out(self, actor: Actor) -> None:
+        """Ask the holders to sign. The entry must be stored. Raises ServiceError or WireError."""
+        if self.payment:
+            ordered, plan = self.payment
+            (transfer,) = ordered.create(plan, actor, self.signed_call)
+            if transfer.pk != self.entry.pk:
+                raise duplicate("request_id", f"already belongs to transfer {transfer.pk}")
+        elif isinstance(self.body, CoboMessage):
+            entry = Entry.objects.get(pk=self.entry.pk)
+            params = RequestParams(
+                actor=actor,
+                vault=self.entry.wallet.vault,
+                type=RequestType.SIGN,
+                target_group_id=self.body.source.group_id,
+                description=self.body.description,
+                batch=self.body.build_batch(self.sender.path),
+                external_id=self.body.request_id,
+                signed_call=self.signed_call,
+                names=NATIVE,
+            )
+            entry.request = create_request(params)
+            publish(entry, statuses.AWAITING_HOLDERS)

@@ -1,0 +1,198 @@
+"""The orders of API clients: creating, cancelling, speeding up and dropping transactions, each only once."""
+
+import json
+from collections.abc import Callable
+from contextlib import nullcontext
+from dataclasses import asdict
+from hashlib import sha256
+from typing import Any
+from uuid import UUID
+
+from django.db import IntegrityError, transaction
+from django.db.models import F
+
+from foundation.runtime import db_clock, task_queue
+from quorate.cobo import callbacks, statuses
+from quorate.cobo.drafts import Draft, describe_labels
+from quorate.cobo.models import Entry, Order, drop_id
+from quorate.cobo.publishing import publish, publish_transfer
+from quorate.cobo.representation import describe_output
+from quorate.payments import replacement, services
+from quorate.payments.models import AttemptState, Transfer
+from tss.services import cancel_request
+from vaults.actors import Actor
+from vaults.errors import ServiceError, duplicate, invalid, wrong_state
+from vaults.models import ApiKey
+from wire.signing.cobo_request import CoboBody, CoboReplacement
+from wire.signing.fee_bump import is_empty_transaction
+from wire.signing.signed_request import SignedHttpRequest
+
+ADVANCE = "cobo.tasks.advance_orders"
+SCOPES = {
+    "Withdrawal": "transaction.withdraw",
+    "ContractCall": "transaction.contract_call",
+    "MessageSign": "transaction.message_sign",
+}
+# A retry may have estimated its fee again, so only these fields must be the same.
+_TERMS = ("source", "destination", "chain_id", "token_id")
+
+
+def build_order(api_key: ApiKey, action: str, body: CoboBody) -> Order:
+    terms = [action, *map(asdict(body).get, _TERMS)]
+    digest = sha256(json.dumps(terms, sort_keys=True, default=bytes.hex).encode()).hexdigest()
+    return Order(
+        organisation=api_key.organisation, api_key=api_key, request_id=body.request_id, terms_hash=digest
+    )
+
+
+def find_earlier(order: Order) -> UUID | None:
+    """Return the entry of an order that this one repeats. Raises ServiceError 2040 for other terms."""
+    earlier = Order.objects.filter(organisation=order.organisation, request_id=order.request_id).first()
+    if earlier and earlier.terms_hash != order.terms_hash:
+        raise duplicate("request_id", f"was used for something else, in transaction {earlier.entry_id}")
+    return earlier.entry_id if earlier else None
+
+
+def place_once(order: Order, place: Callable[[], UUID]) -> UUID:
+    """Return the entry that `place` creates, or that of an equal order which was faster."""
+    try:
+        with transaction.atomic():
+            return find_earlier(order) or place()
+    except (IntegrityError, ServiceError):
+        if earlier := find_earlier(order):
+            return earlier
+        raise
+
+
+def _save(order: Order, entry: Entry) -> None:
+    others = Transfer.objects.filter(organisation=order.organisation, external_id=order.request_id)
+    if other := others.first():
+        raise duplicate("request_id", f"is the external_id of transfer {other.pk}")
+    order.entry = entry
+    order.save()
+
+
+def submit(order: Order, draft: Draft) -> UUID:
+    """Carry out a new order, or store it until the organisation's callback has approved it."""
+    entry, actor = draft.entry, Actor.of_api_key(order.api_key)
+    order.callback_url = callbacks.find_url(order.api_key)
+    ordered = draft.payment[0] if draft.payment else None
+    # Under this lock, a native transfer with the same id either is visible here or will see the order.
+    with (
+        services.locked_account(ordered.vault, ordered.chain_id, ordered.sender) if ordered else nullcontext()
+    ):
+        if ordered and (
+            same := services.find_existing(ordered.vault, ordered.chain_id, ordered.sender, ordered.orders)
+        ):
+            if not Entry.objects.filter(pk=same[0].pk).exists():
+                with replacement.locked_transfer(same[0]):
+                    publish_transfer(same[0])
+            return same[0].pk
+        order.signed_call = draft.signed_call.to_json() if order.callback_url else None
+        order.look_at = db_clock.now() if order.callback_url or not ordered else None
+        entry.save(force_insert=True)
+        _save(order, entry)
+        with transaction.atomic():
+            draft.carry_out(actor)
+            # With a callback this was a dry run, so that the client learns of a refusal at once.
+            transaction.set_rollback(bool(order.callback_url))
+    if order.callback_url:
+        publish(entry, statuses.AWAITING_CALLBACK)
+        _audit(actor, entry, "vault.cobo_order_submitted")
+        task_queue.enqueue_on_commit(ADVANCE)
+    return entry.pk
+
+
+def abandon(actor: Actor, entry: Entry, status: statuses.Status) -> None:
+    """End an entry that has not reached the holders. Its order must be locked."""
+    publish(entry, status)
+    _audit(actor, entry, "vault.cobo_order_ended")
+
+
+def _audit(actor: Actor, entry: Entry, action: str) -> None:
+    detail = {"transaction_id": str(entry.pk), "reason": entry.reason}
+    actor.record_audit_event(action, f"vault:{entry.wallet.vault_id}", detail, entry.organisation_id)
+
+
+@transaction.atomic
+def cancel(actor: Actor, entry: Entry) -> None:
+    """Cancel a transaction whose signing has not begun. Raises ServiceError 2029."""
+    # The UPDATE locks the order, as a worker does before it carries the order out.
+    Order.objects.filter(entry=entry).update(look_at=F("look_at"))
+    entry.refresh_from_db()
+    if entry.status == statuses.AWAITING_CALLBACK.name:
+        abandon(actor, entry, statuses.CANCELLED)
+    elif entry.request:
+        publish(entry, statuses.of_ended_request(cancel_request(actor=actor, request=entry.request)))
+    elif not replacement.cancel_if_unsigned(get_transfer(entry), actor):
+        raise wrong_state("Signing has begun, so the transaction cannot be cancelled. Drop it instead.")
+
+
+def get_transfer(entry: Entry) -> Transfer:
+    if entry.is_drop:
+        raise wrong_state(f"This is a drop. To raise its fee, drop transaction {entry.transfer_id} again.")
+    if entry.transfer is None:
+        raise wrong_state(f"This is not possible for a {entry.type} with the status {entry.status}.")
+    return entry.transfer
+
+
+def prepare_replacement(
+    entry: Entry, body: CoboReplacement, *, drops: bool
+) -> replacement.PreparedReplacement:
+    """Ask the RPC provider, outside any transaction. Raises ServiceError or WireError."""
+    transfer = get_transfer(entry)
+    signed = transfer.attempts.filter(state__in=(AttemptState.SIGNED, AttemptState.LOST)).last()
+    if signed is None:
+        raise wrong_state("The transaction is not signed, so it can only be cancelled.")
+    if drops and is_empty_transaction(
+        transfer.attempts.all()[0].transaction, bytes.fromhex(transfer.account.address[2:])
+    ):
+        raise wrong_state("The transaction does nothing, so there is nothing to drop. Speed it up instead.")
+    if (source := body.source) and not (
+        source.wallet_id.lower() == str(entry.wallet_id)
+        and source.address.hex() in ("", transfer.account.address[2:].lower())
+        and source.group_id in ("", str(signed.request.target_group_id))
+    ):
+        raise invalid("source", "must be that of the replaced transaction")
+    return replacement.prepare_replacement(
+        transfer, cancels=drops, named=body.fee.resolve(transfer.account.chain_id)
+    )
+
+
+def replace(
+    order: Order, body: CoboReplacement, prepared: replacement.PreparedReplacement, call: SignedHttpRequest
+) -> UUID:
+    """Request a speed-up, which stays the same transaction, or a drop, which is a second one."""
+    actor, labels = Actor.of_api_key(order.api_key), describe_labels(body)
+    replacement.replace_transfer(prepared, actor=actor, description=body.description, signed_call=call)
+    entry = Entry.objects.get(pk=prepared.transfer.pk)
+    if prepared.cancels:
+        entry = _find_or_create_drop(entry, labels)
+    entry.details["category"] = list(dict.fromkeys(entry.details.get("category", []) + labels["category"]))
+    entry.save(update_fields=["details"])
+    _save(order, entry)
+    return entry.pk
+
+
+def _find_or_create_drop(dropped: Entry, labels: dict[str, Any]) -> Entry:
+    source = dropped.details["source"]
+    drop, is_new = Entry.objects.get_or_create(
+        pk=drop_id(dropped.pk),
+        organisation_id=dropped.organisation_id,
+        wallet_id=dropped.wallet_id,
+        transfer_id=dropped.pk,
+        defaults={"type": "Withdrawal", "chain_id": dropped.chain_id, "token_id": dropped.chain_id},
+    )
+    if is_new:
+        drop.details = labels | {
+            "source": source,
+            "destination": describe_output(source["address"], "0"),
+            "replacement": {"replaced_type": "Drop", "replaced_transaction_id": str(dropped.pk)},
+        }
+        publish(drop, statuses.AWAITING_HOLDERS)
+        dropped.details["replacement"] = {
+            "replaced_by_type": "Drop",
+            "replaced_by_transaction_id": str(drop.pk),
+        }
+        dropped.save(update_fields=["details"])
+    return drop

@@ -1,0 +1,88 @@
+"""Serialization of transactions, for API responses, webhook events and callbacks."""
+
+from typing import Any, cast
+from uuid import UUID
+
+from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
+from quorate.cobo.models import Entry
+from quorate.cobo.responses import CoboTransaction
+from quorate.cobo.statuses import FINAL_EVENTS
+from quorate.cobo.wallets import SUBTYPE
+from quorate.deposits.models import Deposit, DepositState
+from quorate.payments.models import Transfer, TransferState
+from quorate.payments.representation import find_newest
+from tss.ceremonies import signatures
+from tss.representation import milliseconds
+from wire.signing.cobo_request import EIP_1559, LEGACY_FEE
+from wire.signing.transfer_request import COIN_DECIMALS, format_amount
+
+
+def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransaction:
+    fields = entry.details | {
+        "transaction_id": str(entry.pk),
+        "cobo_id": str(entry.pk),
+        "wallet_id": str(entry.wallet_id),
+        "type": entry.type,
+        "status": entry.status,
+        "sub_status": entry.sub_status,
+        "state_reason": entry.reason,
+        "failed_reason": FINAL_EVENTS.get(entry.status) == "failed" and entry.reason,
+        "chain_id": entry.chain_id,
+        "token_id": entry.token_id,
+        "created_timestamp": milliseconds(entry.created_at),
+        "updated_timestamp": milliseconds(entry.updated_at),
+    }
+    if deposit := entry.deposit:
+        block = deposit.state != DepositState.REORGED and _describe_block(deposit)
+        fields |= {"transaction_hash": deposit.transaction_hash, "block_info": block}
+    elif entry.transfer:
+        fields |= _describe_progress(entry, entry.transfer)
+    elif with_signature and (request := entry.request) and entry.status == "Completed":
+        (output,) = signatures.assemble_signed_payloads(request, signatures.serialize_signatures(request))
+        (signature,) = output.values()
+        fields["result"] = {"result_type": "Signature", "signature": f"0x{signature}"}
+    return cast(CoboTransaction, {name: value for name, value in fields.items() if value})
+
+
+def _describe_block(row: Deposit | Transfer) -> dict[str, Any]:
+    time = milliseconds(row.mined_at) if row.mined_at else 0
+    return {"block_number": row.block_number, "block_hash": row.block_hash, "block_timestamp": time}
+
+
+def _describe_progress(entry: Entry, transfer: Transfer) -> dict[str, Any]:
+    """Return the hash, the fee and the block of the payment, or of its cancellation for a drop."""
+    own = [each for each in transfer.attempts.all() if each.cancels == entry.is_drop]
+    is_cancelled = transfer.outcome == TransferState.CANCELLED
+    is_mined = transfer.outcome not in ("", TransferState.REPLACED) and is_cancelled == entry.is_drop
+    shown = find_newest(own).transaction_hash if entry.is_drop else transfer.transaction_hash
+    shown = transfer.included_hash if is_mined else shown
+    unsigned = find_newest([each for each in own if each.transaction_hash == shown] or own).transaction
+    fee = {"fee_type": fee_type(unsigned), "token_id": entry.chain_id, **describe_prices(unsigned)}
+    fields = {"transaction_hash": shown, "fee": fee, "raw_tx_info": {"used_nonce": transfer.nonce}}
+    if is_mined:
+        fields["block_info"] = _describe_block(transfer)
+        if transfer.fee_paid is not None:
+            fee["fee_used"] = format_amount(transfer.fee_paid, COIN_DECIMALS)
+    elif transfer.outcome and not entry.is_drop:
+        drop = entry.details.get("replacement", {}) if is_cancelled else {}
+        fields["replacement"] = drop | {"replaced_by_transaction_hash": transfer.included_hash}
+    return fields if entry.is_drop else {"replacement": None} | fields
+
+
+def fee_type(unsigned: EvmTransaction) -> str:
+    return EIP_1559 if unsigned.type >= DYNAMIC_FEE else LEGACY_FEE
+
+
+def describe_prices(unsigned: EvmTransaction) -> dict[str, str]:
+    gas, price = {"gas_limit": str(unsigned.gas)}, str(unsigned.gas_price)
+    if unsigned.type < DYNAMIC_FEE:
+        return gas | {"gas_price": price}
+    return gas | {"max_fee_per_gas": price, "max_priority_fee_per_gas": str(unsigned.tip)}
+
+
+def describe_source(wallet_id: UUID, address: str) -> dict[str, str]:
+    return {"source_type": SUBTYPE, "wallet_id": str(wallet_id), "address": address}
+
+
+def describe_output(address: str, amount: str) -> dict[str, Any]:
+    return {"destination_type": "Address", "account_output": {"address": address, "amount": amount}}

@@ -1,0 +1,53 @@
+"""Queries for wallets, their addresses and their transactions."""
+
+from django.db.models import QuerySet
+
+from quorate.cobo.models import Entry, Wallet, WalletAddress
+from quorate.deposits.selectors import followed_chains
+from quorate.payments.accounts import Sender, as_sender
+from vaults.errors import as_api_errors, invalid, missing, not_found
+from vaults.models import Organisation
+from vaults.selectors import parse_id
+from wire.signing import cobo_ids
+
+
+def select_wallets(organisation: Organisation) -> "QuerySet[Wallet]":
+    return Wallet.objects.filter(vault__organisation=organisation).select_related("vault")
+
+
+def get_wallet(organisation: Organisation, wallet_id: str) -> Wallet:
+    if (key := parse_id(wallet_id)) and (wallet := select_wallets(organisation).filter(pk=key).first()):
+        return wallet
+    raise not_found("wallet")
+
+
+def select_address(address: str) -> "QuerySet[WalletAddress]":
+    return WalletAddress.objects.filter(watched__address=address.lower()).select_related("watched")
+
+
+def get_sender(wallet: Wallet, address: bytes) -> Sender:
+    if not address:
+        raise missing("source.address")
+    if row := select_address(f"0x{address.hex()}").filter(wallet=wallet).first():
+        return as_sender(row.watched)
+    raise invalid("source.address", f"is not an address of wallet {wallet.pk}")
+
+
+def get_chain(name: str, field: str = "chain_id") -> int:
+    """Return the number of a chain that the coordinator scans. Raises ServiceError 2006."""
+    with as_api_errors():
+        chain_id = cobo_ids.find_chain(name, field)
+    if chain_id not in followed_chains():
+        raise invalid(field, f"{name} is not enabled, because the coordinator does not scan chain {chain_id}")
+    return chain_id
+
+
+def select_entries(organisation: Organisation) -> "QuerySet[Entry]":
+    rows = Entry.objects.filter(organisation=organisation).select_related("deposit", "transfer")
+    return rows.prefetch_related("transfer__attempts", "request")
+
+
+def get_entry(organisation: Organisation, transaction_id: str) -> Entry:
+    if (key := parse_id(transaction_id)) and (entry := select_entries(organisation).filter(pk=key).first()):
+        return entry
+    raise not_found("transaction")

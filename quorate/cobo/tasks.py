@@ -1,0 +1,12 @@
+"""The Celery task that wakes the worker for orders. It may safely run twice or be lost."""
+
+from celery import shared_task
+
+from quorate.cobo import orders, worker
+
+
+@shared_task(name=orders.ADVANCE)
+def advance_orders() -> None:
+    """Advance the orders that are due, on each organisation's own thread."""
+    for organisation_id in worker.due_orders().order_by().values_list("organisation", flat=True).distinct():
+        worker.pool.dispatch(organisation_id)

@@ -1,0 +1,74 @@
+"""Creation of wallets and their addresses."""
+
+import secrets
+from typing import Any
+
+from django.db import transaction
+
+from quorate.cobo.models import Wallet, WalletAddress
+from quorate.payments import addresses
+from quorate.payments.models import WatchedAddress
+from vaults import upgrades
+from vaults.actors import Actor
+from vaults.errors import invalid, wrong_state
+from vaults.models import Vault
+from vaults.text_validation import validate_name
+from wire.signing.cobo_ids import derive_wallet_id
+from wire.software_version import parse_version
+
+WALLETS_SINCE = "0.5.0"
+TYPE, SUBTYPE = "MPC", "Org-Controlled"
+
+
+@transaction.atomic
+def create_wallet(*, actor: Actor, vault: Vault, name: str) -> Wallet:
+    """Create a wallet without addresses. Raises ServiceError 2006 or 2029."""
+    # An older worker would publish none of its transactions.
+    upgrades.require_finished(WALLETS_SINCE, "Creating a wallet")
+    if vault.type != SUBTYPE:
+        raise invalid("vault_id", f"names a {vault.type} vault, whose wallets are not supported")
+    addresses.require_evm_key(vault)
+    values, is_new = {"vault": vault, "name": validate_name(name, field="name", max_length=100)}, False
+    while not is_new:
+        key = derive_wallet_id(str(vault.pk), secrets.token_hex(4))
+        wallet, is_new = Wallet.objects.get_or_create(pk=key, defaults=values)
+    _audit(actor, wallet, "vault.cobo_wallet_created")
+    return wallet
+
+
+@transaction.atomic
+def create_address(*, actor: Actor, wallet: Wallet, chain_id: int) -> WalletAddress:
+    """Give the vault's next unused address to the wallet. Raises ServiceError like `allocate_address`."""
+    external_id = f"cobo:{secrets.token_hex(16)}"
+    watched = addresses.allocate_address(
+        actor=actor, vault=wallet.vault, external_id=external_id, label=wallet.name
+    )
+    return WalletAddress.objects.create(wallet=wallet, watched=watched, chain_id=chain_id)
+
+
+@transaction.atomic
+def adopt_addresses(*, actor: Actor, wallet: Wallet, chain_id: int, first: int, last: int) -> None:
+    """Add the vault's existing addresses with these indexes to the wallet. Raises ServiceError 2029."""
+    addresses.lock_counter(wallet.vault)
+    watched = WatchedAddress.objects.filter(vault=wallet.vault, index__range=(first, last)).order_by("index")
+    if last < first or watched.count() <= last - first:
+        raise wrong_state(f"The vault does not watch all addresses from index {first} to {last}.")
+    if taken := WalletAddress.objects.filter(watched__in=watched).exclude(wallet=wallet).first():
+        raise wrong_state(f"The address {taken} already belongs to wallet {taken.wallet_id}.")
+    rows = (WalletAddress(wallet=wallet, watched=each, chain_id=chain_id) for each in watched)
+    WalletAddress.objects.bulk_create(rows, batch_size=500, ignore_conflicts=True)
+    _audit(actor, wallet, "vault.cobo_addresses_adopted", first=first, last=last)
+
+
+def _audit(actor: Actor, wallet: Wallet, action: str, **numbers: int) -> None:
+    detail = {"wallet_id": str(wallet.pk), "name": wallet.name, **numbers}
+    actor.record_audit_event(action, f"vault:{wallet.vault_id}", detail, wallet.vault.organisation_id)
+
+
+def check_rollback(target: str, **_: Any) -> None:
+    """Receive `vaults.signals.upgrade_reopening`. Raises ServiceError 2029."""
+    if parse_version(target) < parse_version(WALLETS_SINCE) and (wallet := Wallet.objects.first()):
+        raise wrong_state(
+            f"A rollback to {target} is not possible, because wallet {wallet.pk} of Cobo's API would miss its"
+            " deposits and the results of its payments."
+        )

@@ -1,0 +1,123 @@
+"""No Sign request exists before the organisation's callback has responded with `ok`."""
+
+import json
+from functools import partial
+from unittest.mock import patch
+
+import httpx2
+import pytest
+from django.conf import settings
+from django.core.management import CommandError, call_command
+from django.db.models import F
+from django.utils import timezone
+
+from quorate.cobo import worker
+from quorate.cobo.models import Order
+from tests.quorate.cobo.backend import KINDS, succeeded
+from tests.quorate.payments.conftest import RECIPIENT
+from tests.quorate.webhooks.receiver import ReceiverReply
+from tests.tss.request_helpers import create_member
+from tests.vaults.client import ApiReply, verify
+from tests.wire.cobo_bodies import output
+from tss.models import TssRequest
+from vaults.models import ApiKey, Member
+
+pytestmark = [pytest.mark.slow, pytest.mark.paired]
+count_requests = TssRequest.objects.filter(type="Sign").count
+
+
+@pytest.fixture(autouse=True)
+def _callback(backend, receiver):
+    call_command("cobo", "callback", "--url", receiver.url)
+
+
+def list_messages(backend, query=""):
+    page = succeeded(backend.api.get("/developers/callback_messages", query))
+    return [(each["status"], each["result"]) for each in page["data"]]
+
+
+@pytest.mark.embedded
+def test_each_kind_of_transaction_waits_for_a_signed_callback(backend, receiver):
+    for done, kind in enumerate(KINDS):
+        id = backend.create(kind, request_id=kind)
+        submitted = backend.get(backend.create(kind, request_id=kind))
+        assert (submitted["status"], count_requests()) == ("Submitted", done)
+        backend.work()
+        (sent,) = receiver.received[done:]
+        verify(ApiReply(200, {name.lower(): value for name, value in sent.headers.items()}, sent.body))
+        assert json.loads(sent.body) == submitted
+        backend.sign()
+        backend.pipeline.settle()
+        backend.work()
+        assert backend.events(id) == ["created", "succeeded"]
+        assert list_messages(backend, f"request_ids={kind}") == [("Approved", "ok")]
+    assert not Order.objects.exclude(look_at=None).exists()
+    assert backend.post(destination=output(RECIPIENT, "99.5")).error[1] == 12007
+
+
+def test_a_denied_id_is_paid_through_neither_api(backend, pipeline, receiver):
+    receiver.answer = lambda _: ReceiverReply(body=b"deny")
+    id = backend.create(request_id="a")
+    for status in ("Submitted", "Rejected"):
+        assert pipeline.post(external_id="a", **{"from": backend.address}).error == (400, 2040, "external_id")
+        assert backend.post(request_id="a").json["status"] == status
+        backend.work()
+    assert (count_requests(), backend.events(id)) == (0, ["created", "failed"])
+    assert list_messages(backend) == [("Denied", "deny")]
+
+
+def test_no_answer_means_no_payment(backend, receiver):
+    id = backend.create()
+    for status, body in ((500, b"ok"), (302, b"ok"), (200, b"not ok"), (200, b'"ok"'), (200, b"")):
+        receiver.answer = lambda _, status=status, body=body: ReceiverReply(status, body=body)
+        backend.work()
+    receiver.answer = lambda _: ReceiverReply()
+    with patch.dict(settings.QUORATE, WEBHOOK_NETWORKS=()):
+        backend.work()
+        with pytest.raises(CommandError, match="url"):
+            call_command("cobo", "callback", "--url", receiver.url)
+    assert (backend.get(id)["status"], list_messages(backend)) == ("Submitted", [])
+    Order.objects.update(created_at=F("created_at") - worker.PATIENCE)
+    backend.work()
+    assert "callback" in backend.get(id)["failed_reason"]
+    assert (len(receiver.received), count_requests(), list_messages(backend)) == (5, 0, [("Failed", None)])
+
+
+def test_an_order_that_is_withdrawn_during_its_callback_is_not_carried_out(backend, pipeline, receiver):
+    member = create_member(pipeline.coordinator, "olga")
+    for client, withdraw in (
+        (backend.api, lambda id: succeeded(backend.api.post(f"/transactions/{id}/cancel"))),
+        (backend.new_client(member), lambda _: Member.objects.update(role="auditor")),
+        (backend.api, lambda _: ApiKey.objects.update(revoked_at=timezone.now())),
+    ):
+        id = succeeded(client.post("/transactions/transfer", backend.body()))["transaction_id"]
+        receiver.answer = lambda _, act=partial(withdraw, id): act() and ReceiverReply()  # noqa: B008
+        backend.work()
+        assert (count_requests(), backend.events(id)) == (0, ["created", "failed"])
+        assert Order.objects.get(entry=id).callback_status == "Approved"
+
+
+def test_an_outage_and_a_crash_after_the_approval_lose_and_double_nothing(backend, pipeline, receiver):
+    id = backend.create()
+    with patch.object(pipeline.chain, "intercept", lambda *_: httpx2.Response(503)):
+        backend.work()
+    with patch("quorate.payments.services.wake_account", side_effect=MemoryError), pytest.raises(MemoryError):
+        backend.work()
+    assert (backend.get(id)["status"], count_requests()) == ("Submitted", 0)
+    backend.work()
+    backend.work()
+    assert (backend.get(id)["status"], count_requests(), len(receiver.received)) == ("PendingSignature", 1, 1)
+
+
+def test_the_backends_key_cannot_avoid_the_callback(backend, pipeline, capsys):
+    for path in ("transfers", "requests", "sweeps"):
+        assert backend.api.post(f"{pipeline.path}/{path}", {}).status == 403
+    assert (
+        "mpc_key_group.create"
+        in pipeline.api.post("/transactions/transfer", backend.body()).json["error_message"]
+    )
+    capsys.readouterr()
+    call_command("cobo", "callback", "--remove")
+    name = ApiKey.objects.get(public_key=pipeline.api.public_key).name
+    assert json.loads(capsys.readouterr().out) == {"url": None, "unchecked_keys": [name]}
+    assert pipeline.api.post("/transactions/transfer", backend.body()).json["status"] == "PendingSignature"
