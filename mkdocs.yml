@@ -94,6 +94,7 @@ nav:
       - api/transfers.md
       - api/deposits.md
       - api/sweeps.md
+      - api/moving-from-cobo.md
       - api/ethereum.md
       - api/solana.md
       - api/bitcoin.md

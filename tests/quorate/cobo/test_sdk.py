@@ -1,0 +1,59 @@
+"""The API against the models and the operations of Cobo's SDK. tests/live/cobo sends real requests."""
+
+import jsonschema_rs
+import pytest
+
+from foundation.events.models import OutboxEvent
+from quorate.cobo.api.schemas import REQUEST_BODIES
+from quorate.webhooks.representation import payload
+from quorate.webhooks.sample_events import sample_data
+from tests.interface.cobo_operations import PAGE, find_operation, list_operations, render_page, with_ids
+from tests.live.sdk_bridge import running_sdk
+from tests.live.sdk_runner import NEWEST
+from tests.quorate.deposits.recorded import deposit, record_block
+from tests.vaults.client import Client
+from tests.wire.cobo_bodies import fee, typed
+
+pytestmark = [pytest.mark.slow, pytest.mark.paired]
+
+
+def test_the_manual_lists_the_operations_that_are_served():
+    assert PAGE.read_text() == render_page(), "Run `python -m tests.interface.cobo_operations --update`."
+
+
+def test_every_other_operation_is_refused_by_name():
+    client = Client("01" * 32)
+    others = [
+        (method, with_ids(path)) for _, method, path in list_operations() if not find_operation(method, path)
+    ]
+    assert len(others) > 200
+    for method, path in others:
+        assert (
+            f"does not support {method} /v2{path}."
+            in client.send(client.sign(method, path)).json["error_message"]
+        )
+
+
+def test_the_sdks_models_write_the_bodies_and_read_every_event(backend, pipeline):
+    with running_sdk(NEWEST) as sdk:
+        body = sdk.parse(TransferParams=backend.body(fee=fee(5, 1), category_names=["a"]))
+        schema = jsonschema_rs.Draft202012Validator(REQUEST_BODIES["CoboTransfer"])
+        bodies = body, body | {"pre_check": {}}, body | {"fee_level": "Free"}, body | {"source": {}}
+        assert [*map(schema.is_valid, bodies)] == [True, False, False, False]
+        backend.replace(backend.broadcast(**body), "drop")
+        backend.sign()
+        backend.broadcast("message_sign", destination=typed())
+        backend.create("contract_call")
+        pipeline.reject()
+        pipeline.settle()
+        backend.work()
+        deposit(backend.address, arrives=False, number=1)
+        deposit(backend.address, is_final=False, number=2, sender=backend.address)
+        record_block([], number=2, is_final=False)
+        events = [payload(each, "") for each in OutboxEvent.objects.filter(type__startswith="wallets.trans")]
+        assert len({each["data"]["status"] for each in events}) == 7
+        for event in (*events, events[0] | {"data": sample_data(events[0]["type"])}):
+            sent = {
+                name: value for name, value in event["data"].items() if name not in ("state_reason", "test")
+            }
+            assert sdk.parse(WebhookEvent=event)["data"] == sent
