@@ -1,4 +1,4 @@
-"""Cobo's request bodies that lead to a signature. The API, its OpenAPI document and the nodes share them."""
+"""Cobo's request bodies that lead to a signature, for the API, its OpenAPI document and the nodes (R35)."""
 
 import json
 from base64 import b64decode

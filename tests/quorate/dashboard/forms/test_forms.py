@@ -192,6 +192,11 @@ def test_an_administrator_can_create_and_revoke_an_api_key(
     made = ApiKey.objects.get(name="shop")
     assert made.public_key in page
     assert all(scope.endswith(".read") for scope in made.scopes)
+    submit_form(ada, "new_key", coordinator.organisation.id, name="backend", scopes="wallets")
+    scopes = ApiKey.objects.get(name="backend").scopes
+    assert ("transaction.withdraw" in scopes, "mpc_key_group.create" in scopes) == (True, False)
+    page = response_text(ada.get(reverse("desk:api_keys", args=[coordinator.organisation.id])))
+    assert re.findall("read only|read and write", page)[:2] == ["read and write", "read only"]
     assert submit_form(ada, "revoke_key", made.id).status_code == 302
     made.refresh_from_db()
     assert made.revoked_at is not None
