@@ -1,7 +1,7 @@
 """The files that tests read from `../shared`, such as published vectors, and their pytest plugin.
 
 These files are not in the repository. A test gets one from `require`, `load` or `cases`, and is skipped if
-the file is missing. With CI=true, the test fails instead.
+the file is missing. With CI=true, the test fails instead, unless the whole folder is missing, as in a fork.
 """
 
 import gzip
@@ -93,7 +93,7 @@ def _missing_file(report: pytest.TestReport) -> str:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
-    if os.environ.get("CI") == "true" and (name := _missing_file(report)):
+    if os.environ.get("CI") == "true" and FOLDER.is_dir() and (name := _missing_file(report)):
         report.outcome, report.longrepr = "failed", f"{_MISSING}{name}, which is required with CI=true"
     return report
 

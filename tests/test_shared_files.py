@@ -63,7 +63,9 @@ def test_a_test_without_its_file_is_skipped_and_the_source_is_named(clone: Path)
         assert text in result.stdout
 
 
-def test_in_ci_a_missing_file_is_a_failure(clone: Path) -> None:
+def test_in_ci_a_missing_file_is_a_failure_only_if_the_folder_exists(clone: Path) -> None:
+    assert run_pytest(clone, CI="true").returncode == 0
+    (clone.parent / "shared").mkdir()
     result = run_pytest(clone, CI="true")
     assert (result.returncode, "= 1 failed, 1 skipped, 2 errors in" in result.stdout) == (1, True)
     assert f"{NAME}, which is required with CI=true" in result.stdout

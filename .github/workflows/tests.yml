@@ -1,8 +1,10 @@
-# This workflow has not run on GitHub. It starts only by hand, because .ci/run fails without the files in ../shared.
-# See "Hosted workflows" in docs/development/testing.md.
+# This workflow has not run on GitHub. See "Hosted workflows" in docs/development/testing.md.
 name: Tests
 
 on:
+  push:
+    branches: [main]
+  pull_request:
   workflow_dispatch:
 
 permissions:
