@@ -236,7 +236,7 @@ class ShareStore(Table):
 
         SQLite overwrites the bytes (secure_delete), and `NodeDatabase.scrub` empties the write-ahead log that
         still has them. Postgres keeps them in the dead row until a vacuum, and in its WAL until that is
-        recycled. So its disk must be encrypted, and its backups must expire (docs/reference/security.md).
+        recycled. So its disk must be encrypted, and its backups must expire (docs/operators/install.md).
         """
         with self._changing_epoch(session_id):
             self._execute(
