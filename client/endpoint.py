@@ -26,9 +26,12 @@ class ApiEndpoint:
         """Return the keyword arguments for a new httpx2 client.
 
         The environment's proxy settings are ignored for a loopback address, which a proxy cannot reach.
+        SSL_CERT_FILE and SSL_CERT_DIR apply to every address.
         """
-        is_remote = urlsplit(self._api).hostname not in _LOOPBACK_HOSTS
-        return {"timeout": _TIMEOUT, "limits": _LIMITS, "trust_env": is_remote}
+        options, url = {"timeout": _TIMEOUT, "limits": _LIMITS}, urlsplit(self._api)
+        if url.hostname not in _LOOPBACK_HOSTS:
+            return options
+        return {**options, "trust_env": False, "verify": url.scheme != "https" or httpx2.create_ssl_context()}
 
     def arguments(self, call: HttpStep, timeout: httpx2.Timeout) -> dict[str, Any]:
         """Return the keyword arguments with which an httpx2 client's `request` method sends `call`.
