@@ -5,10 +5,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
+from urllib.parse import urlencode
 
 from django import forms
 from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse
+from django.utils.html import format_html
 
 from chains.amounts import format_decimal
 from chains.evm_networks import NETWORKS, TEST_NETWORKS, evm_chain, evm_chain_id
@@ -142,7 +144,7 @@ class EvmPaymentForm(TransferForm):
     )
     asset = forms.ChoiceField(
         label="Asset",
-        help_text="To pay another token or on another EVM chain, add it to the vault's address book first.",
+        help_text="To pay another token, add it to the vault's address book first.",
         required=False,
     )
     amount = AmountField(label="Amount", required=False)
@@ -159,12 +161,25 @@ class EvmPaymentForm(TransferForm):
         self._assets = {
             f"{asset.symbol} {asset.chain}": (id, asset) for id, asset in _payable_assets(self.book)
         }
+        self.set_choices("asset", self._list_choices({asset.chain for _, asset in self._assets.values()}))
+
+    def show_chains_in_use(self, all_url: str) -> None:
+        """List only the chains with a provider, a token or a recipient, if any. The others stay valid."""
+        entries = (*self.book.tokens, *self.book.payees)
+        chains = {name for name in {each.chain for each in entries} if evm_chain_id(name)}
+        if chains := chains.union(map(evm_chain, configured_chains())):
+            field = self.fields["asset"]
+            field.widget.choices = self._list_choices(chains)
+            field.help_text = format_html('{} <a href="{}">Show all networks</a>', field.help_text, all_url)
+
+    def _list_choices(self, chains: set[str]) -> list[tuple[str, Any]]:
         groups: dict[str, list[tuple[str, str]]] = {"Main networks": [], "Test networks": []}
         for key, (id, asset) in self._assets.items():
             group = "Test networks" if asset.chain in TEST_NETWORKS else "Main networks"
-            groups[group].append((key, f"{asset.symbol} on {chain_label(id)}"))
+            if asset.chain in chains or key == self.data.get("asset"):
+                groups[group].append((key, f"{asset.symbol} on {chain_label(id)}"))
         # Nothing is preselected, so that an amount of USDC is not paid in ETH by oversight.
-        self.set_choices("asset", [("", "Choose an asset and its network"), *groups.items()])
+        return [("", "Choose an asset and its network"), *(each for each in groups.items() if each[1])]
 
     def clean(self) -> dict[str, Any]:
         values = self.cleaned_data
@@ -271,6 +286,8 @@ def pay(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a transfer of a coin or a token on an EVM chain."""
     ctx, vault = require_vault_member(request, vault_id)
     form = EvmPaymentForm(ctx.post_data, vault, read_from_index(request))
+    if "all_networks" not in request.GET:
+        form.show_chains_in_use(f"?{urlencode({**request.GET.dict(), 'all_networks': 1})}")
     return preview_or_transfer(ctx, form, title=f"Pay from {vault.name}")
 
 
