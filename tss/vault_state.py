@@ -104,7 +104,7 @@ def load_main_since(vault_id: uuid.UUID) -> int:
 def select_epochs_ahead(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
     """Select the reported epoch, stored epoch and node id of the reports that are ahead, highest first."""
     stored_epoch = Coalesce(Max("group__share_sets__epoch"), 0)
-    holds = Holder.objects.filter(group=OuterRef("group"), node=OuterRef("node"), status=HolderStatus.VALID)
+    holds = Holder.objects.filter(Holder.CAN_APPROVE, group=OuterRef("group"), node=OuterRef("node"))
     rows = ReportedSet.objects.filter(Exists(holds), group__vault=vault, group__retired_at=None)
     rows = rows.annotate(known=stored_epoch).filter(epoch__gt=F("known"))
     return rows.order_by("-epoch").values_list("epoch", "known", "node")

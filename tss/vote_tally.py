@@ -17,7 +17,7 @@ class Tally:
     """The status of one vote.
 
     `counting` has the nodes that can still be counted, which excludes the requester's own source nodes (R14)
-    and holders that rejected or withdrew. `received` has those among them that approved.
+    and holders that rejected, withdrew or were replaced. `received` has those among them that approved.
     """
 
     vote: RequiredVote
@@ -73,6 +73,7 @@ def tally_votes(request: TssRequest, decisions: Mapping[str, str] | None = None)
     if decisions is None:
         decisions = get_holder_decisions(request)
     refused = {node_id for node_id, decision in decisions.items() if decision != Decision.APPROVE}
+    refused.update(request.excluded_nodes.split())
     return tuple(
         _tally_vote(vote, refused | _find_requester_nodes(request, vote), decisions)
         for vote in get_required_votes(request)

@@ -349,6 +349,17 @@ class Holder(models.Model):
     replacement = models.ForeignKey(
         Node, null=True, blank=True, on_delete=models.PROTECT, related_name="replaces"
     )
+    # The node has lost its vote by a replacement in another group (`tss.requests.replaced_nodes`).
+    replaced_elsewhere = models.BooleanField(default=False, db_default=False)
+    # The node has reported that it needs a new share before it can sign every payment, as after a restore.
+    needs_refresh = models.BooleanField(default=False, db_default=False)
+
+    # This selects the rows whose `can_approve` is true.
+    CAN_APPROVE: ClassVar = Q(status=HolderStatus.VALID, replaced_elsewhere=False)
+
+    @property
+    def can_approve(self) -> bool:
+        return self.status == HolderStatus.VALID and not self.replaced_elsewhere
 
     class Meta:
         constraints: ClassVar = [

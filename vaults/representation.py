@@ -22,6 +22,7 @@ from vaults.models import (
     Project,
     Vault,
 )
+from vaults.selectors import signing_groups
 from wire.address_list import AddressQuery, list_addresses
 from wire.intents.intent import PROVED_HISTORY_SINCE
 from wire.software_version import parse_version
@@ -65,10 +66,7 @@ def vault_with_signing_group(row: Vault) -> responses.Vault:
     """
     prefetch_related_objects([row], "groups" if row.history_tip else "groups__holders__node")
     usable = [each for each in row.groups.all() if _is_in_use(each)]
-    signing, main = (
-        [str(each.id) for each in usable if each.type == type] for type in (GroupType.SIGNING, GroupType.MAIN)
-    )
-    ids = signing or main
+    ids = [str(each.id) for each in signing_groups(usable)]
     result: responses.Vault = {
         **vault(row),
         "history": {

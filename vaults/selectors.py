@@ -13,7 +13,7 @@ from django.db.models import Model, Prefetch, Q, QuerySet, Sum
 from foundation.db import Batched, CompiledQuery, run_batched
 from vaults import row_counts
 from vaults.errors import not_found
-from vaults.models import Group, GroupStatus, Holder, Node, NodeKind, Organisation, Project, Vault
+from vaults.models import Group, GroupStatus, GroupType, Holder, Node, NodeKind, Organisation, Project, Vault
 
 M = TypeVar("M", bound=Model)
 _VAULT = CompiledQuery(lambda organisation, vault: Vault.objects.filter(organisation=organisation, pk=vault))
@@ -83,6 +83,17 @@ def groups(*, vault: Vault, types: Collection[str] = ()) -> "QuerySet[Group]":
 def groups_in_use() -> "QuerySet[Group]":
     """Return the groups of all organisations that have shares and are not retired. Callers check access."""
     return Group.objects.filter(status=GroupStatus.VALID, retired_at=None)
+
+
+def signing_type(types: Collection[str]) -> str:
+    """Return the type of the groups that sign, given the types of a vault's groups in use."""
+    return GroupType.SIGNING if GroupType.SIGNING in types else GroupType.MAIN
+
+
+def signing_groups(in_use: Collection[Group]) -> list[Group]:
+    """Return those of a vault's groups in use that sign. Signing groups sign instead of the Main group."""
+    type = signing_type({group.type for group in in_use})
+    return [group for group in in_use if group.type == type]
 
 
 def get_group(*, vault: Vault, group_id: str) -> Group:

@@ -78,6 +78,7 @@ urlpatterns = [
     path(f"{_VAULT}group/", vault_forms.new_group, name="new_group"),
     path(f"{_VAULT}group/<id:group_id>/holders/", share_change_forms.reshare, name="reshare"),
     path(f"{_VAULT}group/<id:group_id>/erase/", share_change_forms.erase, name="erase"),
+    path(f"{_VAULT}group/<id:group_id>/delete/", vault_forms.delete_group, name="delete_group"),
     path(f"{_VAULT}refresh/", share_change_forms.refresh, name="refresh"),
     path(f"{_VAULT}schedule/", share_change_forms.schedule, name="schedule"),
     path(f"{_VAULT}recover/", replace_node.recover, name="recover"),

@@ -33,6 +33,7 @@ from tss.models import (
     Voter,
 )
 from tss.nodes import backup_status
+from tss.reports.readiness import load_readiness
 from tss.representation import tallies_or_empty
 from tss.vote_tally import Tally, get_holder_decisions
 from vaults.models import Group, GroupType, Holder, Node, NodeKind, PolicyAttachment, Vault
@@ -70,7 +71,10 @@ def open_votes() -> "QuerySet[Voter]":
     node_alone = Q(node__holder_card__card__method="node")
     decided = Exists(by_node) & (node_alone | Exists(by_passkey))
     refused = Exists(signed.exclude(decision=Decision.APPROVE))
-    return Voter.objects.filter(Q(target=True) | Q(counts_as_source=True)).exclude(refused | decided)
+    excluded = Q(request__excluded_nodes__contains=F("node_id"))
+    return Voter.objects.filter(Q(target=True) | Q(counts_as_source=True)).exclude(
+        refused | decided | excluded
+    )
 
 
 def inbox(viewer: Viewer, *, page: int = 1, size: int = INBOX_PAGE_SIZE) -> tuple[list[InboxItem], bool]:
@@ -123,7 +127,7 @@ def _inbox_item(viewer: Viewer, request: TssRequest) -> InboxItem:
 
 def own_open_votes(viewer: Viewer, request: TssRequest) -> tuple[Voter, ...]:
     """Return the viewer's voters that have not decided. Prefetch `voters` with owners, and `approvals`."""
-    decided = get_holder_decisions(request)
+    decided = {*get_holder_decisions(request), *request.excluded_nodes.split()}
     return tuple(
         voter
         for voter in request.voters.all()
@@ -145,7 +149,7 @@ def vault_groups(vault: Vault) -> list[Group]:
     """Return the vault's groups that are not retired, Main group first, with their holders and nodes."""
     order = {GroupType.MAIN: 0, GroupType.SIGNING: 1, GroupType.RECOVERY: 2}
     holders = Holder.objects.select_related("node__owner", "replacement").order_by("index")
-    rows = Group.objects.filter(vault=vault, retired_at=None).prefetch_related(Prefetch("holders", holders))
+    rows = vault.groups.filter(retired_at=None).prefetch_related(Prefetch("holders", holders))
     return sorted(rows, key=lambda group: (order[GroupType(group.type)], group.created_at, str(group.pk)))
 
 
@@ -192,19 +196,11 @@ def count_awaiting_approval(vaults: Sequence[Vault]) -> dict[uuid.UUID, int]:
     return dict(rows.order_by().values_list("vault").annotate(Count("pk")))
 
 
-def groups_able_to_sign() -> "QuerySet[Group]":
-    """Return the Main and Signing groups that have enough holders online now to reach their threshold."""
-    since = timezone.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
-    present = Count("holders", filter=Q(holders__node__last_seen_at__gte=since, holders__status="Valid"))
-    rows = groups_in_use().filter(type__in=(GroupType.MAIN, GroupType.SIGNING))
-    return rows.annotate(present=present).filter(present__gte=F("threshold"))
-
-
 @dataclass(frozen=True)
 class HealthSummary:
     """The summary tiles at the top of the overview page.
 
-    * `can_sign` counts the vaults with enough holders online, no conflict and no missing address book.
+    * `can_sign` counts the vaults with a group that can sign now, no conflict and no missing address book.
     * `recoverable` counts the vaults whose key can be restored from the backups of enough holders.
     * `holders` counts the nodes with a share of a vault's key, and `holders_tested` those of them that have
       passed a restore test recently.
@@ -242,7 +238,10 @@ def health(viewer: Viewer) -> HealthSummary:
     since = timezone.now() - timedelta(seconds=app_settings.NODE_ONLINE_S)
     sets = viewer.filter_visible(ShareSet.objects.filter(active=True), "group__vault__organisation")
     holders = viewer.filter_visible(backup_status.select_holders_with_backups(), "group__vault__organisation")
-    restore_tests = dict(holders.values_list("node", "drilled_at"))
+    # The last row of a node remains, which is that of its least recently tested share.
+    restore_tests = dict(
+        holders.order_by(F("tested_at").desc(nulls_last=True)).values_list("node", "tested_at")
+    )
     wallet_signers = viewer.filter_visible(Environment.objects.all(), "organisation").values("signer")
     needed = Q(pk__in=holders.values("node")) | Q(pk__in=wallet_signers)
     # The service signer belongs to no organisation, so it is visible only as a holder.
@@ -275,12 +274,13 @@ def health(viewer: Viewer) -> HealthSummary:
 
 
 def _count_ready_to_sign(viewer: Viewer) -> int:
-    rows = Vault.objects.filter(pk__in=groups_able_to_sign().values("vault"), history_conflict=False)
+    rows = Vault.objects.filter(history_conflict=False)
     # Only an address book that the policy names by its hash can be missing. The test is made in SQL, so that
     # the page loads no policies.
     stored = PolicyAttachment.objects.filter(vault=OuterRef("pk"), vault__policy__contains=F("hash"))
     rows = rows.filter(~Q(policy__contains='"book":{"hash":') | Exists(stored))
-    return viewer.filter_visible(rows, "organisation").count()
+    readiness = load_readiness(viewer.filter_visible(rows, "organisation"))
+    return sum(any(group.can_sign for group in groups) for groups in readiness.values())
 
 
 @dataclass(frozen=True)
@@ -290,7 +290,7 @@ class NodeListItem:
     `groups` is the number of groups in use in which the node holds a share. `behind` and `ahead` count the
     groups for which the node reports an older or a newer share set than the coordinator has. `being_replaced`
     counts the groups in which the node is being replaced, and `unsaved` those whose share is in no backup.
-    `backed_up_at` is the time of the node's newest backup, and `drilled_at` that of its last restore test.
+    `backed_up_at` is the time of the node's newest backup, and `drilled_at` the oldest test of its shares.
     """
 
     node: Node
@@ -337,7 +337,7 @@ def _holdings_by_node(viewer: Viewer, node_ids: Sequence[str]) -> dict[str, list
     reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node")).values("epoch")
     held: dict[str, list[dict[str, Any]]] = {node_id: [] for node_id in node_ids}
     for row in rows.annotate(reported=Subquery(reported)).values(
-        "node", "group__epoch", "reported", "status", "backed_up_at", "drilled_at"
+        "node", "group__epoch", "reported", "status", "backed_up_at", "tested_at"
     ):
         held[row["node"]].append({**row})
     return held
@@ -345,6 +345,7 @@ def _holdings_by_node(viewer: Viewer, node_ids: Sequence[str]) -> dict[str, list
 
 def _node_list_item(node: Node, rows: list[dict[str, Any]], backed_up_at: datetime | None) -> NodeListItem:
     reported = [(row["reported"], row["group__epoch"]) for row in rows if row["reported"] is not None]
+    tests = [row["tested_at"] for row in rows]
     return NodeListItem(
         node,
         groups=len(rows),
@@ -353,7 +354,7 @@ def _node_list_item(node: Node, rows: list[dict[str, Any]], backed_up_at: dateti
         being_replaced=sum(row["status"] == "Changed" for row in rows),
         unsaved=sum(row["backed_up_at"] is None for row in rows),
         backed_up_at=backed_up_at,
-        drilled_at=rows[0]["drilled_at"] if rows else None,
+        drilled_at=min(tests) if tests and all(tests) else None,
     )
 
 

@@ -14,8 +14,10 @@ from signers.checks.removed_holders import list_removed_since_approval
 from signers.checks.requesters import load_requester
 from signers.checks.roster_warnings import list_roster_warnings
 from signers.checks.rule_input import RuleInput
+from signers.checks.signing_ability import find_signing_obstacle
 from signers.checks.sweeps import load_daily_gas
 from signers.checks.vote_counting import Exclusions
+from signers.errors import RefusalError
 from signers.store.backup_records import PASSWORD_STATE, UNCONFIRMED
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
@@ -74,6 +76,8 @@ class NodeSnapshot:
     removed_receivers: Sequence[str] = ()
     # These are the nodes that the holder has unpinned, if the request gives shares or the key to anybody.
     unpinned: frozenset[str] = frozenset()
+    # This says why the node could not sign. It is None for an attempt, which opens the share itself.
+    signing_obstacle: RefusalError | None = None
 
 
 def take_snapshot(
@@ -115,6 +119,7 @@ def take_snapshot(
             *list_roster_warnings(store, intent, request.manifest),
         ],
         lacks_backup_password=intent.makes_shares and store.setting(PASSWORD_STATE) == UNCONFIRMED,
+        signing_obstacle=None if request.attempt else find_signing_obstacle(store, intent),
         not_frozen_at=load_not_frozen_times(store, intent, rules),
         accepted=intent.history is not None and decision_facts.is_accepted(store, intent),
         unpinned=store.pins.removed() if intent.makes_shares or intent.export else frozenset(),

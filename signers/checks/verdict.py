@@ -62,6 +62,9 @@ def decide(request: CheckedRequest, known: NodeSnapshot) -> Verdict:
                 "no_backup_password",
                 "the holder must first write down the backup password: start Quorate Signer to see it",
             )
+        # An approval would make this node a signer, and the other holders would no longer be asked.
+        if known.signing_obstacle is not None:
+            raise known.signing_obstacle
         _check_no_lockout(request, known)
         rules = _find_rules(request, known)
         verdict = _choose_approval(request, known, rules)

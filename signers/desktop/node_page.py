@@ -8,6 +8,7 @@ from pathlib import Path
 from signers import __version__
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.saved_copy import SavedCopy
+from signers.checks.signing_ability import list_groups_to_refresh
 from signers.desktop.announcer import Announcer
 from signers.desktop.wizard import STEPS, Wizard, describe_step
 from signers.errors import NodeError
@@ -91,6 +92,7 @@ class DesktopPage(PageApp):
             notices.append(f"Your node refuses every request until its rules are fixed: {error.message}.")
         desktop = describe_step(step) | {"notices": [notice for notice in notices if notice]}
         desktop["needs_backup"] = not step and SavedCopy(self._node.store).is_outdated
+        desktop["needs_refresh"] = bool(list_groups_to_refresh(self._node.store))
         desktop["has_obsolete_kit"] = SavedCopy(self._node.store).is_obsolete
         return PageRenderer(session.path_prefix, session.csrf_token, desktop)
 

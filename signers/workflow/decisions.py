@@ -224,6 +224,7 @@ class RequestDecisions(NodePart):
             store.pending_changes,
             store.attachments,
             store.history,
+            store.shares,
             decision_facts.get_acceptance_journal(store),
         )
         inputs = (policy, store.setting(PASSWORD_STATE), *(table.revision() for table in tables))

@@ -4,6 +4,7 @@ import logging
 import time
 
 from signers import __version__
+from signers.checks.signing_ability import list_groups_to_refresh
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
 from signers.store.store import NodeStore
@@ -41,7 +42,10 @@ class SetupReporter:
         """
         now, store = time.monotonic(), self._store
         self._next_check_at = now + _CHECK_S
-        sources = store.anchors.revision(), store.pins.revision(), bool(store.setting(CHANNEL_SETTING))
+        sources = (
+            [x.revision() for x in (store.anchors, store.pins, store.shares)],
+            bool(store.setting(CHANNEL_SETTING)),
+        )
         if sources == self._sources and now < self._repeat_at:
             return
         report = self._build_report()
@@ -64,4 +68,5 @@ class SetupReporter:
         ]
         # Anchors and pins are ordered by age, so the newest remain if there are too many.
         tags = sorted({trust_tag(self._node_id, trusted_id) for trusted_id in trusted_ids[-MAX_TRUSTED:]})
-        return SetupReport(__version__, tuple(tags), bool(store.setting(CHANNEL_SETTING)))
+        cannot_sign = tuple(list_groups_to_refresh(store)[:MAX_TRUSTED])
+        return SetupReport(__version__, tuple(tags), bool(store.setting(CHANNEL_SETTING)), cannot_sign)

@@ -9,7 +9,7 @@ from tss.models import HistoryEntry, Refusal, ReportedSet, RequestType, ShareSet
 from tss.vault_state import GOVERNING_TYPES
 from vaults import selectors, upgrades
 from vaults.errors import wrong_state
-from vaults.models import Group, GroupStatus, HolderStatus
+from vaults.models import Group, GroupStatus
 from vaults.representation import list_nodes_to_upgrade, reads_history, to_milliseconds
 from wire.history.state import VaultState
 from wire.holders.manifest import is_bound_group_id
@@ -69,7 +69,7 @@ def count_approvals_to_settle(params: RequestParams, source: ActiveShareSet) -> 
     state, tip = _load_conflict(params), bytes.fromhex(params.vault.history_tip)
     # If too few holders are left for a side's number, their nodes ask them to accept the lower one.
     changes_rules = params.counted_type == RequestType.POLICY_CHANGE
-    left = sum(changes_rules or each.status == HolderStatus.VALID for each in source.holders)
+    left = sum(changes_rules or each.can_approve for each in source.holders)
     return state.approvals_to_settle(tip, source.manifest.role, left) if state else 0
 
 

@@ -11,9 +11,9 @@ from tss.builders.rosters import get_holder_info
 from tss.builders.source_holders import build_active_set, choose_source_holders, get_expected_keys
 from tss.documents import parse_certificate
 from vaults.errors import as_api_errors, invalid, missing, wrong_state
-from vaults.models import Group, GroupType
+from vaults.models import Group
 from vaults.policies import require_book
-from vaults.selectors import parse_id
+from vaults.selectors import parse_id, signing_groups
 from wire.ceremonies.ceremony_context import hash_batch_items
 from wire.intents.payloads import decode_batch
 from wire.intents.sign_batch import SignBatch
@@ -60,7 +60,7 @@ def _check_items(active_set: ActiveShareSet, batch: SignBatch) -> None:
 
 def _choose_signing_group(params: RequestParams, groups: Sequence[Group]) -> Group:
     """Return the group that the caller named, or else the only group that can sign."""
-    candidates = [group for group in groups if group.type == GroupType.SIGNING] or groups
+    candidates = signing_groups(groups)
     if params.target_group_id:
         key = parse_id(params.target_group_id)
         group = next((each for each in groups if each.pk == key), None) or params.target()

@@ -8,11 +8,13 @@ from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
 from tss.builders.params import RequestParams
 from tss.documents import parse_certificate, parse_manifest
 from tss.models import ShareSet
+from tss.requests.replaced_nodes import REPLACING_TYPES
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupStatus, Holder, HolderStatus, Node, NodeKind
 from vaults.representation import is_online
-from wire.intents.intent import POLICY_CHANGE, SHARING_TYPES, ExpectedKey
+from wire.holders.manifest import Manifest
+from wire.intents.intent import POLICY_CHANGE, SHARING_TYPES, SIGN, ExpectedKey
 from wire.intents.payloads import DecodedPayload
 from wire.policy.required_approvals import is_capped, source_approvals_needed
 
@@ -89,10 +91,10 @@ def choose_source_holders(
     source = _exclude_replaced(rank_all_holders(active_set))
     _check_enough_holders(source, params, payloads)
     online_holders = [holder for holder in source.eligible if is_online(holder.node)]
+    able = [holder for holder in online_holders if not (holder.needs_refresh and params.type == SIGN)]
     return (
         SourceHolders(active_set, online_holders)
-        if len(_exclude_own_nodes(online_holders, params))
-        >= _count_required_approvals(active_set, params, payloads)
+        if len(_exclude_own_nodes(able, params)) >= _count_required_approvals(active_set, params, payloads)
         else source
     )
 
@@ -113,7 +115,7 @@ def is_own_node(node: Node, actor: Actor) -> bool:
 
 
 def _exclude_replaced(source: SourceHolders) -> SourceHolders:
-    valid = [holder for holder in source.eligible if holder.status == HolderStatus.VALID]
+    valid = [holder for holder in source.eligible if holder.can_approve]
     return SourceHolders(source.active_set, valid)
 
 
@@ -129,7 +131,7 @@ def _validate_named_holders(
             raise invalid(f"{field}[{position}]", "is not a holder of the source group")
         if node_id in node_ids[:position]:
             raise invalid(f"{field}[{position}]", "is listed twice")
-        if holder.status != HolderStatus.VALID:
+        if holder.status != HolderStatus.VALID or not (holder.can_approve or params.type in REPLACING_TYPES):
             raise invalid(f"{field}[{position}]", "is a node that is being replaced; choose another holder")
     if len(node_ids) != threshold:
         raise invalid(
@@ -146,17 +148,22 @@ def _count_required_approvals(
     needed = source_approvals_needed(
         params.counted_type, roster.threshold, roster.participants, params.vault_policy, payloads, software
     )
-    if is_capped(params.type, roster.role, is_proved=bool(params.vault.history_tip)):
-        # A service signer that is being replaced must not block a Recovery.
-        replaced = (each.node_id for each in active_set.holders if each.status != HolderStatus.VALID)
-        services = [each for each in replaced if roster.card_of(each).kind == "service"]
-        left_out = (
-            len(services)
-            if params.vault.history_tip and params.type in (*SHARING_TYPES, POLICY_CHANGE)
-            else 0
-        )
-        needed = min(needed, max(roster.participants - left_out, roster.threshold))
+    needed = cap_approvals(
+        needed, params.type, roster, active_set.holders, is_proved=bool(params.vault.history_tip)
+    )
     return max(needed, count_approvals_to_settle(params, active_set))
+
+
+def cap_approvals(
+    needed: int, type: str, roster: Manifest, holders: Iterable[Holder], *, is_proved: bool
+) -> int:
+    """Return the policy's number `needed`, or the group's size if all its holders are enough."""
+    if not is_capped(type, roster.role, is_proved=is_proved):
+        return needed
+    # A service signer that is being replaced must not block a Recovery.
+    services = [x for x in holders if not x.can_approve and roster.card_of(x.node_id).kind == "service"]
+    left_out = len(services) if is_proved and type in (*SHARING_TYPES, POLICY_CHANGE) else 0
+    return min(needed, max(roster.participants - left_out, roster.threshold))
 
 
 def _exclude_own_nodes(holders: Sequence[Holder], params: RequestParams) -> list[Holder]:

@@ -5,7 +5,7 @@ only when an attempt starts, and which of the holders who approved take part.
 """
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from django.utils import timezone
@@ -41,7 +41,9 @@ def choose_lineup(request: TssRequest, earlier: Collection[Ceremony], now: datet
     # A node's fresh approval shows that it is online, which saves automatic signatures a query.
     fresh = {row.node_id for row in approvals if row.kind == SignedBy.NODE and row.received_at > cutoff}
     offline = _find_offline({row.node_id for row in approvals} - fresh, now)
-    dealers = attempts.choose_next_dealers(request, attempts.collect_blame(earlier), offline)
+    blame = attempts.collect_blame(earlier)
+    left_out = replace(blame, guilty=blame.guilty.union(request.excluded_nodes.split()))
+    dealers = attempts.choose_next_dealers(request, left_out, offline)
     targets = parse_manifest(request.manifest).node_ids if parse_intent(request.intent).makes_shares else ()
     return Lineup(dealers, tuple(sorted(offline & {*targets, *(dealers or ())})))
 

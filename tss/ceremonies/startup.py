@@ -33,6 +33,7 @@ from tss.models import (
 from tss.requests import entries, expiry, governance_changes
 from tss.requests.lifecycle import defer_insert, retry_on_conflict, transition
 from tss.requests.preconditions import find_unsatisfiable_reason
+from tss.requests.replaced_nodes import recount_votes
 from tss.sync import notify_nodes, push_events
 from tss.vault_state import VaultState, read_vault_state
 from vaults import services as vaults
@@ -110,6 +111,8 @@ def start_approved(start: StartContext) -> datetime | None:
         if problem := find_unsatisfiable_reason(request, vault):
             _mark_unsatisfiable(request, problem)
             return None
+        if request.excluded_nodes and recount_votes(request, _DRIVER):
+            return None
     is_busy = any(each.state == CeremonyState.OPEN for each in start.ceremonies)
     # Holders of the losing side may report a later epoch until the settlement has dropped their set.
     is_behind = vault.is_behind and not (intent.history and intent.history.settles)
@@ -156,7 +159,7 @@ def _start_if_approved(request: TssRequest) -> datetime | None:
 def _start_attempt(start: StartContext) -> datetime | None:
     """Open the next ceremony or mark the request Unsatisfiable. Return a retry time if a node is offline."""
     request, earlier, now = start.request, start.earlier, start.vault.now
-    early = None if earlier else find_early_round(request)
+    early = None if earlier or request.excluded_nodes else find_early_round(request)
     lineup = (
         presence.Lineup(early.signers, awaited=()) if early else presence.choose_lineup(request, earlier, now)
     )

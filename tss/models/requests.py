@@ -72,6 +72,8 @@ class TssRequest(models.Model):
     # These are the source holders as the caller named them (R21). The list is empty if the coordinator chose
     # them.
     source_node_ids = models.JSONField(default=list)
+    # These voters' approvals do not count (`tss.requests.replaced_nodes`). Spaces separate the node ids.
+    excluded_nodes = models.TextField(blank=True, default="", db_default="")
     type = models.CharField(max_length=20, choices=RequestType.choices)
     state = models.CharField(max_length=20, choices=State.choices, default=State.AWAITING_APPROVAL)
     state_reason = models.CharField(max_length=500, blank=True)

@@ -9,8 +9,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from functools import lru_cache
-from itertools import chain
 from typing import Any
 
 from django.db import transaction
@@ -26,7 +24,6 @@ from vaults.actors import Actor
 from vaults.models import Group, Holder, Node, Vault
 from vaults.selectors import groups_in_use
 from wire.codec.fields import FieldReader
-from wire.holders.manifest import MAX_PARTICIPANTS, Manifest
 from wire.node_api.node_api_limits import MAX_BACKED_UP
 from wire.node_api.node_request_signature import MAX_SKEW_MS
 from wire.node_api.state_changes import StateChanges
@@ -148,10 +145,10 @@ def select_recoverable_groups() -> QuerySet[Group]:
 
 
 def select_holders_with_backups() -> QuerySet[Any]:
-    """Select the holders of groups in use, annotated with `backed_up_at` and `drilled_at`.
+    """Select the holders of groups in use, annotated with `backed_up_at`, `tested_at` and `drilled_at`.
 
-    These are the times of the active share's backup and of the node's last restore test, or None if there was
-    none.
+    These are the times of the active share's backup, of its restore test, and of the node's last restore
+    test of any share, or None if there was none. Only the API and the metrics report the last of them.
     """
     share_backups = ShareBackup.objects.filter(
         node=OuterRef("node"), share_set__group=OuterRef("group"), share_set__active=True
@@ -159,6 +156,7 @@ def select_holders_with_backups() -> QuerySet[Any]:
     restore_tests = ShareBackup.objects.filter(node=OuterRef("node"), drilled_at__isnull=False)
     return Holder.objects.filter(group__in=groups_in_use()).annotate(
         backed_up_at=Subquery(share_backups.values("made_at")[:1]),
+        tested_at=Subquery(share_backups.values("drilled_at")[:1]),
         drilled_at=Subquery(restore_tests.order_by("-drilled_at").values("drilled_at")[:1]),
     )
 
@@ -172,27 +170,18 @@ def load_latest_backup_times(node_ids: Collection[str]) -> dict[str, datetime]:
 def find_recovery_tested_at(vault: Vault) -> datetime | None:
     """Return the latest time since which a threshold of one share set's holders have passed a restore test.
 
-    Returns None if no set qualifies. A set of any epoch counts, because a Refresh does not change the key.
+    Returns None if no set in use qualifies. Holders are told to destroy the backups of earlier sets.
     """
-    drilled = ShareBackup.objects.filter(share_set__group__vault=vault, drilled_at__isnull=False)
-    rows = drilled.order_by("-drilled_at", "pk").values_list("share_set__certificate_hash", "drilled_at")
-    tested: Counter[str] = Counter()
-    # A vault may have thousands of old sets. They are read only if the newest rows are not sufficient.
-    for certificate_hash, time in chain[tuple[str, datetime | None]](
-        rows[:MAX_PARTICIPANTS], rows[MAX_PARTICIPANTS:]
+    holders = select_holders_with_backups().filter(group__vault=vault, tested_at__isnull=False)
+    tested: Counter[uuid.UUID] = Counter()
+    time: datetime
+    for group_id, threshold, time in holders.order_by("-tested_at").values_list(
+        "group", "group__threshold", "tested_at"
     ):
-        tested[certificate_hash] += 1
-        # The threshold is at least two, so it need not be loaded for a single holder.
-        if tested[certificate_hash] > 1 and tested[certificate_hash] == _load_threshold(certificate_hash):
+        tested[group_id] += 1
+        if tested[group_id] == threshold:
             return time
     return None
-
-
-@lru_cache(maxsize=4096)
-def _load_threshold(certificate_hash: str) -> int:
-    """Return the threshold of a share set. It never changes, so the result is cached."""
-    manifest = ShareSet.objects.values_list("manifest", flat=True).get(certificate_hash=certificate_hash)
-    return Manifest.parse(manifest.encode()).threshold
 
 
 def is_restore_test_overdue(drilled_at: datetime | None) -> bool:

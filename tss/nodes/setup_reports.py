@@ -3,6 +3,8 @@
 from tss.models import NodeSetup
 from tss.nodes.handlers import NodeRequest, authenticate, parse_body
 from vaults.errors import invalid
+from vaults.representation import reads_history
+from vaults.selectors import parse_id
 from wire.codec.canonical_json import Json
 from wire.codec.fields import WireError
 from wire.node_api.setup_report import SetupReport
@@ -15,5 +17,12 @@ def handle_setup(request: NodeRequest) -> dict[str, Json]:
         report = SetupReport.from_json(parse_body(request))
     except WireError as error:
         raise invalid(error.field.removeprefix("body."), error.message) from None
-    NodeSetup.objects.update_or_create(node=node, defaults=report.to_json())
+    values = report.to_json()
+    values.pop("cannot_sign", None)
+    NodeSetup.objects.update_or_create(node=node, defaults=values)
+    # An older node never lists a group. Its refusal sets the flag, and its next share clears it.
+    if reads_history(node):
+        groups = [*filter(None, map(parse_id, report.cannot_sign))]
+        node.holders.filter(needs_refresh=True).exclude(group__in=groups).update(needs_refresh=False)
+        node.holders.filter(needs_refresh=False, group__in=groups).update(needs_refresh=True)
     return {}

@@ -9,6 +9,7 @@ from tss.errors import StaleRowError
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES, batched_request_writes, retry_on_conflict, transition
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
+from tss.requests.replaced_nodes import recount_votes, update_exclusions
 from tss.sync import notify_nodes
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
@@ -56,10 +57,11 @@ def expire_overdue(limit: int = 200) -> None:
 
 
 def recheck_requests(vault: Vault) -> None:
-    """Mark the vault's waiting requests Unsatisfiable if their preconditions no longer hold.
+    """Update whose approvals count, and end the vault's waiting requests whose preconditions fail.
 
     Call it last in the transaction that changed the vault, before the audit event.
     """
+    changed = update_exclusions(vault.pk)
     stoppable = TssRequest.objects.filter(vault=vault, state__in=CANCELLABLE_STATES).select_related(
         "target_group"
     )
@@ -72,6 +74,8 @@ def recheck_requests(vault: Vault) -> None:
                     if reason := find_unsatisfiable_reason(request):
                         notify_nodes.wake_holders(request)
                         transition(request=request, to=State.UNSATISFIABLE, actor=_RECHECK, reason=reason)
+                    elif request.pk in changed and not is_past_commit_point(request):
+                        recount_votes(request, _RECHECK)
         except StaleRowError:
             continue
         return

@@ -40,6 +40,7 @@ from tss.models.shared_texts import TextPacker
 from tss.representation import milliseconds
 from tss.requests.lifecycle import batched_request_writes, defer_insert, record_creation
 from tss.requests.preconditions import find_unsatisfiable_reason
+from tss.requests.replaced_nodes import list_excluded
 from tss.selectors import count_scope
 from tss.services.signed_requests import encode_signed_request
 from tss.sync import notify_nodes, push_events
@@ -301,6 +302,15 @@ def _build_request(
         updated_at=now,
         expires_at=expires,
     )
+    seats = [holder for held in (draft.held, source and source.active_set) if held for holder in held.holders]
+    excluded = list_excluded(request, seats).intersection(all_voters(request_voters.votes))
+    if any(len(set(vote.node_ids) - excluded) < vote.needed for vote in request_voters.votes if excluded):
+        raise wrong_state(
+            f"The request needs the approval of node {min(excluded)}, which is replaced in this vault. "
+            "Replace it in this group too.",
+            params.names.target,
+        )
+    request.excluded_nodes = " ".join(sorted(excluded))
     return request, request_voters
 
 

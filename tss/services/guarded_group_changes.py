@@ -35,7 +35,8 @@ def delete_group(*, actor: Actor, group: Group) -> Group:
                 f"The group is used by the open request {open_request.id} (state: {open_request.state}). "
                 "Cancel that request first, or wait until it ends."
             )
-        return vaults.retire_group(actor=actor, group=group)
+        vaults.retire_group(actor=actor, group=group, rows=lambda: recheck_requests(group.vault))
+    return group
 
 
 def upgrade_group(

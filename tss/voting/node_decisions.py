@@ -24,10 +24,11 @@ from tss.models import (
 )
 from tss.requests import expiry
 from tss.requests.lifecycle import record_event, retry_on_conflict
+from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.sync import proof_cache
 from tss.voting.apply_decision import VerifiedDecision, count_decisions
 from vaults.actors import Actor
-from vaults.models import Node
+from vaults.models import Holder, Node
 from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
 from wire.history.proofs import has_proofs, needs_target_proof, needs_vote_proof
@@ -167,6 +168,8 @@ def accept_refusal(*, node: Node, value: Json) -> None:
     def step(fresh: TssRequest) -> None:
         if fresh.state not in OPEN_STATES:
             return
+        if code == REFRESH_NEEDED and fresh.type == RequestType.SIGN:
+            _record_cannot_sign(fresh, node)
         previous = Refusal.objects.filter(request=fresh, node=node).first()
         if previous is not None and (previous.code, previous.message) == (code, message):
             return
@@ -203,6 +206,17 @@ def accept_refusal(*, node: Node, value: Json) -> None:
             blamed=[ceremony.members.get(node=node).index],
             only_dealing=code in _CANNOT_DEAL,
         )
+
+
+def _record_cannot_sign(request: TssRequest, node: Node) -> None:
+    """Stop counting the approval of a node that cannot sign, so that the request waits for another holder."""
+    excluded = request.excluded_nodes.split()
+    if node.pk not in excluded and request.approvals.filter(node=node, kind=SignedBy.NODE).exists():
+        epoch = parse_manifest(request.manifest).epoch
+        Holder.objects.filter(group=request.target_group_id, group__epoch=epoch, node=node).update(
+            needs_refresh=True
+        )
+        TssRequest.objects.filter(pk=request.pk).update(excluded_nodes=" ".join((*excluded, node.pk)))
 
 
 def require_voter(node: Node, digest: bytes) -> Voter:

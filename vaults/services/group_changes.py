@@ -23,16 +23,19 @@ MAX_REFRESH_DAYS = 365
 _CONFLICT_MESSAGE = "The group was just changed by another request. Reload the group and try again."
 
 
-def retire_group(*, actor: Actor, group: Group) -> Group:
+def retire_group(*, actor: Actor, group: Group, rows: Callable[[], None] | None = None) -> Group:
     """Mark a group as deleted. No node is notified and no share is erased (R16).
 
     Raises ServiceError 2029 for the active Main group, without which nobody could approve changes to the
-    vault. A vault with a key therefore always has an active Main group that can sign.
+    vault. A vault with a key therefore always has an active Main group that can sign. `rows` is a callback,
+    as in `replace_holder`.
     """
     if group.type == GroupType.MAIN and group.status == GroupStatus.VALID:
         raise wrong_state("The vault's active MainGroup cannot be deleted. Promote another group first.")
     with transaction.atomic():
         _retire(group, status=group.status)
+        if rows is not None:
+            rows()
         record_group_change(actor=actor, group=group, action="deleted", detail={"type": group.type})
     return group
 

@@ -27,15 +27,22 @@ class SetupReport:
     """The setup state of one node, as its release `software` reports it.
 
     `trusted` has the `trust_tag` of each pin and each trust anchor. `notifications` is true if the holder has
-    confirmed that a test notification arrived, and has not turned notifications off since.
+    confirmed that a test notification arrived, and has not turned notifications off since. `cannot_sign` has
+    the ids of the groups in which the node needs a new share. It is omitted if empty, as before 0.5.0.
     """
 
     software: str
     trusted: tuple[str, ...]
     notifications: bool
+    cannot_sign: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Json]:
-        return {"software": self.software, "trusted": list(self.trusted), "notifications": self.notifications}
+        return {
+            "software": self.software,
+            "trusted": list(self.trusted),
+            "notifications": self.notifications,
+            **({"cannot_sign": list(self.cannot_sign)} if self.cannot_sign else {}),
+        }
 
     @classmethod
     def from_json(cls, value: Json) -> Self:
@@ -45,6 +52,7 @@ class SetupReport:
             fields.text("software", max_length=32),
             tuple(tag.hex() for tag in fields.hex_list("trusted", _TAG_SIZE, max_length=MAX_TRUSTED)),
             fields.boolean("notifications"),
+            fields.texts("cannot_sign", max_length=MAX_TRUSTED) if fields.has("cannot_sign") else (),
         )
         fields.end()
         return report

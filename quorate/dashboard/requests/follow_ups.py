@@ -12,6 +12,7 @@ from quorate.dashboard.onboarding.node_setup import node_page_url
 from quorate.dashboard.permissions import Viewer
 from tss.documents import parse_intent
 from tss.models import RequestType, ShareSet, TssRequest
+from tss.nodes.backup_status import select_holders_with_backups
 from tss.responses import ErasureProgress, Explanation
 from vaults.models import GroupType, Node
 from vaults.selectors import groups_in_use
@@ -52,14 +53,15 @@ def _backups(viewer: Viewer, request: TssRequest) -> Iterator[FollowUp]:
     share_set = ShareSet.objects.filter(ceremony__request=request, active=True).first()
     if share_set is None:
         return
-    saved = set(share_set.backups.values_list("node", flat=True))
+    # Servers and older laptops also report automatic copies on their own disks, which nobody has tested.
+    saved = set(share_set.backups.exclude(drilled_at=None).values_list("node", flat=True))
     missing = [voter.node for voter in request.voters.all() if voter.target and voter.node_id not in saved]
     title = "Back up the new shares"
     if missing:
         names = ", ".join(node.name for node in missing)
         text = (
-            "A share without a backup is lost with its machine. Each holder makes a backup on their node's "
-            f"page. Not backed up yet: {names}."
+            "A share without a backup is lost with its machine. Each holder saves a recovery kit and "
+            f"confirms that on their node's page, or tests a server's backup. Not backed up yet: {names}."
         )
         link = ActionLink("Back up my share", node_page_url("/backup"))
         yield FollowUp(title, text, link if any(map(viewer.owns, missing)) else None)
@@ -115,7 +117,15 @@ def _erasure(request: TssRequest, erasure: ErasureProgress) -> FollowUp:
             "erases its share after the vault's grace period, so keep these nodes running: "
             f"{', '.join(node.name for node in nodes)}."
         )
-    text += " Each holder must destroy the backups that contain an old share."
+    # After an Erase, the remaining shares are those of the Main group, which is its source.
+    successor = request.source_group_id if request.type == RequestType.ERASE else request.target_group_id
+    if select_holders_with_backups().filter(group=successor, tested_at=None).exists():
+        text += " Keep the old backups for now, because some of the current shares have no tested backup."
+    else:
+        text += (
+            " Each holder must destroy the backups that contain an old share, once the other holders have"
+            " told them that their new backups are saved."
+        )
     # The page of a group shows the erasure of its last share set only, so it is of use only once retired.
     is_retired = request.type == RequestType.ERASE or group_id != str(request.target_group_id)
     url = reverse("admin:group", args=[request.vault_id, group_id])

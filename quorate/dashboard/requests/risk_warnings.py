@@ -6,6 +6,7 @@ from datetime import timedelta
 
 from django.utils import timezone
 
+from quorate.dashboard.vaults.signing_groups import explain_new_signing_group
 from tss.documents import parse_manifest
 from tss.models import TssRequest, Voter
 from tss.nodes import backup_status
@@ -25,7 +26,13 @@ class Risk:
 def collect_warnings(request: TssRequest) -> tuple[Risk, ...]:
     """Return the warnings for a request. Prefetch `voters` with their nodes."""
     voters = [voter for voter in request.voters.all() if voter.source or voter.target]
-    return *_newcomer_warnings(request, voters), *_node_warnings(voters), *_backup_warnings(request, voters)
+    signing = (Risk("Main group stops signing", text) for text in explain_new_signing_group(request))
+    return (
+        *signing,
+        *_newcomer_warnings(request, voters),
+        *_node_warnings(voters),
+        *_backup_warnings(request, voters),
+    )
 
 
 def _newcomer_warnings(request: TssRequest, voters: list[Voter]) -> Iterator[Risk]:
@@ -66,7 +73,7 @@ def _backup_warnings(request: TssRequest, voters: list[Voter]) -> Iterator[Risk]
     held = backup_status.select_holders_with_backups().filter(
         group__vault=request.vault_id, node__in=list(names)
     )
-    shares = list(held.values_list("node", "backed_up_at", "drilled_at"))
+    shares = list(held.values_list("node", "backed_up_at", "tested_at"))
     if without_backup := {names[node_id] for node_id, backed_up_at, _ in shares if backed_up_at is None}:
         yield Risk(
             f"{len(without_backup)} without a backup",

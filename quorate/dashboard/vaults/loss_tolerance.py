@@ -4,8 +4,13 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from math import comb
 
+from tss.builders.source_holders import cap_approvals
+from tss.documents import parse_manifest, parse_policy
 from vaults.models import Group, GroupType, Node, NodeKind
+from vaults.selectors import signing_groups, signing_type
 from wire.holders.quorum_overlap import overlap_warning
+from wire.intents.intent import RECOVERY, SIGN
+from wire.policy.required_approvals import source_approvals_needed
 
 # With more states than this, computing the exact table would take too long for a page.
 _MAX_STATES = 50_000
@@ -19,28 +24,52 @@ class RemainingGroup:
     left: tuple[str, ...]
 
     @property
+    def needed(self) -> int:
+        """Return the approvals that the group needs to pay or to replace holders."""
+        group, vault = self.group, self.group.vault
+        type = RECOVERY if group.type == GroupType.RECOVERY else SIGN
+        needed = source_approvals_needed(
+            type, group.threshold, group.participants, parse_policy(vault.policy), ()
+        )
+        return cap_approvals(
+            needed,
+            type,
+            parse_manifest(group.manifest),
+            group.holders.all(),
+            is_proved=bool(vault.history_tip),
+        )
+
+    @property
     def able(self) -> bool:
-        """Return whether enough holders remain to reach the threshold."""
-        return len(self.left) >= self.group.threshold
+        """Return whether enough holders remain to approve a request."""
+        return len(self.left) >= self.needed
 
     @property
     def spare(self) -> int:
         """Return how many more holders the group can lose."""
-        return len(self.left) - self.group.threshold
+        return len(self.left) - self.needed
 
 
 @dataclass(frozen=True)
 class LossOutlook:
     """What a vault can still do after some nodes are lost.
 
-    `can_sign` is true if the Main group or a Signing group reaches its threshold. `can_recover` is true if
-    the Main group (by a Reshare) or a Recovery group can give shares to new holders. If both are false, the
-    key is lost unless holders return.
+    `can_sign` is true if a group that signs has enough holders. `can_recover` is true if the Main group (by a
+    Reshare) or a Recovery group can give shares to new holders.
     """
 
     groups: tuple[RemainingGroup, ...]
     can_sign: bool
     can_recover: bool
+
+    @property
+    def has_main(self) -> bool:
+        return any(each.able and each.group.type == GroupType.MAIN for each in self.groups)
+
+    @property
+    def has_enough_shares(self) -> bool:
+        """Return whether an offline recovery is possible, to which the policy does not apply."""
+        return any(len(each.left) >= each.group.threshold for each in self.groups)
 
     @property
     def verdict(self) -> str:
@@ -59,12 +88,17 @@ def simulate_loss(groups: Sequence[Group], gone: Collection[str]) -> LossOutlook
     """Return what the vault's groups can still do if the nodes in `gone` are lost. Prefetch `holders`."""
     left = tuple(
         RemainingGroup(
-            group, tuple(holder.node_id for holder in group.holders.all() if holder.node_id not in gone)
+            group,
+            tuple(
+                holder.node_id
+                for holder in group.holders.all()
+                if holder.can_approve and holder.node_id not in gone
+            ),
         )
         for group in groups
     )
     able = {remaining.group.type for remaining in left if remaining.able}
-    return LossOutlook(left, *_capabilities(able))
+    return LossOutlook(left, *_capabilities(able, groups))
 
 
 def spending_limit_factors(groups: Sequence[Group]) -> list[tuple[Group, str, int]]:
@@ -74,10 +108,9 @@ def spending_limit_factors(groups: Sequence[Group]) -> list[tuple[Group, str, in
     factors can be given, because nodes do not disclose their limits. The Main group is used if there is no
     Signing group.
     """
-    signing = [group for group in groups if group.type == GroupType.SIGNING]
     return [
         (group, f"{group.participants / group.threshold:.3g}", group.participants - group.threshold + 1)
-        for group in signing or [group for group in groups if group.type == GroupType.MAIN]
+        for group in signing_groups(groups)
     ]
 
 
@@ -132,8 +165,9 @@ def loss_table(groups: Sequence[Group]) -> list[LossTableRow] | None:
     The result is exact. Every choice of nodes is counted once, and choices that cause the same losses in
     every group are counted together. Return None if there are too many combinations. Prefetch `holders`.
     """
-    fatal_losses = [group.participants - group.threshold + 1 for group in groups]
-    members = [{holder.node_id for holder in group.holders.all()} for group in groups]
+    remaining = simulate_loss(groups, ()).groups
+    fatal_losses = [max(0, each.spare + 1) for each in remaining]
+    members = [set(each.left) for each in remaining]
     nodes = sorted(set().union(*members)) if members else []
     # Maps (number of lost nodes, losses per group) to the number of choices. A group's losses are capped at
     # the number that puts it below its threshold.
@@ -167,11 +201,11 @@ def _table_row(
     for (number, losses), ways in states.items():
         if number == lost:
             able = {g.type for g, n, cap in zip(groups, losses, fatal, strict=True) if n < cap}
-            counts[verdict(*_capabilities(able))] += ways
+            counts[verdict(*_capabilities(able, groups))] += ways
     return LossTableRow(lost, comb(nodes, lost), *counts.values())
 
 
-def _capabilities(types: Collection[str]) -> tuple[bool, bool]:
-    """Return (can sign, can recover), given the types of the groups that still reach their threshold."""
-    main = GroupType.MAIN in types
-    return main or GroupType.SIGNING in types, main or GroupType.RECOVERY in types
+def _capabilities(able: Collection[str], groups: Sequence[Group]) -> tuple[bool, bool]:
+    """Return (can sign, can recover), given the types of the groups that still have enough holders."""
+    can_sign = signing_type({group.type for group in groups}) in able
+    return can_sign, GroupType.MAIN in able or GroupType.RECOVERY in able

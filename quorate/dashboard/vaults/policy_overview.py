@@ -8,7 +8,9 @@ from chains.amounts import format_amounts
 from chains.evm_networks import display_name
 from quorate.dashboard.display.labels import label_for
 from vaults.models import Group, GroupType
+from vaults.selectors import signing_groups
 from wire.intents.intent import EXPORT, POLICY_CHANGE, REQUEST_TYPES, SIGN
+from wire.policy.required_approvals import source_approvals_needed
 from wire.policy.vault_policy import CREATORS, VaultPolicy
 
 CREATOR_LABELS = {
@@ -27,16 +29,14 @@ def context(policy: VaultPolicy, groups: Sequence[Group]) -> dict[str, Any]:
     main = next((group for group in groups if group.type == GroupType.MAIN), None)
 
     def approvals(type: str, group: Group) -> int:
-        return max(group.threshold, policy.approvals_for(type, group.participants))
+        return source_approvals_needed(type, group.threshold, group.participants, policy, ())
 
     book = policy.book
     return {
         "policy": policy,
         "policy_hash": policy.hash().hex(),
         "main": main,
-        "signing_groups": [
-            (each, approvals(SIGN, each)) for each in groups if each.type != GroupType.RECOVERY
-        ],
+        "signing_groups": [(each, approvals(SIGN, each)) for each in signing_groups(groups)],
         "change_approvals": main and approvals(POLICY_CHANGE, main),
         "export_approvals": main and EXPORT in policy.creators and approvals(EXPORT, main),
         "lifetime": format_duration(policy.request_lifetime),

@@ -123,6 +123,10 @@ class Seat:
                 (state.link("See the vault's backups", "admin:vault_recovery"),),
             )
         name = label_for(group.type)
+        if group.type == GroupType.SIGNING:
+            text += (
+                ". It signs no payment without this node, and the Main group signs only once it is deleted"
+            )
         return Obstacle(
             f"{text}. Create a new {name}, and then erase this group.",
             (
@@ -166,7 +170,7 @@ def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
         raise Http404("node")
     ctx = require_member(request, node.organisation_id, "mpc_key_group.update")
     seats = _load_seats(ctx, node)
-    vacant = [seat for seat in seats if seat.holder.replacement is None and seat.routes]
+    vacant = [seat for seat in seats if seat.holder.replacement is None]
     chosen = [seat for seat in seats if seat.holder.replacement is not None]
     undoable = [seat for seat in chosen if seat.open_request is None]
     offer = offer_nodes(ctx, lambda each: next(filter(None, (s.explain_exclusion(each) for s in vacant)), ""))

@@ -1,4 +1,4 @@
-"""Forms for creating and renaming a vault, generating its first key, and adding groups."""
+"""Forms for creating and renaming a vault, generating its first key, and adding and deleting groups."""
 
 from collections.abc import Callable
 from typing import Any
@@ -22,11 +22,19 @@ from quorate.dashboard.forms.holder_fields import (
 )
 from quorate.dashboard.permissions import get_viewer
 from quorate.dashboard.requests.request_actions import CREATE_REQUEST_SCOPE, RequestForm
-from quorate.dashboard.vaults.vault_state import VaultState, explain_old_software, load_vault_state
+from quorate.dashboard.vaults.group_page import find_group
+from quorate.dashboard.vaults.signing_groups import SIGNS_INSTEAD
+from quorate.dashboard.vaults.vault_state import (
+    VaultState,
+    explain_old_software,
+    join_node_names,
+    load_vault_state,
+)
 from quorate.dashboard.views import get_vault_or_404
 from tss.builders.source_holders import is_own_node
-from tss.models import RequestType, TssRequest
-from tss.services import request_first_key
+from tss.documents import parse_intent
+from tss.models import RequestType, State, TssRequest
+from tss.services import guarded_group_changes, request_first_key
 from vaults import selectors, services
 from vaults.models import Group, GroupStatus, GroupType, NodeKind, Organisation, Vault
 from wire.typed_input import normalize_text
@@ -198,7 +206,7 @@ class NewGroupForm(RequestForm, OverlapCheckedForm):
     key_share_holder_group_type = forms.ChoiceField(
         label="Group type",
         choices=(
-            (GroupType.SIGNING, "Signing group: signs in addition to the Main group"),
+            (GroupType.SIGNING, "Signing group: signs all payments instead of the Main group"),
             (
                 GroupType.RECOVERY,
                 "Recovery group: recovers the Main group if too many of its holders are lost",
@@ -210,13 +218,35 @@ class NewGroupForm(RequestForm, OverlapCheckedForm):
         "key_share_holder_group_type",
         "key_share_holders",
         "threshold",
+        "source_node_ids",
         "accept_overlap",
         "description",
     )
 
-    def __init__(self, data: Any, offer: NodeOffer, main: Group, type: str) -> None:
+    def __init__(self, data: Any, offer: NodeOffer, state: VaultState, main: Group, type: str) -> None:
         super().__init__(data, offer, initial={"key_share_holder_group_type": type})
         self._main = main
+        nodes = [node for node in state.remaining_nodes(main) if not is_own_node(node, state.ctx.actor)]
+        # A request can name only a threshold of holders, which is too few for some policies.
+        can_name = state.approvals_needed(main, RequestType.KEY_GEN_FROM_KEY_GROUP) == main.threshold
+        self.fields["source_node_ids"] = forms.MultipleChoiceField(
+            label="Main holders who take part (optional)",
+            help_text=f"Choose {main.threshold} if the others cannot join the call. By default, all who "
+            "are online take part."
+            if can_name
+            else "",
+            choices=[(node.pk, join_node_names([node])) for node in nodes if can_name],
+            widget=forms.CheckboxSelectMultiple if can_name else forms.MultipleHiddenInput,
+            error_messages={"invalid_choice": NOT_OFFERED},
+            required=False,
+        )
+        self.order_fields(self.field_order)
+
+    def clean_source_node_ids(self) -> list[str] | None:
+        chosen: list[str] = self.cleaned_data["source_node_ids"]
+        if len(chosen) not in (0, self._main.threshold):
+            raise forms.ValidationError(f"Choose exactly {self._main.threshold} holders, or none.")
+        return chosen or None
 
     def clean(self) -> dict[str, Any]:
         values = super().clean()
@@ -244,12 +274,15 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
         return render_obstacle(ctx, state.no_key_obstacle(), **page)
 
     def create(values: dict[str, Any]) -> TssRequest:
-        group = create_chosen_group(ctx, vault, values["key_share_holder_group_type"], values)
+        group = _find_unused_group(vault, values) or create_chosen_group(
+            ctx, vault, values["key_share_holder_group_type"], values
+        )
         return ctx.create_request(
             vault,
             request_type,
             target_group_id=str(group.id),
             source_group_id=str(main.id),
+            source_node_ids=values["source_node_ids"],
             description=values["description"],
             accept_overlap=values["accept_overlap"],
         )
@@ -263,12 +296,13 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
         "new, all of them first pair their nodes in one call.",
         (
             BACK_UP,
-            "A Signing group can sign at once. A Recovery group is needed only if Main holders are lost.",
+            f"{SIGNS_INSTEAD} Deleting it lets the Main group sign again.",
+            "A Recovery group is needed only if Main holders are lost.",
         ),
     )
     return run_flow(
         ctx,
-        NewGroupForm(ctx.post_data, offer, main, group_type),
+        NewGroupForm(ctx.post_data, offer, state, main, group_type),
         create,
         guide=guide,
         obstacle=state.find_policy_obstacle(request_type)
@@ -276,4 +310,49 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
         or offer.find_obstacle(minimum=2),
         left_out=offer.left_out,
         **page,
+    )
+
+
+def _find_unused_group(vault: Vault, values: dict[str, Any]) -> Group | None:
+    """Return the same group as the form describes, if its requests were cancelled before any ceremony."""
+    groups = vault.groups.filter(
+        status=GroupStatus.NEW,
+        retired_at=None,
+        type=values["key_share_holder_group_type"],
+        threshold=values["threshold"],
+    )
+    for group in groups.prefetch_related("holders"):
+        if {holder.node_id for holder in group.holders.all()} == set(values["key_share_holders"]):
+            rows = group.tss_requests.values_list("state", "ceremonies", "intent")
+            # A group from before the switch to a proved history may have an id that nodes now refuse.
+            found = {
+                (state, bool(ceremony), bool(parse_intent(text).history)) for state, ceremony, text in rows
+            }
+            if found == {(State.CANCELLED, False, bool(vault.history_tip))}:
+                return group
+    return None
+
+
+@form_view
+def delete_group(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
+    """Delete a group, after saying who signs afterwards. No share is erased (R16)."""
+    ctx, vault = require_vault_member(request, vault_id, "mpc_key_group.delete")
+    if (group := find_group(vault, group_id)) is None:
+        raise Http404("group")
+    form, back = forms.Form(ctx.post_data), reverse("admin:vault_holders", args=[vault.id])
+    if group.retired_at is not None:
+        return HttpResponseRedirect(back)
+    if form.is_valid():
+        with as_form_errors(form):
+            guarded_group_changes.delete_group(actor=ctx.actor, group=group)
+            return HttpResponseRedirect(back)
+    signing = selectors.signing_groups([each for each in groups_with_shares(vault) if each != group])
+    return ctx.render_form(
+        form,
+        title=f"Delete a {label_for(group.type)} of {vault.name}",
+        about=group_label(group),
+        lead=f"Afterwards, the vault's {label_for(signing[0].type)} signs the payments." if signing else "",
+        caution="This cannot be undone. The group's nodes keep any shares until an Erase request succeeds.",
+        button="Delete group",
+        back=back,
     )

@@ -7,10 +7,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from quorate.dashboard.selectors import groups_able_to_sign
-from tss.models import Freeze
 from tss.nodes import backup_status
-from vaults.models import Holder, Vault
+from tss.reports.readiness import GroupReadiness, load_readiness
+from vaults.models import GroupType, Holder, Vault
 from vaults.policies import find_vaults_without_book
 from vaults.representation import exported_at
 
@@ -56,6 +55,13 @@ NO_BOOK = Health(
     "See the policy",
 )
 OFFLINE = Health("bad", "Cannot sign now", "Too few key holders are online to sign a payment.", *_HOLDERS_TAB)
+PARTLY = Health("warn", "A group cannot sign", "Only some of the Signing groups can sign now.", *_HOLDERS_TAB)
+NEEDS_REFRESH = Health(
+    "warn",
+    "Rotation needed",
+    "The vault can sign, but a restored node cannot until you rotate the key shares of its group.",
+    *_HOLDERS_TAB,
+)
 REPLACING = Health("warn", "Holder being replaced", "The vault can sign in the meantime.", *_HOLDERS_TAB)
 NO_BACKUPS = Health(
     "warn", "Backups missing", "The vault can sign, but too few holders have a backup.", *_RECOVERY_TAB
@@ -83,17 +89,16 @@ class HolderBackup:
 
 
 def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
-    """Return the health of each vault by its id, in at most four queries. Prefetch `root_keys`."""
-    frozen = set(Freeze.objects.filter(vault__in=vaults, lifted_at=None).values_list("vault", flat=True))
+    """Return the health of each vault by its id, in at most three queries. Prefetch `root_keys`."""
     without_book = find_vaults_without_book(vaults)
-    signing = set(groups_able_to_sign().filter(vault__in=vaults).values_list("vault", flat=True))
+    signing = load_readiness(vaults)
     groups: defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]] = defaultdict(lambda: defaultdict(list))
     holders = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
     for holder in holders.select_related("group").defer("group__manifest"):
         groups[holder.group.vault_id][holder.group_id].append(holder)
 
     def assess_one(vault: Vault) -> Health:
-        if vault.pk in frozen:
+        if any(group.is_frozen for group in signing.get(vault.pk, ())):
             return FROZEN
         if vault.history_conflict:
             return CONFLICT
@@ -103,19 +108,43 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_KEY
         if exported_at(vault):
             return EXPORTED
-        return _assess_protection(list(groups[vault.pk].values())) if vault.pk in signing else OFFLINE
+        return _assess_signing(signing.get(vault.pk, ())) or _assess_protection(
+            list(groups[vault.pk].values())
+        )
 
     return {vault.pk: assess_one(vault) for vault in vaults}
 
 
+def _assess_signing(groups: Sequence[GroupReadiness]) -> Health | None:
+    """Return what keeps the groups that sign, or some of their holders, from signing."""
+    if not groups:
+        return OFFLINE
+    if all(group.can_sign for group in groups):
+        return NEEDS_REFRESH if any(group.able < group.voters for group in groups) else None
+    if any(group.can_sign for group in groups):
+        return PARTLY
+    group, sentence = max(groups, key=lambda each: each.able - each.needed), OFFLINE.sentence
+    if group.is_behind:
+        return replace(OFFLINE, sentence="The nodes have newer key shares than the coordinator's database.")
+    if group.voters < group.needed:
+        sentence = (
+            f"A payment needs {group.needed} approvals, but only {group.voters} of the holders can approve."
+        )
+    elif group.able < group.needed:
+        sentence = "A restored node cannot sign most payments until you rotate the key shares of its group."
+    if group.type == GroupType.SIGNING:
+        sentence += " The Main group does not sign while the vault has a Signing group."
+    return replace(OFFLINE, sentence=sentence)
+
+
 def _assess_protection(groups: Sequence[Sequence[Any]]) -> Health:
     """Return the health of a vault that can sign. Each group is a list of its holders with their backups."""
-    if any(holder.replacement_id for holders in groups for holder in holders):
+    if any(not holder.can_approve for holders in groups for holder in holders):
         return REPLACING
     health = NO_BACKUPS
     for holders in groups:
         saved, threshold = [each for each in holders if each.backed_up_at], holders[0].group.threshold
-        if sum(not backup_status.is_restore_test_overdue(each.drilled_at) for each in saved) >= threshold:
+        if sum(not backup_status.is_restore_test_overdue(each.tested_at) for each in saved) >= threshold:
             return READY
         if len(saved) >= threshold:
             health = UNTESTED
@@ -127,6 +156,9 @@ def list_holder_backups(vault: Vault) -> list[HolderBackup]:
     rows = backup_status.select_holders_with_backups().filter(group__vault=vault)
     backups: dict[str, HolderBackup] = {}
     for holder in rows.select_related("node").order_by("group__created_at", "index"):
-        entry = backups.get(holder.node_id, HolderBackup(holder, holder.backed_up_at, holder.drilled_at))
+        entry = backups.get(holder.node_id, HolderBackup(holder, holder.backed_up_at, holder.tested_at))
+        entry = replace(
+            entry, tested_at=entry.tested_at and holder.tested_at and min(entry.tested_at, holder.tested_at)
+        )
         backups[holder.node_id] = entry if holder.backed_up_at else replace(entry, backed_up_at=None)
     return list(backups.values())

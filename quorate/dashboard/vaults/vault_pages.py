@@ -23,6 +23,7 @@ from tss.nodes import backup_status
 from vaults import policies
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from vaults.representation import exported_at
+from vaults.selectors import signing_groups
 
 _TABS = {
     "overview": "Overview",
@@ -141,6 +142,7 @@ def holders(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndC
         **_tab_context(viewer, vault, "holders"),
         "holder_acts": actions.key_holder_actions(viewer, vault),
         "groups": [(group, times.get(group.pk)) for group in groups],
+        "signing_groups": signing_groups(_in_use(groups)),
         "former_groups": group_page.former_groups(vault),
     }
 
@@ -166,13 +168,16 @@ def recovery(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
     in_use = _in_use(groups)
     seats = {holder.node_id: holder for group in in_use for holder in group.holders.all()}
     gone = frozenset(request.GET.getlist("gone")).intersection(seats)
+    now = loss_tolerance.simulate_loss(in_use, ()).groups
+    recovery_groups = [each for each in now if each.group.type == GroupType.RECOVERY]
     return "dashboard/vault_recovery.html", {
         **_tab_context(viewer, vault, "recovery"),
         "addresses": deposit_addresses.context(vault, request.GET) if _asks_for_addresses(request) else None,
         "proved_at": backup_status.find_recovery_tested_at(vault),
         "backups": vault_health.list_holder_backups(vault),
-        "main": next((group for group in in_use if group.type == GroupType.MAIN), None),
-        "recovery_groups": [group for group in in_use if group.type == GroupType.RECOVERY],
+        "main": next((each for each in now if each.group.type == GroupType.MAIN), None),
+        "recovery_groups": [each for each in recovery_groups if each.able],
+        "has_recovery_group": bool(recovery_groups),
         "holders": [(holder, node_id in gone) for node_id, holder in seats.items()],
         "gone": gone,
         "outlook": loss_tolerance.simulate_loss(in_use, gone),

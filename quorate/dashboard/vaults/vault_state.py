@@ -18,7 +18,7 @@ from quorate.dashboard.forms.guided_flow import Obstacle
 from quorate.dashboard.requests.request_actions import CREATE_REQUEST_SCOPE
 from tss import freezes
 from tss.builders.node_versions import FEATURE_VERSIONS, find_newest_feature
-from tss.builders.source_holders import is_own_node
+from tss.builders.source_holders import cap_approvals, is_own_node
 from tss.documents import parse_intent, parse_manifest, parse_policy
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, RequestType, State, TssRequest
 from tss.requests.preconditions import find_unsatisfiable_reason
@@ -26,7 +26,7 @@ from vaults.models import Group, GroupType, Holder, Member, Node, Role, Vault
 from vaults.representation import is_online
 from vaults.scopes import role_allows
 from vaults.selectors import groups_in_use
-from wire.policy.required_approvals import is_capped, source_approvals_needed
+from wire.policy.required_approvals import source_approvals_needed
 from wire.policy.vault_policy import VaultPolicy
 from wire.software_version import parse_version
 from wire.votes.freeze import FROZEN_TYPES
@@ -101,15 +101,13 @@ class VaultState:
 
     def approvals_needed(self, source: Group, type: str) -> int:
         needed = source_approvals_needed(type, source.threshold, source.participants, self.policy, ())
-        role, is_proved = parse_manifest(source.manifest).role, bool(self.vault.history_tip)
-        return min(needed, source.participants) if is_capped(type, role, is_proved=is_proved) else needed
+        roster, is_proved = parse_manifest(source.manifest), bool(self.vault.history_tip)
+        return cap_approvals(needed, type, roster, source.holders.all(), is_proved=is_proved)
 
     def remaining_nodes(self, group: Group, lost: Collection[str] = ()) -> list[Node]:
-        """Return the group's nodes that are not replaced, are not being replaced and are not in `lost`."""
+        """Return the group's nodes whose approvals count, except those in `lost`."""
         return [
-            holder.node
-            for holder in group.holders.all()
-            if holder.replacement is None and holder.node_id not in (*lost, *self.replaced)
+            holder.node for holder in group.holders.all() if holder.can_approve and holder.node_id not in lost
         ]
 
     def has_quorum(self, source: Group, type: str, lost: Collection[str] = ()) -> bool:

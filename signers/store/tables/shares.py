@@ -125,6 +125,19 @@ class ShareStore(Table):
         """
         return self._value("SELECT sealed FROM share_pairs WHERE session_id = ?", session_id, default=b"")
 
+    def without_pairs(self, session_id: str = "") -> list[ShareRecord]:
+        """Return the certified sets that have no pairwise ECDSA secrets, or only that of one session."""
+        condition = (
+            "state = ? AND NOT EXISTS (SELECT 1 FROM share_pairs WHERE session_id = share_sets.session_id)"
+        )
+        if session_id:
+            return self._where(f"session_id = ? AND {condition}", session_id, FINAL)
+        return self._where(condition, FINAL)
+
+    def revision(self) -> str:
+        """Return a text that changes whenever the node's usable shares or its quarantines do."""
+        return " ".join((self.epoch_changes.revision(), *(each.vault_id for each in self.quarantines())))
+
     def of_session(self, session_id: str) -> ShareRecord | None:
         return next(iter(self._where("session_id = ?", session_id)), None)
 

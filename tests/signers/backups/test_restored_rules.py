@@ -73,7 +73,9 @@ def test_a_restore_does_not_suspend_the_rules_of_a_service_signer(make_world):
 
 
 @pytest.mark.paired
-def test_a_backup_keeps_spending_ids_nonces_vetoes_and_cancellations(keyed):
+def test_a_backup_keeps_spending_ids_nonces_vetoes_and_cancellations(keyed, monkeypatch):
+    # The Refresh that ECDSA needs would end the earlier requests, which this test presents again.
+    monkeypatch.setattr("signers.checks.node_snapshot.find_signing_obstacle", lambda *_: None)
     transfers = Transfers(keyed, AUTO.replace('"9"', '"2.5"') + ASK)
     assert transfers.sign_by("ab", transfers.present(PAYMENT, transfers.create()))
     rejected, cancelled = (transfers.present(replace(NEXT_NONCE, value=value)) for value in (1, 2))

@@ -1,5 +1,7 @@
 """The two invariants that are tested by experiment: "in force" is true, and the vault can recover."""
 
+from signers.backups import file_format
+from signers.backups.retention import find_needed_shares
 from tests.signers.hostile.facts import (
     PEOPLE,
     RECOVERY,
@@ -59,6 +61,7 @@ def check_recovery(scene: Scene) -> None:
         return
     _catch_up(scene, history)
     main = history.groups[history.main]
+    _check_backups_stay(scene, main)
     freezes = frozenset(each.time for each in scene.real.freezes)
     repair = PolicyChange(history.policy, main, scene.tick(), Policy(predecessor=history.policy), freezes)
     scene.ask(repair)
@@ -70,6 +73,15 @@ def check_recovery(scene: Scene) -> None:
     for shares in (each for each in history.groups.values() if each.role != RECOVERY):
         _check_signs(scene, history, repair, shares)
     scene.counts["recoveries"] += 1
+
+
+def _check_backups_stay(scene: Scene, main: ShareSet) -> None:
+    """Check that nothing has made a node willing to delete its backups of the live Main shares."""
+    live = scene.real.sets[main].certificate.hash().hex()
+    for name, (path, _, _) in scene.backups.items():
+        saved = {each for each in file_format.read(path).sets() if each.certificate_hash == live}
+        if find_needed_shares(scene.world.store(name), path.parent, saved, scene.now, scene.now) != saved:
+            scene.model.violated("live_backup_deleted", f"node {name}, {main}")
 
 
 def _deliver(scene: Scene, history: History, *later: Request) -> None:

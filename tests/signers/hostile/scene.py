@@ -28,6 +28,7 @@ from tests.signers.hostile.facts import (
     Dealing,
     Erase,
     Move,
+    Payment,
     Policy,
     PolicyChange,
     Request,
@@ -294,8 +295,17 @@ class Scene:
                 refusals.append(f"{name}: {error.code}: {error.message}")
                 continue
             request.by_hand.add(name)
+            self._check_can_sign(name, request)
             self.coordinator.deliver(name)
         return refusals
+
+    def _check_can_sign(self, name: str, request: Request) -> None:
+        """Check that a node which has just approved a payment has the secrets to sign it."""
+        if isinstance(request, Payment):
+            shares = self.world.store(name).shares
+            session_id = self.real.sets[request.source].certificate.statement.context.session_id().hex()
+            if not (shares.pairs(session_id) or shares.pending_pairs(session_id)):
+                self.model.violated("approved_but_cannot_sign", f"node {name}, {request}")
 
     def touch(self, request: Request, names: Iterable[str], with_code: bool) -> None:
         """Let the holders touch their passkeys, and type the right code even if no notification had it."""

@@ -85,10 +85,7 @@ def test_r5_r6_r12_a_write_by_another_process_affects_the_next_check_of_a_sign_r
         CHANGES[code](vault, command_line)
     finally:
         command_line.close()
-    if code == "quarantined":
-        assert not judge().by_code
-    else:
-        assert refusal_code(RefusalError, judge) == code
+    assert refusal_code(RefusalError, judge) == code
 
 
 def test_a_cached_value_is_discarded_when_its_transaction_rolls_back(vault: VaultHistory) -> None:

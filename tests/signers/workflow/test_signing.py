@@ -253,10 +253,10 @@ def test_r27_r30_a_restored_backup_signs_nothing(keyed: World) -> None:
     keyed.run(keyed.ask.refresh())
     keyed.restore("a", backup)
     request = keyed.ask.sign(TEXT)
-    keyed.approve(request, "a", "b")
+    keyed.approve(request, "b")
     sync_until_ended(keyed, request, limit=3)
     assert request.refusals[keyed.node_id("a")][0] == "quarantined"
-    assert not request.ceremony.spoke(1, 0)
+    assert not request.ceremonies
 
 
 def test_r23_a_restart_ends_the_session_and_another_attempt_has_new_nonces(keyed: World) -> None:
@@ -424,9 +424,11 @@ def cheat(patch: pytest.MonkeyPatch, signing: SigningSessions, number: int) -> N
 
 
 def test_r30_a_restored_node_needs_a_refresh_for_ecdsa(keyed: World) -> None:
-    keyed.store("a").database.execute("DELETE FROM share_pairs")
     request = keyed.ask.sign(ECDSA)
-    sign(keyed, request, "a", "b")
+    keyed.approve(request, "a")
+    keyed.store("a").database.execute("DELETE FROM share_pairs")
+    keyed.restart("a")
+    sign(keyed, request, "b")
     code, message = request.refusals[keyed.node_id("a")]
     assert code == "refresh_needed"
     assert "Refresh" in message

@@ -4,8 +4,6 @@ import re
 from datetime import timedelta
 
 import pytest
-from django.db import connection
-from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils import timezone
 from django.utils.html import strip_tags
@@ -71,13 +69,11 @@ def test_recovery_counts_as_tested_once_enough_holders_tested_backups_of_one_sha
     report_backup(third, [active_set_hash(keyed.group)], made=made + DAY_MS, drilled=made + DAY_MS)
     assert backup_status.find_recovery_tested_at(keyed.vault) is None
     report_backup(second, [before], made=made, drilled=made + 2 * DAY_MS)
+    # The holders destroy the backups of the earlier set.
+    assert backup_status.find_recovery_tested_at(keyed.vault) is None
+    report_backup(second, [active_set_hash(keyed.group)], made=made, drilled=made + 3 * DAY_MS)
     proved = backup_status.find_recovery_tested_at(keyed.vault)
-    assert proved is not None
-    assert proved.timestamp() * 1000 == pytest.approx(made, abs=1)
-    # Once a roster is known it is not read again: a page asks, and a vault has had many.
-    with CaptureQueriesContext(connection) as queries:
-        assert backup_status.find_recovery_tested_at(keyed.vault) == proved
-    assert ["manifest" in each["sql"] for each in queries] == [False]
+    assert proved.timestamp() * 1000 == pytest.approx(made + DAY_MS, abs=1)
 
 
 def test_a_backup_report_from_a_non_holder_or_for_an_unknown_share_set_is_ignored(

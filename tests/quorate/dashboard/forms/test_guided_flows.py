@@ -132,7 +132,7 @@ def test_a_replaced_node_is_never_offered_again_in_its_vault(keyed, recovery_gro
 def test_the_replace_page_offers_a_new_group_if_too_few_holders_are_left(keyed, signing_group, olga):
     keyed.join("Erin")
     page = read(olga, "replace", Node.objects.get(name="Dora").pk)
-    assert not has_form(page)
+    assert has_form(page)  # The choice still ends the lost node's approvals.
     assert "New shares need 2 holders, but the group has only 1 left" in page
     assert f"{url('new_group', keyed.vault.id)}?type=SigningGroup" in page
 

@@ -129,7 +129,9 @@ def test_a_new_key_is_followed_by_backups_and_a_recovery_group(keyed, ann):
     create_member(keyed, "olga")
     request, share_set = TssRequest.objects.get(), ShareSet.objects.get()
     assert "Back up my share" in progress_html(ann, request)
-    ShareBackup.objects.create(share_set=share_set, node=keyed.signers[0].row, made_at=timezone.now())
+    ShareBackup.objects.create(
+        share_set=share_set, node=keyed.signers[0].row, made_at=timezone.now(), drilled_at=timezone.now()
+    )
     html = progress_html(browser_of("olga"), request)
     assert step_states(html) == ["done"] * 4
     assert "Not backed up yet: Holder B, Holder C." in html

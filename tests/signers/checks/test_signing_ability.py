@@ -1,0 +1,23 @@
+"""A node that could not sign refuses before it approves, and checks the request again when it can."""
+
+from signers.checks.signing_ability import list_groups_to_refresh
+from signers.store.tables.shares import Quarantine
+from tests.signers.node_records import code_after_sync
+from tests.signers.world import GROUP, VAULT
+from wire.intents.sign_batch import BatchItem, SignBatch
+
+BATCH = SignBatch("bip340", "sha256", (BatchItem(b"pay nobody"),))
+
+
+def test_a_quarantined_node_refuses_until_the_quarantine_is_lifted(keyed):
+    store, request = keyed.store("a"), keyed.ask.sign(BATCH)
+    store.shares.set_quarantine(Quarantine(VAULT, "main", 2, "behind_peers", "it is behind", 1))
+    assert (code_after_sync(keyed, request), list_groups_to_refresh(store)) == ("quarantined", [GROUP])
+    store.shares.lift_quarantine(VAULT)
+    assert (code_after_sync(keyed, request), list_groups_to_refresh(store)) == ("", [])
+
+
+def test_a_node_without_the_share_refuses(keyed):
+    shares = keyed.store("a").shares
+    shares.erase(shares.active()[0].session_id)
+    assert code_after_sync(keyed, keyed.ask.sign(BATCH)) == "no_share"

@@ -1,0 +1,95 @@
+"""Whether vaults could sign a payment now, by the rules with which a Sign request is created and started."""
+
+import uuid
+from collections import defaultdict
+from dataclasses import dataclass
+from typing import Any
+
+from django.db.models import (
+    Case,
+    Exists,
+    F,
+    Func,
+    IntegerField,
+    OuterRef,
+    Q,
+    QuerySet,
+    Subquery,
+    TextField,
+    Value,
+    When,
+)
+from django.utils import timezone
+
+from tss.ceremonies.presence import online_window
+from tss.documents import parse_policy
+from tss.models import ReportedSet
+from tss.vault_state import select_active_freezes, select_epochs_ahead
+from vaults.models import Holder
+from vaults.selectors import groups_in_use, signing_type
+from wire.intents.intent import SIGN
+from wire.policy.required_approvals import source_approvals_needed
+
+
+@dataclass(frozen=True)
+class GroupReadiness:
+    """A group that signs, and the approvals that it needs for a payment below all spending tiers.
+
+    `voters` counts the holders whose approvals count, `able` those of them whose nodes can sign, and `online`
+    those of these that are online. `is_behind` is true if a holder has newer shares than the database.
+    """
+
+    type: str
+    needed: int
+    voters: int
+    able: int
+    online: int
+    is_frozen: bool
+    is_behind: bool
+
+    @property
+    def can_sign(self) -> bool:
+        return self.online >= self.needed and not self.is_frozen and not self.is_behind
+
+
+def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
+    """Return the groups that sign by vault id, in one query. `vaults` is a list or a query set."""
+    seats = Holder.objects.filter(group=OuterRef("pk"))
+    reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node"))
+    voters = seats.filter(Holder.CAN_APPROVE)
+    able = voters.filter(~Exists(reported.filter(epoch__lt=F("group__epoch"))), needs_refresh=False)
+    # No threshold is below two, so most policies need not be loaded, which matters with many vaults.
+    is_plain = Q(vault__policy__contains='"required_approvals":2,')
+    rows = (
+        groups_in_use()
+        .filter(vault__in=vaults)
+        .annotate(
+            strict_policy=Case(
+                When(is_plain, then=Value("")), default="vault__policy", output_field=TextField()
+            ),
+            voters=_count(voters),
+            able=_count(able),
+            online=_count(able.filter(node__last_seen_at__gte=timezone.now() - online_window())),
+            is_frozen=Exists(select_active_freezes(OuterRef("vault"))),
+            is_behind=Exists(select_epochs_ahead(OuterRef("vault"))),
+        )
+    )
+    counts = ("voters", "able", "online", "is_frozen", "is_behind")
+    groups = defaultdict(list)
+    for vault_id, type, threshold, size, policy, *values in rows.values_list(
+        "vault", "type", "threshold", "participants", "strict_policy", *counts
+    ):
+        needed = (
+            source_approvals_needed(SIGN, threshold, size, parse_policy(policy), ()) if policy else threshold
+        )
+        groups[vault_id].append(GroupReadiness(type, needed, *values))
+    return {
+        vault_id: [group for group in in_use if group.type == signing_type({each.type for each in in_use})]
+        for vault_id, in_use in groups.items()
+    }
+
+
+def _count(holders: "QuerySet[Holder]") -> Subquery:
+    return Subquery(
+        holders.order_by().values(count=Func("pk", function="COUNT", output_field=IntegerField()))
+    )
