@@ -11,8 +11,8 @@ _NEVER_DELETED = {
     *(f"payments.{name}" for name in ("account", "transfer", "attempt")),
     "tss.tssrequest",
 }
-# These functions of RunPython write only to new tables.
-_FILL_NEW_TABLES = {"begin_upgrade"}
+# These functions of RunPython write only to new tables, or to a new column of a few rows.
+_FILL_NEW_TABLES = {"begin_upgrade", "mark_replaced_holders"}
 
 
 def find_breaking(steps):
