@@ -85,16 +85,17 @@ def test_no_answer_means_no_payment(backend, receiver):
 
 def test_an_order_that_is_withdrawn_during_its_callback_is_not_carried_out(backend, pipeline, receiver):
     member = create_member(pipeline.coordinator, "olga")
-    for client, withdraw in (
-        (backend.api, lambda id: succeeded(backend.api.post(f"/transactions/{id}/cancel"))),
-        (backend.new_client(member), lambda _: Member.objects.update(role="auditor")),
-        (backend.api, lambda _: ApiKey.objects.update(revoked_at=timezone.now())),
+    for client, reason, withdraw in (
+        (backend.api, "cancelled", lambda id: succeeded(backend.api.post(f"/transactions/{id}/cancel"))),
+        (backend.new_client(member), "may no longer", lambda _: Member.objects.update(role="auditor")),
+        (backend.api, "revoked", lambda _: ApiKey.objects.update(revoked_at=timezone.now())),
     ):
         id = succeeded(client.post("/transactions/transfer", backend.body()))["transaction_id"]
         receiver.answer = lambda _, act=partial(withdraw, id): act() and ReceiverReply()  # noqa: B008
         backend.work()
         assert (count_requests(), backend.events(id)) == (0, ["created", "failed"])
         assert Order.objects.get(entry=id).callback_status == "Approved"
+        assert reason in Order.objects.get(entry=id).entry.reason
 
 
 def test_an_outage_and_a_crash_after_the_approval_lose_and_double_nothing(backend, pipeline, receiver):

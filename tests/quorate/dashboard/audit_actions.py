@@ -20,6 +20,8 @@ RECORDERS = {
     "record_payment_event": ("kind", 1, "tss_request.payment_"),
     "announce": ("event", 2, "transfer."),
     "change_transfer": ("event", None, "transfer."),
+    "quorate/cobo/orders.py:_audit": ("action", 2, ""),
+    "quorate/cobo/wallets.py:_audit": ("action", 2, ""),
     "quorate/waas/services/environments.py:_audit": ("event", 1, ""),
     "quorate/webhooks/services.py:_audit": ("event", 1, "webhook_endpoint."),
     "tss/ceremonies/evidence.py:_record_audit_event": ("act", 2, ""),
