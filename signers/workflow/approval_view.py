@@ -1,5 +1,6 @@
 """The content of a request's page on the node, built only from the intent and from this node's store."""
 
+import re
 from dataclasses import dataclass, replace
 
 from signers.checks.requesters import VerifiedRequester, load_requester
@@ -31,6 +32,9 @@ def load_approval_view(store: NodeStore, record: RequestRecord) -> ApprovalView 
     try:
         with refuse_on_error():
             shown = request_status.load_shown_request(store, record)
+            if store.history.has(record.digest):
+                # The node's records now include the change, so warnings from them would be false.
+                shown = replace(shown, warnings=())
             return ApprovalView(_summarize(store, shown), _list_details(store, record, shown))
     except RefusalError:
         return None
@@ -46,7 +50,12 @@ def _summarize(store: NodeStore, shown: ShownRequest) -> ApprovalSummary:
         *(SummaryWarning(text, severe=True) for text in shown.warnings),
         *(SummaryWarning(each) for text in texts for each in lookalike_warnings(text, "the message")),
     )
-    changes = tuple(change for change in summary.changes if change.what != SHARE_EPOCH)
+    # The details have the epochs.
+    changes = tuple(
+        replace(change, before=re.sub(r"^in use, up to epoch \d+$", "in use", change.before))
+        for change in summary.changes
+        if change.what != SHARE_EPOCH
+    )
     return replace(summary, changes=changes, warnings=(*own_warnings, *summary.warnings))
 
 

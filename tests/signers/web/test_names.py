@@ -47,7 +47,7 @@ def test_equal_labels_of_an_older_release_differ_in_a_request(keyed, holder):
     keyed.sync("a")
     summary = words(holder.get(f"/request/{request.digest}")[1]).partition("Your decision")[0]
     assert "Loses its share b (new on" in summary
-    assert "Share epoch" not in summary
+    assert "epoch" not in summary
 
 
 def test_a_pin_can_be_renamed_and_a_freeze_shows_the_names(keyed, holder):
