@@ -1,7 +1,5 @@
 """The bundles for Linux and Windows, built by bin/bundle, unpacked and started as a holder does."""
 
-import hashlib
-import shutil
 import subprocess
 from contextlib import closing
 
@@ -11,24 +9,14 @@ from bin import _debian
 from bin._bootstrap import BootstrapError
 from bin._bundle import pack
 from bin._wine import WINE_ONLY_DLL
-from product import NODE_PAGE_PORT, RECOVERY_SCRIPTS, ROOT
+from product import NODE_PAGE_PORT, RECOVERY_SCRIPTS
 from tests.services.browser import chromium, tab
 from tests.signers.desktop.browser_steps import join, press, see
-from tests.signers.desktop.computer import Computer
+from tests.signers.desktop.computer import Computer, install
 from tests.signers.http_server import ENROLLED, reply, server
 from tests.waiting import wait_for
 
 pytestmark = pytest.mark.timeout(1800)
-
-
-def install(platform, folder, *options):
-    """Build a bundle, compare its hash, and return the unpacked folder."""
-    digest, name = subprocess.check_output(
-        [ROOT / "bin/bundle", platform, "--to", folder, *options], text=True
-    ).split()
-    assert hashlib.sha256((folder / name).read_bytes()).hexdigest() == digest
-    shutil.unpack_archive(folder / name, folder / "Zoë's programs")
-    return folder / "Zoë's programs/Quorate Signer"
 
 
 def make_signing_certificate(folder):

@@ -103,7 +103,7 @@ class Person:
         self.headings = []
         self.phone = self._new_device(PHONE)
         self.laptop = self._new_laptop()
-        self.access_code = ""
+        self.access_code, self.bundle = "", None
 
     def _new_device(self, viewport):
         at = tab(self._browser, self._machine.url, viewport=viewport, ignore_https_errors=True)
@@ -144,6 +144,8 @@ class Person:
         self.computer = Computer(home, SSL_CERT_FILE=str(self._machine.certificate))
         self._node_resources.callback(self.computer.close)
         self.computer.port = int(self._node_pages[-1].rpartition(":")[2])
+        if self.bundle:
+            self.computer.program = [self.bundle / "Quorate Signer"]
         self.laptop.page.goto(self.computer.start_app())
         self.laptop.tab.expect_fault("asked elsewhere: file://")
 
@@ -176,19 +178,19 @@ class Person:
         self.phone.tab.check()
 
 
-def pair_on_a_call(people, step, newcomer=None):
-    """Compare one code. Everybody has the pairing page open, and the first person vouches to a `newcomer`."""
+def pair_on_a_call(people, step, newcomers=()):
+    """Compare one code. Everybody has the pairing page open, and the first person vouches to `newcomers`."""
     for person in people:
         person.laptop.see("Get these people on one", f"{step}-start")
         person.laptop.press("Everybody is on the call")
     codes = {person.laptop.page.locator(".pairing-code").inner_text() for person in people}
     numbers = {person: person.laptop.page.locator(".own-number").inner_text() for person in people}
     assert len(codes) == 1
-    if newcomer:
+    if newcomers:
         people[0].laptop.see("My node vouches for the vault Treasury")
     for person in people:
-        person.laptop.keep(f"{step}-code{'-of-the-newcomer' if person is newcomer else ''}")
-        if person is newcomer:
+        person.laptop.keep(f"{step}-code{'-of-the-newcomer' if person in newcomers else ''}")
+        if person in newcomers:
             person.laptop.field("Who said").select_option(numbers[people[0]])
         for other in set(people) - {person}:
             person.laptop.field(f"Number {numbers[other]}: I heard {other.name}").check()

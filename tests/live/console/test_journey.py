@@ -351,7 +351,7 @@ def approve_replacement(ann, bob, carol):
     for person in (ann, bob, carol):
         _open_newest_request(person.laptop)
         person.laptop.follow("Pair with the other holders")
-    pair_on_a_call((ann, bob, carol), "pairing", newcomer=carol)
+    pair_on_a_call((ann, bob, carol), "pairing", newcomers=[carol])
     for person in (bob, ann, carol):
         _approve_on_the_node(person, "replacement")
     _see_success(carol, "holder-replaced")

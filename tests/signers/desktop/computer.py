@@ -1,9 +1,11 @@
 """A holder's computer, on which the real `app` command runs.
 
-Its browser and its systemctl are scripts that only record their arguments.
+Its browser, its systemctl and its notify-send are scripts that only record their arguments.
 """
 
+import hashlib
 import os
+import shutil
 import signal
 import subprocess
 from contextlib import suppress
@@ -24,13 +26,24 @@ def take_password(page):
     return password
 
 
+def install(platform, folder, *options):
+    """Build a bundle, compare its hash, and return the unpacked folder."""
+    digest, name = subprocess.check_output(
+        [ROOT / "bin/bundle", platform, "--to", folder, *options], text=True
+    ).split()
+    assert hashlib.sha256((folder / name).read_bytes()).hexdigest() == digest
+    shutil.unpack_archive(folder / name, folder / "Zoë's programs")
+    return folder / "Zoë's programs/Quorate Signer"
+
+
 class Computer:
     def __init__(self, home, **environment):
         self.home, self.port, self.processes = home, free_port(), []
         self.state = home / ".quorate" / "node"
+        self.program = python_command("-m", "signers")
         self._tools = home / "tools"
         self._tools.mkdir(parents=True)
-        for name in ("browser", "systemctl"):
+        for name in ("browser", "systemctl", "notify-send"):
             (self._tools / name).write_text('#!/bin/sh\necho "$@" >> "$0.calls"\n')
             (self._tools / name).chmod(0o700)
             (self._tools / f"{name}.calls").touch()
@@ -43,6 +56,11 @@ class Computer:
     def calls(self, tool):
         return (self._tools / f"{tool}.calls").read_text().splitlines()
 
+    def click_notifications(self):
+        """Let notify-send report a click on each further notification."""
+        with (self._tools / "notify-send").open("a") as script:
+            script.write("echo default\n")
+
     def run(self, command):
         self.processes.append(
             subprocess.Popen(
@@ -54,7 +72,7 @@ class Computer:
     def start_app(self):
         """Start the app as a double click does, and return the address that it gives to the browser."""
         before = len(self.calls("browser"))
-        self.run(python_command("-m", "signers", "app", "--port", str(self.port)))
+        self.run([*self.program, "app", "--port", str(self.port)])
         return wait_for(lambda: self.calls("browser")[before:], "the browser", _PATIENCE_S)[0]
 
     def close(self):
