@@ -214,7 +214,7 @@ def _warn_of_conflicting_changes(store: NodeStore, intent: Intent) -> Iterator[s
 def _warn_of_lifted_freezes(store: NodeStore, intent: Intent) -> Iterator[str]:
     """Yield a warning for each freeze that a PolicyChange names."""
     known = {freeze.reference(): freeze for freeze in store.freezes.active(intent.vault_id)}
-    labels = {pin.node_id: f"{sanitize(pin.label)} ({pin.node_id})" for pin in store.pins.all()}
+    labels = store.pins.labels()
     labels[store.card().node_id] = "Your node"
     for named in intent.lifts:
         who, when = labels.get(named.node_id, f"Node {named.node_id}"), format_utc(named.time)

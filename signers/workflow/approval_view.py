@@ -32,7 +32,7 @@ def load_approval_view(store: NodeStore, record: RequestRecord) -> ApprovalView 
     try:
         with refuse_on_error():
             shown = request_status.load_shown_request(store, record)
-            if store.history.has(record.digest):
+            if store.history.has(record.digest) and not request_status.waits_for_holder(store, record):
                 # The node's records now include the change, so warnings from them would be false.
                 shown = replace(shown, warnings=())
             return ApprovalView(_summarize(store, shown), _list_details(store, record, shown))

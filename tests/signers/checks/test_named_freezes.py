@@ -53,7 +53,7 @@ def test_the_description_lists_the_freezes_that_are_lifted(keyed: World) -> None
     request = lift(keyed, frozen_by(keyed, "a"), frozen_by(keyed, "c"), required_approvals=3)
     for text in renderings(keyed, request):
         assert "LIFTS A FREEZE: Your node froze" in text
-        assert f"c ({keyed.node_id('c')}) is said to have frozen the vault" in text
+        assert "FREEZE: c is said to have frozen the vault" in text
         assert "lifts every freeze" not in text
     assert all("Vault freeze: possibly frozen" in text for text in renderings(keyed, request, "b"))
 
