@@ -56,6 +56,16 @@ def test_enough_backups_of_the_shares_in_use_make_a_vault_recoverable(keyed: Sim
     assert not backup_status.serialize_backup_status(keyed.vault)["recoverable"]
 
 
+def test_a_later_report_without_share_sets_retracts_only_that_nodes_backup(keyed):
+    (first, second, _), made = keyed.signers, now_ms()
+    for signer in (first, second):
+        report_backup(signer, [active_set_hash(keyed.group)], made=made, drilled=made)
+    report_backup(first, [], made=made - 1)
+    assert backup_status.select_recoverable_groups().exists()
+    report_backup(first, [], made=made + 1, drilled=made + 1)
+    assert ShareBackup.objects.get().node_id == second.node_id
+
+
 def test_recovery_counts_as_tested_once_enough_holders_tested_backups_of_one_share_set(
     keyed: SimulatedCoordinator,
 ) -> None:
