@@ -1,5 +1,6 @@
 """The bundles for Linux and Windows, built by bin/bundle, unpacked and started as a holder does."""
 
+import shutil
 import subprocess
 from contextlib import closing
 
