@@ -165,8 +165,8 @@ class EvmPaymentForm(TransferForm):
 
     def show_chains_in_use(self, all_url: str) -> None:
         """List only the chains with a provider, a token or a recipient, if any. The others stay valid."""
-        entries = (*self.book.tokens, *self.book.payees)
-        chains = {name for name in {each.chain for each in entries} if evm_chain_id(name)}
+        names = {each.chain for each in self.book.tokens} | {each.chain for each in self.book.payees}
+        chains = set(filter(evm_chain_id, names))
         if chains := chains.union(map(evm_chain, configured_chains())):
             field = self.fields["asset"]
             field.widget.choices = self._list_choices(chains)
