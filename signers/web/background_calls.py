@@ -4,6 +4,7 @@ One thread runs all views, and a Freeze must never queue behind a view that wait
 that needs an answer therefore gets the error `NO_ANSWER_YET`, and runs again when the answer has arrived.
 """
 
+import math
 import time
 from collections.abc import Callable, Hashable, Iterator
 from concurrent.futures import Future
@@ -19,12 +20,26 @@ NO_ANSWER_YET = "no_answer_yet"
 _KEEP_S, _MAX_KEPT = 60, 16
 
 
+class _Call:
+    """A call in a thread of its own. Its answer starts to age when it arrives."""
+
+    def __init__(self, function: Callable[[], Any]) -> None:
+        self.expires_at = math.inf
+        self.future = start_thread(lambda: self._run(function))
+
+    def _run(self, function: Callable[[], Any]) -> Any:
+        try:
+            return Context().run(function)
+        finally:
+            self.expires_at = time.time() + _KEEP_S
+
+
 class BackgroundCalls:
     """The calls in progress, at most one for each name, and the answers that wait for their views."""
 
     def __init__(self) -> None:
         self._latest: dict[str, Future[Any]] = {}
-        self._answers: dict[Hashable, tuple[float, Future[Any]]] = {}
+        self._answers: dict[Hashable, _Call] = {}
 
     @contextmanager
     def collecting(self) -> Iterator[list[Future[Any]]]:
@@ -34,16 +49,17 @@ class BackgroundCalls:
 
         def run(name: str, arguments: Hashable, call: Callable[[], Any]) -> Any:
             key, latest = (name, arguments), self._latest.get(name)
-            if key in self._answers and self._answers[key][1].done():
+            if key in self._answers and self._answers[key].future.done():
                 used.add(key)
-                return self._answers[key][1].result()
+                return self._answers[key].future.result()
             if key not in self._answers and (latest is None or latest.done()):
-                self._latest[name] = start_thread(lambda: Context().run(call))
-                self._answers[key] = time.time(), self._latest[name]
+                self._answers[key] = _Call(call)
+                self._latest[name] = self._answers[key].future
             missing.append(self._latest[name])
             raise TransportError(NO_ANSWER_YET, "the coordinator has not answered yet")
 
-        self._drop_old_answers()
+        newest = list(self._answers.items())[-_MAX_KEPT:]
+        self._answers = {key: call for key, call in newest if time.time() < call.expires_at}
         token = CALL_RUNNER.set(run)
         try:
             yield missing
@@ -52,11 +68,3 @@ class BackgroundCalls:
             # A view with several calls needs its earlier answers again.
             for key in () if missing else used:
                 del self._answers[key]
-
-    def _drop_old_answers(self) -> None:
-        now = time.time()
-        self._answers = {
-            key: (since if future.done() else now, future)
-            for key, (since, future) in list(self._answers.items())[-_MAX_KEPT:]
-            if now < since + _KEEP_S
-        }

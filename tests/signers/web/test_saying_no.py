@@ -1,16 +1,17 @@
 """Freeze, Reject, Withdraw, Unpin and Quit take effect on the node, whatever the coordinator does."""
 
 import socket
-from contextlib import closing
+from contextlib import closing, suppress
 from threading import Event
 from unittest.mock import Mock
 
 import pytest
 
 from signers.coordinator import connection_pool
-from signers.coordinator.transport import HttpTransport, TransportError
+from signers.coordinator.transport import HttpTransport, TransportError, call_outside
 from signers.desktop import process
 from signers.errors import NodeError
+from signers.web import background_calls
 from signers.web.server import PageServer
 from signers.workflow.node import SignerNode
 from tests.signers.holder_actions import freeze, write_policies
@@ -58,6 +59,19 @@ def test_every_way_to_say_no_works_while_no_call_to_the_coordinator_returns(keye
         "frozen",
         "",
     )
+
+
+@pytest.mark.parametrize(("delay", "runs"), [(0, 1), (100, 2)])
+def test_the_answer_of_a_long_call_is_used_unless_it_has_waited_too_long(monkeypatch, delay, runs):
+    elapsed, calls = [], background_calls.BackgroundCalls()
+    monkeypatch.setattr(background_calls, "time", Mock(time=lambda: sum(elapsed)))
+    for _ in range(2):
+        with calls.collecting() as missing, suppress(TransportError):
+            call_outside("restore", "kit", lambda: elapsed.append(1000))
+        for future in missing:
+            future.result()
+        elapsed.append(delay)
+    assert elapsed.count(1000) == runs
 
 
 def test_a_page_that_starts_after_a_crash_delivers_the_freeze_once(keyed):
