@@ -47,6 +47,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "GET account/provider/back": GONE,
     "POST account/provider/logout": GONE,
     "GET account/recover": ALL,
+    "POST account/recover/check": (400, 400, 400, 400, 400),
     "GET account/password": PEOPLE,
     "POST account/password": (302, 403, 403, 403, 403),
     "GET account/passkeys": PEOPLE,
