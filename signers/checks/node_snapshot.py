@@ -137,13 +137,16 @@ def _load_rule_input(store: NodeStore, request: CheckedRequest, rules: LocalPoli
     spent = []
     if intent.sign is not None and any(rule.per_day is not None for rule in rules.rules):
         spent = store.payments.sum_last_24_hours(intent.vault_id, now, digest, conflict_keys(intent).keys())
+    # A backend has one key for each API, and may retry a payment through the other API.
+    listed = (rule.requesters or () for rule in rules.rules if rule.cobo_api)
+    linked_keys = [key for keys in listed if intent.requester.api_key in keys for key in keys]
     return RuleInput(
         intent,
         request.policy.book,
         now,
         decision.time if decision else 0,
         partial(store.payments.last_24_hours, intent.vault_id, now, digest),
-        load_requester(store, intent),
+        load_requester(store, intent, linked_keys),
         gap_fillers.load_nonce_history(store, intent),
         card.kind == "service",
         spent=spent,

@@ -5,7 +5,8 @@ left that out. It then has no verified requester, and matches only rules for any
 """
 
 import re
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 
 from signers.checks.gap_fillers import has_only_empty_transactions, load_nonce_history
 from signers.checks.sweeps import explain_sweep_conflict
@@ -96,8 +97,11 @@ def check_signed_request(store: NodeStore, intent: Intent, text: str, policy: st
         store.signed_requests.add(SignedRequestRecord(digest, digest, now + MAX_LIFETIME_MS, problem), now)
 
 
-def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
-    """Return the verified requester, unless this node has signed other payments for the same external id."""
+def load_requester(store: NodeStore, intent: Intent, linked_keys: Iterable[str] = ()) -> VerifiedRequester:
+    """Return the verified requester, unless this node has signed other payments for the same external id.
+
+    `linked_keys` are the API keys that share their external ids with the requester.
+    """
     record = store.signed_requests.get(intent.digest().hex())
     if record is None:
         return VerifiedRequester()
@@ -110,8 +114,11 @@ def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
         )
     # A client signs each retry anew, so the coordinator can collect spare signed requests for one payment.
     is_paid = bound is not None and bound.paid
+    linked = [] if is_paid else [replace(record, requester=key) for key in linked_keys]
     if not is_paid and any(
-        fact.digest != record.digest for fact in store.facts.about(vetoed_id_subject(record))
+        fact.digest != record.digest
+        for each in (record, *linked)
+        for fact in store.facts.about(vetoed_id_subject(each))
     ):
         return VerifiedRequester(
             problem="a holder rejected the same payments or others under this `external_id`, or withdrew an"
@@ -128,11 +135,12 @@ def load_requester(store: NodeStore, intent: Intent) -> VerifiedRequester:
             problem="the request cancels a transfer that this node did not sign, with a nonce for which it"
             " signed another payment"
         )
-    if bound is not None and bound.payments_hash != record.payments_hash:
-        return VerifiedRequester(
-            problem="this node already signed different payments or nonces for the same `external_id`, in"
-            f" request {bound.request_id}; check on the chain whether that request was paid"
-        )
+    for binding in (bound, *map(store.signed_requests.binding, linked)):
+        if binding is not None and binding.payments_hash != record.payments_hash:
+            return VerifiedRequester(
+                problem="this node already signed different payments or nonces for the same `external_id`, in"
+                f" request {binding.request_id}; check on the chain whether that request was paid"
+            )
     is_sweep = bool(record.sweep_gas)
     if is_sweep and (problem := explain_sweep_conflict(store, intent, record)):
         return VerifiedRequester(problem=problem)

@@ -168,6 +168,8 @@ def _verify(
     _require_equal("type", SIGN, intent.type)
     message, sweep_gas = chain.calls[-1].message, ""
     if cobo:
+        if not _check_replaced_hashes(requests):
+            raise WireError("replaces_hash", "is required to raise the fee of a transaction of Cobo's API")
         book = _parse_book(policy, intent, attachments)
         payments_hash, transfer_hash = _check_cobo_order(cobo, requests[1:], intent, book)
     elif kind == b"sweeps":

@@ -17,10 +17,11 @@ from tests.signers.checks.client_requests import (
     Transfers,
     unsigned_request,
 )
+from tests.signers.holder_actions import reject
 from tests.signers.node_records import no_rule_message
 from tests.signers.world import DAY, GROUP, VAULT, now_ms
 from tests.wire.cobo_bodies import TEXT, contract, fee, group, output, source, typed
-from tests.wire.signed_requests import forwarded
+from tests.wire.signed_requests import ApiClient, forwarded
 from wire.codec.fields import WireError
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedToken
@@ -181,3 +182,40 @@ def test_a_token_id_names_exactly_one_asset():
     for name in ("MATIC_USDC2", "ARBITRUM_USDC", "ETH_USDC", "BTC"):
         with pytest.raises(WireError, match=name):
             find_token(book, name)
+
+
+@pytest.mark.paired
+@pytest.mark.parametrize("is_rejected", [False, True])
+def test_r35_the_keys_of_a_rule_with_cobo_api_share_their_ids(keyed, is_rejected):
+    def retry(client, id="inv-17", amount=1):
+        body = {
+            "request_id": id,
+            "source": cobo.source(),
+            "token_id": "ETH",
+            "destination": output(PAYEE_TEXT, str(amount)),
+        }
+        call = client.call("/transactions/transfer", body, now_ms())
+        return cobo.present(replace(NEXT_NONCE, value=amount * ETH), call, client=client)
+
+    new, unrelated = ApiClient(2), ApiClient(3)
+    separate = RULES.removeprefix("version = 5").replace(CLIENT.key.upper(), unrelated.key)
+    cobo = CoboClient(keyed, RULES.replace("requesters = [", f'requesters = ["{new.key}", ') + separate)
+    first = cobo.present(PAYMENT, cobo.create(target_group_id=GROUP))
+    if is_rejected:
+        assert cobo.verdict(first) == "auto"
+        reject(keyed, first)
+    else:
+        assert cobo.sign_by("ab", first)
+    assert ("a holder rejected" if is_rejected else "different payments") in no_rule_message(
+        keyed, retry(new)
+    )
+    assert cobo.verdict(retry(new, "inv-18", 2)) == cobo.verdict(retry(unrelated, amount=3)) == "auto"
+
+
+def test_r35_a_native_fee_bump_of_a_drop_cannot_speed_up_the_payment(cobo):
+    first, drop = cobo.transfer(), cobo.rbf("drop")
+    unnamed, named = (
+        cobo.call("/requests/1/replace", body) for body in ({}, {"replaces_hash": drop.content_hash})
+    )
+    assert cobo.check(PAYMENT, first, unnamed) == cobo.check(PAYMENT, first, named) == "replaces_hash"
+    assert not cobo.check(cobo.empty, first, drop, named)
