@@ -11,6 +11,7 @@ _FIELDS = {
     "asset": "token_id",
     "external_id": "request_id",
     "target_group_id": "source.mpc_used_key_share_holder_group",
+    "type": "fee.fee_type",
     "gas": "fee.gas_limit",
     "max_fee_per_gas": "fee",
     "max_priority_fee_per_gas": "fee.max_priority_fee_per_gas",

@@ -84,6 +84,12 @@ def estimate_fee(
             body.fee_type or fee_type(old),
         ):
             raise invalid("replaced_transaction_id", "has another wallet, chain or fee_type")
+        if (
+            body.source.address.hex() not in ("", transfer.account.address[2:].lower())
+            or (body.destination and ordered.orders[0].call != transfer.call)
+            or (isinstance(body, CoboTransferEstimate) and body.token_id != entry.token_id)
+        ):
+            raise invalid("replaced_transaction_id", "has another source address, destination or token_id")
         state = prepare_replacement(transfer, cancels=False)
         unsigned, reserve = replace(raise_fees(old, DEFAULT_RISE), gas=state.gas or old.gas), state.l1_reserve
         unsigned = fees.at_least_market(unsigned, state.market) if state.market else unsigned

@@ -11,14 +11,16 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 from django.db.models import F
 
+from chains.decoders.ethereum import DYNAMIC_FEE
 from foundation.runtime import db_clock, task_queue
 from quorate.cobo import callbacks, statuses
 from quorate.cobo.drafts import Draft, describe_labels
-from quorate.cobo.models import Entry, Order, drop_id
+from quorate.cobo.models import Callback, Entry, Order, drop_id
 from quorate.cobo.publishing import publish, publish_transfer
 from quorate.cobo.representation import describe_output
-from quorate.payments import replacement, services
+from quorate.payments import fees, replacement, restore_guard, services
 from quorate.payments.models import AttemptState, Transfer
+from tss.models import TssRequest
 from tss.services import cancel_request
 from vaults.actors import Actor
 from vaults.errors import ServiceError, duplicate, invalid, wrong_state
@@ -26,6 +28,7 @@ from vaults.models import ApiKey
 from wire.signing.cobo_request import CoboBody, CoboReplacement
 from wire.signing.fee_bump import is_empty_transaction
 from wire.signing.signed_request import SignedHttpRequest
+from wire.signing.transfer_request import FeeChoice
 
 ADVANCE = "cobo.tasks.advance_orders"
 SCOPES = {
@@ -33,12 +36,15 @@ SCOPES = {
     "ContractCall": "transaction.contract_call",
     "MessageSign": "transaction.message_sign",
 }
-# A retry may have estimated its fee again, so only these fields must be the same.
+# A retry may have estimated its fee again, so only these fields of a new transaction must be the same.
 _TERMS = ("source", "destination", "chain_id", "token_id")
+_MAX_FEE_FACTOR = 3
 
 
 def build_order(api_key: ApiKey, action: str, body: CoboBody) -> Order:
     terms = [action, *map(asdict(body).get, _TERMS)]
+    if isinstance(body, CoboReplacement):
+        terms.append(asdict(body.fee))
     digest = sha256(json.dumps(terms, sort_keys=True, default=bytes.hex).encode()).hexdigest()
     return Order(
         organisation=api_key.organisation, api_key=api_key, request_id=body.request_id, terms_hash=digest
@@ -68,6 +74,10 @@ def _save(order: Order, entry: Entry) -> None:
     others = Transfer.objects.filter(organisation=order.organisation, external_id=order.request_id)
     if other := others.first():
         raise duplicate("request_id", f"is the external_id of transfer {other.pk}")
+    requests = TssRequest.objects.filter(organisation=order.organisation, external_id=order.request_id)
+    # The exclusion lets SQLite use the partial index.
+    if found := requests.exclude(external_id="").values_list("pk", flat=True)[:1]:
+        raise duplicate("request_id", f"is the external_id of request {found[0]}")
     order.entry = entry
     order.save()
 
@@ -89,6 +99,7 @@ def submit(order: Order, draft: Draft) -> UUID:
                     publish_transfer(same[0])
             return same[0].pk
         order.signed_call = draft.signed_call.to_json() if order.callback_url else None
+        order.database_identity = restore_guard.database_identity() if order.callback_url else ""
         order.look_at = db_clock.now() if order.callback_url or not ordered else None
         entry.save(force_insert=True)
         _save(order, entry)
@@ -101,6 +112,11 @@ def submit(order: Order, draft: Draft) -> UUID:
         _audit(actor, entry, "vault.cobo_order_submitted")
         task_queue.enqueue_on_commit(ADVANCE)
     return entry.pk
+
+
+def hold_waiting_orders() -> int:
+    """Mark the orders that wait for a callback as restored from a backup, and return their number."""
+    return Order.objects.filter(entry__status=statuses.AWAITING_CALLBACK.name).update(database_identity="")
 
 
 def abandon(actor: Actor, entry: Entry, status: statuses.Status) -> None:
@@ -123,7 +139,11 @@ def cancel(actor: Actor, entry: Entry) -> None:
     if entry.status == statuses.AWAITING_CALLBACK.name:
         abandon(actor, entry, statuses.CANCELLED)
     elif entry.request:
-        publish(entry, statuses.of_ended_request(cancel_request(actor=actor, request=entry.request)))
+        # The check follows the cancellation, which it undoes, so that no ceremony can begin in between.
+        status = statuses.of_ended_message(cancel_request(actor=actor, request=entry.request))
+        if status == statuses.POSSIBLY_SIGNED:
+            raise wrong_state("Signing has begun, so the message cannot be cancelled. A signature may exist.")
+        publish(entry, status)
     elif not replacement.cancel_if_unsigned(get_transfer(entry), actor):
         raise wrong_state("Signing has begun, so the transaction cannot be cancelled. Drop it instead.")
 
@@ -154,9 +174,33 @@ def prepare_replacement(
         and source.group_id in ("", str(signed.request.target_group_id))
     ):
         raise invalid("source", "must be that of the replaced transaction")
-    return replacement.prepare_replacement(
-        transfer, cancels=drops, named=body.fee.resolve(transfer.account.chain_id)
-    )
+    named = body.fee.resolve(transfer.account.chain_id)
+    prepared = replacement.prepare_replacement(transfer, cancels=drops, named=named)
+    if Callback.objects.filter(organisation=entry.organisation_id).exists():
+        _limit_fee(prepared, named)
+    return prepared
+
+
+def _limit_fee(prepared: replacement.PreparedReplacement, named: FeeChoice) -> None:
+    """Raise ServiceError 2006 for a fee with which a stolen key could spend the balance unchecked."""
+    # The limits follow the first transaction, so that a series of replacements cannot raise them.
+    first = prepared.transfer.attempts.earliest("id").transaction
+    market = prepared.market.max_fee if prepared.market else 0
+    # The whole gas price of a legacy transaction is charged, as a priority fee is.
+    tip = max(market, first.tip if first.type >= DYNAMIC_FEE else first.gas_price)
+    is_legacy = named.max_priority_fee_per_gas is None
+    for name, value, usual in (
+        ("gas_price", named.max_fee_per_gas if is_legacy else None, tip),
+        ("max_priority_fee_per_gas", named.max_priority_fee_per_gas, tip),
+        ("max_fee_per_gas", named.max_fee_per_gas, max(market, first.gas_price)),
+        ("gas_limit", named.gas, max(first.gas, prepared.estimate or 0, fees.OFFLINE_GAS)),
+    ):
+        if (value or 0) > (limit := _MAX_FEE_FACTOR * usual):
+            raise invalid(
+                f"fee.{name}",
+                f"must be at most {limit}, because the callback does not check a replacement. To offer more,"
+                " use the web console",
+            )
 
 
 def replace(

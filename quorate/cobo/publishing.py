@@ -1,18 +1,21 @@
 """The entries and events for changed deposits and transfers, written in the transaction of the change."""
 
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Any
 from uuid import UUID
 
+from django.db import transaction
+from django.db.models import Exists, OuterRef
 from django.utils import timezone
 
 from foundation.events import outbox
 from quorate.cobo import statuses
-from quorate.cobo.models import Entry, Order, WalletAddress
+from quorate.cobo.models import Entry, Order, Wallet, WalletAddress
 from quorate.cobo.representation import describe_output, describe_source, serialize_entry
 from quorate.cobo.selectors import select_address
 from quorate.cobo.wallets import SUBTYPE, TYPE
-from quorate.deposits.models import Deposit
+from quorate.deposits.models import ChainCursor, Deposit
 from quorate.deposits.representation import find_transfer
 from quorate.payments.models import Transfer
 from tss.documents import parse_intent
@@ -20,6 +23,8 @@ from tss.requests.lifecycle import batched_request_writes
 from vaults.errors import duplicate
 from wire.signing.cobo_ids import chain_name, token_name
 from wire.signing.transfer_request import format_amount
+
+_BATCH = 200
 
 
 def publish(entry: Entry, status: statuses.Status) -> None:
@@ -46,6 +51,10 @@ def publish(entry: Entry, status: statuses.Status) -> None:
 
 def publish_transfer(transfer: Transfer, **_: Any) -> None:
     """Receive `transfer_changed`. Raises ServiceError 2040 for a new transfer with an order's id."""
+    if transfer.external_id and not transfer.version:
+        orders = Order.objects.filter(organisation=transfer.organisation_id, request_id=transfer.external_id)
+        if order := orders.exclude(entry=transfer.pk).first():
+            raise duplicate("external_id", f"is the request_id of transaction {order.entry_id}")
     owner = select_address(transfer.account.address).filter(watched__vault=transfer.vault_id).first()
     if owner is None:
         return
@@ -61,9 +70,6 @@ def publish_transfer(transfer: Transfer, **_: Any) -> None:
 
 def _describe_native(transfer: Transfer, wallet_id: UUID) -> Entry:
     """Return the new entry of a transfer that the native API, JSON-RPC, a sweep or a person has made."""
-    orders = Order.objects.filter(organisation=transfer.organisation_id, request_id=transfer.external_id)
-    if not transfer.version and (order := orders.first()):
-        raise duplicate("external_id", f"is the request_id of transaction {order.entry_id}")
     chain_id, amount = transfer.account.chain_id, format_amount(transfer.amount, transfer.decimals)
     is_call, to = transfer.data and not transfer.token, transfer.recipient or f"0x{0:040}"
     call = {
@@ -114,6 +120,21 @@ def publish_deposits(ids: Sequence[UUID], **_: Any) -> None:
             entry.token_id = token_name(deposit.chain_id, deposit.token, deposit.asset)
             entry.details = _describe_deposit(deposit, entry.wallet_id)
             publish(entry, statuses.of_deposit(deposit))
+
+
+def publish_missed_deposits(wallet: Wallet, first: int, last: int, since: datetime) -> int:
+    """Publish the unlisted deposits to the wallet's addresses with these indexes, and return their number."""
+    watched = wallet.addresses.filter(watched__index__range=(first, last)).values("watched")
+    deposits = Deposit.objects.filter(address__in=watched, mined_at__gte=since)
+    missed, count = deposits.exclude(Exists(Entry.objects.filter(pk=OuterRef("pk")))).order_by("mined_at"), 0
+    while oldest := missed.first():
+        with transaction.atomic():
+            # The chain's worker takes this lock for each change of a deposit.
+            ChainCursor.objects.select_for_update().filter(chain_id=oldest.chain_id).first()
+            ids = list(missed.filter(chain_id=oldest.chain_id).values_list("pk", flat=True)[:_BATCH])
+            publish_deposits(ids)
+        count += len(ids)
+    return count
 
 
 def _describe_deposit(deposit: Deposit, wallet_id: UUID) -> dict[str, Any]:

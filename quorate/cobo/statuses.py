@@ -22,6 +22,13 @@ class Status(NamedTuple):
 AWAITING_CALLBACK = Status("Submitted", "PendingDoubleCheck")
 AWAITING_HOLDERS = Status("PendingSignature", "PendingSignerApproval")
 CANCELLED = Status("Failed", "CanceledByAPI", "The transaction was cancelled before it was signed.")
+RESTORED = AWAITING_CALLBACK._replace(
+    reason="The database was restored or moved, so this transaction may have been carried out already. Check"
+    " the chain and the holders' nodes, and cancel it only if it was not signed."
+)
+POSSIBLY_SIGNED = Status(
+    "PendingSignature", reason="Signing failed, but a signature may exist. Treat the message as signed."
+)
 _COMPLETED, _BROADCASTING = Status("Completed"), Status("Broadcasting")
 _CONFIRMING = Status("Confirming", "PendingBlockConfirmations")
 _REPLACED = Status("Failed", "ReplacedByNewTransaction")
@@ -58,6 +65,13 @@ def of_deposit(deposit: Deposit) -> Status:
 def of_ended_request(request: TssRequest) -> Status:
     status = _OF_REQUEST.get(request.state, Status("Failed", "FailedBySigner"))
     return status._replace(reason=request.state_reason)
+
+
+def of_ended_message(request: TssRequest) -> Status:
+    """Return an open status if a holder may have completed a signature that the coordinator never got."""
+    if request.state != State.SUCCEEDED and request.ceremonies.exists():
+        return POSSIBLY_SIGNED
+    return of_ended_request(request)
 
 
 def of_transfer(transfer: Transfer) -> Status:

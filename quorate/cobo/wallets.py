@@ -21,8 +21,8 @@ TYPE, SUBTYPE = "MPC", "Org-Controlled"
 
 
 @transaction.atomic
-def create_wallet(*, actor: Actor, vault: Vault, name: str) -> Wallet:
-    """Create a wallet without addresses. Raises ServiceError 2006 or 2029."""
+def create_wallet(*, actor: Actor, vault: Vault, name: str, lost_id: str = "") -> Wallet:
+    """Create a wallet without addresses, or one that a restore has lost. Raises ServiceError 2006 or 2029."""
     # An older worker would publish none of its transactions.
     upgrades.require_finished(WALLETS_SINCE, "Creating a wallet")
     if vault.type != SUBTYPE:
@@ -30,8 +30,12 @@ def create_wallet(*, actor: Actor, vault: Vault, name: str) -> Wallet:
     addresses.require_evm_key(vault)
     values, is_new = {"vault": vault, "name": validate_name(name, field="name", max_length=100)}, False
     while not is_new:
-        key = derive_wallet_id(str(vault.pk), secrets.token_hex(4))
+        key = derive_wallet_id(str(vault.pk), lost_id[:8] or secrets.token_hex(4))
+        if lost_id and key != lost_id:
+            raise invalid("wallet", f"{lost_id} is not the id of a wallet of vault {vault.pk}")
         wallet, is_new = Wallet.objects.get_or_create(pk=key, defaults=values)
+        if lost_id and not is_new:
+            raise wrong_state(f"The wallet {lost_id} exists already.")
     _audit(actor, wallet, "vault.cobo_wallet_created")
     return wallet
 

@@ -17,11 +17,12 @@ from quorate.cobo.drafts import Draft
 from quorate.cobo.errors import cobo_errors
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.publishing import publish
+from quorate.payments import restore_guard
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.lifecycle import ACTOR
 from quorate.payments.tracking.signing import will_be_retried
 from quorate.webhooks.delivery_worker import lease_seconds
-from tss.models import OPEN_STATES
+from tss.models import OPEN_STATES, State
 from vaults.actors import Actor
 from vaults.api.authentication import check_not_disabled
 from vaults.errors import ServiceError, wrong_state
@@ -73,13 +74,28 @@ def _advance(lease: Lease[Order]) -> None:
         lease.fenced_row().update(look_at=None, signed_call=None)
     elif request.state not in OPEN_STATES and not will_be_retried(request):
         with _unchanged_entry(lease):
-            publish(entry, statuses.of_ended_request(request))
-            lease.fenced_row().update(look_at=None, signed_call=None)
+            if (status := statuses.of_ended_message(request)) != (
+                entry.status,
+                entry.sub_status,
+                entry.reason,
+            ):
+                publish(entry, status)
+            # A person may still retry a request whose automatic retry was refused.
+            if not (
+                request.state == State.FAILED and request.retryable and timezone.now() < request.expires_at
+            ):
+                lease.fenced_row().update(look_at=None, signed_call=None)
 
 
 @cobo_errors()
 def _pass_callback(lease: Lease[Order]) -> None:
     order, entry = lease.row, lease.row.entry
+    if order.database_identity != restore_guard.database_identity():
+        # The order may have been paid after the backup, and `Failed` would make the client pay again.
+        with _unchanged_entry(lease):
+            publish(entry, statuses.RESTORED)
+            lease.fenced_row().update(look_at=None, signed_call=None)
+        return
     if timezone.now() > order.created_at + PATIENCE:
         raise wrong_state(f"The order expired before the holders were asked. {entry.reason}".strip())
     if not order.callback_status:

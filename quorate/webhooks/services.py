@@ -30,6 +30,8 @@ MAX_OVERLAP_HOURS = 7 * 24
 MAX_RESENT = 10_000
 MAX_DESCRIPTION = 500
 _MAX_OVERRIDE = 16 * 1024
+# Cobo's SDKs drop the field `test`, so a test event must not be able to name a real payment or address.
+_TRANSACTION_OVERRIDES = ("type", "status", "sub_status", "failed_reason", "chain_id", "token_id")
 
 
 def create_endpoint(
@@ -204,6 +206,10 @@ def send_test_event(
     if len(text) > _MAX_OVERRIDE or "\\u0000" in text:
         raise invalid("override_data", f"must have at most {_MAX_OVERRIDE} bytes and must not contain U+0000")
     defaults = sample_data(type)
+    if defaults["data_type"] == "Transaction" and set(override or ()).difference(_TRANSACTION_OVERRIDES):
+        raise invalid(
+            "override_data", f"may contain only {', '.join(_TRANSACTION_OVERRIDES)} for a transaction"
+        )
     data = defaults | dict(override or {}) | {name: defaults[name] for name in ("data_type", "test")}
     active = selectors.endpoints(
         organisation=organisation, statuses=[EndpointStatus.ACTIVE], event_types=[type]

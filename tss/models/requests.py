@@ -133,6 +133,7 @@ class TssRequest(models.Model):
             models.Index(fields=["organisation", "-created_at", "-id"], name="request_by_organisation"),
             models.Index(fields=["organisation", "state", "-created_at", "-id"], name="request_by_state"),
             models.Index(fields=["organisation", "type", "-created_at", "-id"], name="request_by_type"),
+            models.Index(fields=["external_id"], condition=~Q(external_id=""), name="request_by_external_id"),
             # Cobo's API shows these four states as one status.
             models.Index(
                 fields=["organisation", "-created_at", "-id"],

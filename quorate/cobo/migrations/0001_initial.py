@@ -152,6 +152,7 @@ class Migration(migrations.Migration):
                 ("signed_call", models.JSONField(blank=True, null=True)),
                 ("callback_url", models.TextField(blank=True)),
                 ("callback_status", models.CharField(blank=True, max_length=8)),
+                ("database_identity", models.CharField(blank=True, max_length=100)),
                 ("look_at", models.DateTimeField(blank=True, null=True)),
                 ("created_at", models.DateTimeField(default=django.utils.timezone.now)),
                 ("updated_at", models.DateTimeField(default=django.utils.timezone.now)),

@@ -18,7 +18,7 @@ from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.webhooks.receiver import ReceiverReply
 from tests.tss.request_helpers import create_member
 from tests.vaults.client import ApiReply, verify
-from tests.wire.cobo_bodies import output
+from tests.wire.cobo_bodies import fee, output
 from tss.models import TssRequest
 from vaults.models import ApiKey, Member
 
@@ -60,6 +60,7 @@ def test_a_denied_id_is_paid_through_neither_api(backend, pipeline, receiver):
     id = backend.create(request_id="a")
     for status in ("Submitted", "Rejected"):
         assert pipeline.post(external_id="a", **{"from": backend.address}).error == (400, 2040, "external_id")
+        assert pipeline.post(external_id="a").error == (400, 2040, "external_id")
         assert backend.post(request_id="a").json["status"] == status
         backend.work()
     assert (count_requests(), backend.events(id)) == (0, ["created", "failed"])
@@ -122,3 +123,41 @@ def test_the_backends_key_cannot_avoid_the_callback(backend, pipeline, capsys):
     name = ApiKey.objects.get(public_key=pipeline.api.public_key).name
     assert json.loads(capsys.readouterr().out) == {"url": None, "unchecked_keys": [name]}
     assert pipeline.api.post("/transactions/transfer", backend.body()).json["status"] == "PendingSignature"
+
+
+@pytest.mark.parametrize("is_snapshot", [False, True])
+def test_a_restored_order_is_neither_failed_nor_paid(backend, receiver, monkeypatch, is_snapshot):
+    old, recent = backend.create(), backend.create()
+    Order.objects.filter(entry=old).update(created_at=F("created_at") - worker.PATIENCE)
+    if is_snapshot:
+        call_command("cobo", "hold-orders")
+    else:
+        monkeypatch.setattr("quorate.payments.restore_guard.database_identity", lambda: "restored")
+    new = backend.create()
+    backend.work()
+    assert [backend.get(id)["status"] for id in (old, recent, new)] == [
+        "Submitted",
+        "Submitted",
+        "PendingSignature",
+    ]
+    assert (count_requests(), len(receiver.received)) == (1, 1)
+    assert "restored" in backend.get(old)["state_reason"]
+    assert succeeded(backend.api.post(f"/transactions/{old}/cancel"))["status"] == "Failed"
+
+
+def test_replacements_have_a_fee_limit_that_they_cannot_raise(backend):
+    id = backend.create(fee=fee(10, 1))
+    backend.work()
+    backend.sign()
+    # The recommended maximum fee is 4 gwei.
+    succeeded(backend.replace(id, "speedup", request_id="highest", fee=fee(30, 12)))
+    backend.sign()
+    for action, named, field in (
+        ("speedup", fee(40, 14), "max_priority_fee_per_gas"),
+        ("drop", fee(13), "gas_price"),
+        ("drop", fee(31, 12), "max_fee_per_gas"),
+        ("speedup", fee(30, 12, gas_limit="750001"), "gas_limit"),
+    ):
+        assert backend.replace(id, action, fee=named).error == (400, 2006, f"fee.{field}")
+    call_command("cobo", "callback", "--remove")
+    succeeded(backend.replace(id, "speedup", fee=fee(40, 14)))

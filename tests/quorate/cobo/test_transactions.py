@@ -17,10 +17,12 @@ from tests.quorate.deposits.recorded import allocate, deposit, record_block
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER
 from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM
 from tests.vaults.api.callers import in_parallel
 from tests.vaults.client import now_ms
 from tests.wire.cobo_bodies import GWEI, TEXT, contract, fee, output, typed
 from tss.models import TssRequest
+from tss.services import retry_request
 from vaults.actors import Actor
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
@@ -275,3 +277,49 @@ def test_deposits_and_transfers_share_one_list_and_its_filters(backend):
         f"types=Withdrawal&min_created_timestamp={time + 1}": [],
     }.items():
         assert backend.find(query) == [ids[each] for each in positions], query
+
+
+def test_a_message_whose_signature_may_exist_never_fails(backend, pipeline):
+    id = backend.create("message_sign")
+    retry_request(actor=SYSTEM, request=pipeline.fail())
+    assert backend.api.post(f"/transactions/{id}/cancel").error == (400, 2029, "")
+    assert pipeline.newest_request().state == "Approved"
+    lost = backend.create("message_sign")
+    pipeline.fail(final=True)
+    backend.work()
+    assert (backend.status(lost), backend.events(lost)) == ("PendingSignature", ["created"])
+    assert "may exist" in backend.get(lost)["state_reason"]
+
+
+def test_the_id_of_a_native_sign_request_is_refused(backend, pipeline):
+    sign = {"scheme": "ecdsa", "hash": "keccak256", "items": [{"message": "1234", "path": "m/0/1"}]}
+    succeeded(
+        pipeline.api.post(f"{pipeline.path}/requests", {"type": "Sign", "external_id": "a", "sign": sign})
+    )
+    assert backend.post(request_id="a").error == (422, 12009, "request_id")
+
+
+def test_a_repeated_speed_up_must_have_the_same_fee(backend):
+    id = backend.broadcast()
+    succeeded(backend.replace(id, "speedup"))
+    assert backend.replace(id, "speedup", fee=fee(20, 4)).error == (422, 12009, "request_id")
+
+
+def test_an_estimate_must_describe_the_replaced_transaction(backend):
+    body = backend.body(request_type="Transfer", replaced_transaction_id=backend.broadcast())
+    (other,) = succeeded(backend.api.post(f"/wallets/{backend.wallet}/addresses", {"chain_id": "ETH"}))
+    for changes in (
+        {"destination": output(RECIPIENT, "2")},
+        {"destination": None, "token_id": "ETH_USDC"},
+        {"source": backend.source | {"address": other["address"]}},
+    ):
+        assert (
+            backend.api.post("/transactions/estimate_fee", body | changes).error[2]
+            == "replaced_transaction_id"
+        )
+    succeeded(backend.api.post("/transactions/estimate_fee", body | {"destination": None}))
+
+
+def test_a_chain_without_a_base_fee_refuses_the_fee_type(backend, pipeline):
+    pipeline.chain.base_fee = None
+    assert backend.post(fee=fee(5, 1)).error == (400, 2006, "fee.fee_type")

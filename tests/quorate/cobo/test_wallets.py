@@ -5,9 +5,10 @@ from django.core.management import CommandError, call_command
 
 from foundation.events.models import Delivery
 from quorate.cobo.models import Order
+from quorate.deposits.models import Deposit
 from quorate.payments import addresses
 from tests.quorate.cobo.backend import KINDS, Backend, succeeded
-from tests.quorate.deposits.recorded import deposit
+from tests.quorate.deposits.recorded import allocate, deposit
 from tests.quorate.deposits.sweeping import Customers
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import TOKEN
@@ -18,13 +19,20 @@ from tests.wire.cobo_bodies import fee, group
 from vaults import upgrades
 from vaults.errors import ServiceError
 from vaults.models import Vault
+from wire.signing.cobo_ids import derive_wallet_id
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 
 
-def adopt(wallet, first, last):
+def adopt(wallet, first, last, *options):
     call_command(
-        "cobo", "adopt-addresses", f"--wallet={wallet}", "--chain=ETH", f"--first={first}", f"--last={last}"
+        "cobo",
+        "adopt-addresses",
+        f"--wallet={wallet}",
+        "--chain=ETH",
+        f"--first={first}",
+        f"--last={last}",
+        *options,
     )
 
 
@@ -162,3 +170,37 @@ def test_every_route_with_every_role_and_another_organisation(backend, pipeline)
     )
     for reply in (*map(stranger.get, lists), *(stranger.get("/transactions", each) for each in filters)):
         assert (reply.json["data"], reply.json["pagination"]["total_count"]) == ([], 0)
+
+
+@pytest.mark.embedded
+def test_a_lost_wallet_gets_its_id_and_its_missed_deposits_back(backend):
+    def restore(id):
+        call_command("cobo", "restore-wallet", f"--wallet={id}", f"--vault={backend.vault.pk}", "--name=Hot")
+
+    wallet, address = derive_wallet_id(str(backend.vault.pk), "0a1b2c3d"), allocate(backend.vault, "lost")
+    old, missed = deposit(address), deposit(address)
+    for row, year in ((old, 2020), (missed, 2022)):
+        Deposit.objects.filter(pk=row.pk).update(mined_at=f"{year}-01-01T00:00:00Z")
+    restore(wallet)
+    for id, problem in ((wallet, "exists already"), (derive_wallet_id("other", "0a1b2c3e"), "is not the id")):
+        with pytest.raises(CommandError, match=problem):
+            restore(id)
+    with pytest.raises(CommandError, match="time zone"):
+        adopt(wallet, 101, 101, "--deposits-since=2021-01-01")
+    adopt(wallet, 101, 101)
+    assert backend.find() == []
+    for _ in range(2):
+        adopt(wallet, 101, 101, "--deposits-since=2021-01-01T00:00:00Z")
+    assert backend.find(f"wallet_ids={wallet}") == [str(missed.pk)]
+    assert backend.events(missed.pk) == ["created", "succeeded"]
+
+
+def test_a_test_event_cannot_name_a_real_transaction(pipeline, receiver):
+    def trigger(**data):
+        return pipeline.api.post("/webhooks/events/trigger", {"event_type": type, "override_data": data})
+
+    type = "wallets.transaction.succeeded"
+    succeeded(pipeline.api.post("/webhooks/endpoints", {"url": receiver.url, "subscribed_events": [type]}))
+    for name in ("transaction_id", "transaction_hash", "request_id", "wallet_id", "source", "destination"):
+        assert trigger(**{name: "real"}).error == (400, 2006, "override_data")
+    succeeded(trigger(status="Completed"))

@@ -1,14 +1,18 @@
-"""The command `manage.py cobo (callback | adopt-addresses)`."""
+"""The command `manage.py cobo (callback | adopt-addresses | restore-wallet | hold-orders)`."""
 
+from argparse import ArgumentTypeError
+from contextlib import suppress
+from datetime import datetime
 from typing import Any
+from uuid import UUID
 
 from django.core.management.base import BaseCommand, CommandParser
 
 from mpc.xpub import HARDENED
-from quorate.cobo import callbacks, selectors, wallets
+from quorate.cobo import callbacks, orders, publishing, selectors, wallets
 from quorate.cobo.models import Callback
 from vaults.management import command_helpers as helpers
-from vaults.models import Organisation
+from vaults.models import Organisation, Vault
 from vaults.scopes import has_scope
 
 
@@ -29,14 +33,41 @@ class Command(BaseCommand):
         index = helpers.int_in_range(0, HARDENED - 1)
         for name in ("first", "last"):
             adopt.add_argument(f"--{name}", required=True, type=index, help=f"the {name} address index")
-        for subparser in (callback, adopt):
+        adopt.add_argument(
+            "--deposits-since", type=_parse_time, help="also report the deposits mined since this time"
+        )
+        restore = subcommands.add_parser("restore-wallet", help="create a lost wallet again with its old id")
+        restore.add_argument("--wallet", required=True, type=UUID, help="the wallet's id")
+        restore.add_argument("--vault", required=True, help="the vault's id")
+        restore.add_argument("--name", required=True, help="the wallet's name")
+        subcommands.add_parser("hold-orders", help="hold all Submitted transactions after a restore")
+        for subparser in (callback, adopt, restore):
             subparser.add_argument("--organisation", default="", help="its id, if there are several")
 
     def handle(self, *args: Any, **options: Any) -> None:
+        if options["act"] == "hold-orders":
+            helpers.print_json(self.stdout, held=orders.hold_waiting_orders())
+            return
         organisation = helpers.resolve_organisation(options["organisation"])
-        run = _callback if options["act"] == "callback" else _adopt
+        run = {"callback": _callback, "adopt-addresses": _adopt, "restore-wallet": _restore}[options["act"]]
         with helpers.as_command_errors():
             helpers.print_json(self.stdout, **run(organisation, options))
+
+
+def _parse_time(text: str) -> datetime:
+    with suppress(ValueError):
+        if (time := datetime.fromisoformat(text)).tzinfo:
+            return time
+    raise ArgumentTypeError("must be a time with a time zone, such as 2026-11-27T10:00:00Z")
+
+
+def _restore(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any]:
+    vaults = Vault.objects.filter(organisation=organisation)
+    vault = helpers.find_by_id(vaults, options["vault"], f"The vault {options['vault']} does not exist.")
+    wallet = wallets.create_wallet(
+        actor=helpers.shell_actor(), vault=vault, name=options["name"], lost_id=str(options["wallet"])
+    )
+    return {"wallet_id": str(wallet.pk)}
 
 
 def _callback(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any]:
@@ -62,4 +93,7 @@ def _adopt(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any
         first=options["first"],
         last=options["last"],
     )
-    return {"addresses": wallet.addresses.count()}
+    reported = 0
+    if since := options["deposits_since"]:
+        reported = publishing.publish_missed_deposits(wallet, options["first"], options["last"], since)
+    return {"addresses": wallet.addresses.count(), "reported_deposits": reported}
