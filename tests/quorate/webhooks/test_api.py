@@ -158,12 +158,13 @@ def test_a_test_event_can_be_triggered_for_every_event_type(tenant: Tenant) -> N
     body: dict[str, Any] = {"event_type": VAULT_CREATED}
     assert tenant.client.post("/webhooks/events/trigger", body).error == (400, 2029, "")
     endpoint = add_endpoint(tenant, URL, *EVENT_TYPES)
-    body["override_data"] = {"name": "mine", "data_type": "Other", "test": False}
     for type in EVENT_TYPES:
+        ignored = {} if type.startswith("wallets.transaction.") else {"data_type": "Other", "test": False}
+        body["override_data"] = {"status": "mine"} | ignored
         reply = tenant.client.post("/webhooks/events/trigger", body | {"event_type": type})
         assert reply.json == {"triggered": True}
         data = Delivery.objects.get(endpoint=endpoint, type=type).event.data
-        assert (data["name"], data["test"]) == ("mine", True)
+        assert (data["status"], data["test"]) == ("mine", True)
         assert data["data_type"] != "Other"
 
 
