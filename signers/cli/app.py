@@ -35,7 +35,9 @@ from signers.workflow.node import SignerNode
     type=click.IntRange(0, 65535),
     help="The page's port at 127.0.0.1. If it is taken, the page uses a free port and shows a warning.",
 )
-@click.option("--standby", type=int, hidden=True, help="Wait for a crash, after this many quick ones.")
+@click.option(
+    "--standby", type=int, help="Only for the app's own standby process: the number of recent crashes."
+)
 @pass_context
 def app(context: CliContext, no_browser: bool, port: int, standby: int | None) -> None:
     """Run the node, its page and its backups on a laptop.

@@ -324,7 +324,8 @@ def test_r26_an_imported_private_key_is_erased_once_its_shares_exist(world: Worl
     assert [key_import_export.find_key_uses(node, each) for each in brought] == [places, places]
 
 
-def test_r16_erase_is_the_only_share_store_method_with_a_deleting_name() -> None:
+def test_r16_erase_is_the_only_share_store_method_that_deletes_a_share() -> None:
     """`ShareStore` has one method that wipes a share, and rows of sets are never deleted."""
     names = [name for name in vars(ShareStore) if "erase" in name or "delete" in name or "remove" in name]
-    assert names == ["erase"]
+    # The pairwise ECDSA secrets are no share, and a Refresh creates new ones.
+    assert names == ["delete_pairs", "erase"]
