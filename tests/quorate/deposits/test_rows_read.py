@@ -1,5 +1,6 @@
 """Pages, searches and lists read at most twice as many rows in a vault of ten times the size."""
 
+from datetime import timedelta
 from functools import partial
 from types import SimpleNamespace
 
@@ -18,6 +19,13 @@ from tests.quorate.deposits.recorded import allocate, deposit
 from tests.quorate.payments.fake_chain import TOKEN
 
 pytestmark = pytest.mark.paired
+
+
+@pytest.fixture(autouse=True)
+def only_copied_requests_are_old(monkeypatch):
+    """Keep the index from passing the copies' low ids when the cached KeyGen is over ten minutes old."""
+    monkeypatch.setattr("quorate.dashboard.search.untracked_requests._COMMIT_MARGIN", timedelta(days=365))
+
 
 ADDRESS, HASH, DAY = f"0x1{77:039}", f"0x{77:064}", "since=2019-12-30&until=2019-12-30"
 MAIN_CASES = (
