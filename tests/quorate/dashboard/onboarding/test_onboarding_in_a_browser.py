@@ -61,7 +61,7 @@ def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(setting
 
         page = ben.page
         link = find_link(smtp.wait_for("ben@example.com"), "/account/recover")
-        page.goto(f"{link}x")
+        page.goto(link.replace("#", "#x"))
         expect(page.get_by_role("status")).to_contain_text("already used or expired")
         expect(page.get_by_label("New password")).to_be_hidden()
         ben.keep("onboarding-dead-link")
