@@ -1,9 +1,13 @@
 """The API against the models and the operations of Cobo's SDK. tests/live/cobo sends real requests."""
 
+import subprocess
+import sys
+
 import jsonschema_rs
 import pytest
 
 from foundation.events.models import OutboxEvent
+from product import ROOT
 from quorate.cobo.api.schemas import REQUEST_BODIES
 from quorate.webhooks.representation import payload
 from quorate.webhooks.sample_events import sample_data
@@ -15,6 +19,12 @@ from tests.vaults.client import Client
 from tests.wire.cobo_bodies import fee, typed
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def installed_sdk():
+    """Install the SDK, or wait for the lane of bin/test that does so beside these tests."""
+    subprocess.run([sys.executable, "-m", "bin._bootstrap", "cobo-waas2"], cwd=ROOT, check=True)
 
 
 def test_the_manual_lists_the_operations_that_are_served():
