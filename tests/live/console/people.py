@@ -86,6 +86,9 @@ class Device:
         self._album.add(self.page, step)
 
     def log_in(self):
+        # The button does nothing until its script has loaded.
+        self.see("Log in with a passkey")
+        self.page.wait_for_load_state()
         self.press("Log in with a passkey")
         self.see("Log out")
 
