@@ -130,7 +130,7 @@ class RulePages:
             ""
             if () in rule.paths
             else f"only from the keys {', '.join(map(path_text, rule.paths))} and those below",
-            "" if rule.schemes == LocalRule.schemes else f"only with {', '.join(rule.schemes)}",
+            "" if {*rule.schemes} == {*LocalRule.schemes} else f"only with {', '.join(rule.schemes)}",
             f"only in groups that need {rule.minimum_threshold} or more holders"
             * (rule.minimum_threshold > 2),
             f"after a delay of {rule.delay / 3600:g} hours" if rule.delay else "",
