@@ -115,7 +115,7 @@ class PageServer(ThreadingHTTPServer):
             future: Future[_Outcome] = Future()
             self._queue.put((not is_form, next(self._arrivals), request, future))
             response, missing = future.result()
-            if not missing or (is_form and response.status < 400):
+            if not missing:
                 return response
             wait(missing, give_up_at - time.monotonic())
             if time.monotonic() >= give_up_at:
@@ -138,6 +138,9 @@ class PageServer(ThreadingHTTPServer):
         try:
             with self._calls.collecting() as missing:
                 response = self._respond_once(respond, request)
+                # A finished form does not run again, so the answers that it used must not reach a later view.
+                if request.method == "POST" and response.status < 400:
+                    missing.clear()
             future.set_result((response, missing))
         except BaseException as error:
             future.set_exception(error)

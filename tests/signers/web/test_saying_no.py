@@ -12,6 +12,7 @@ from signers.coordinator.transport import HttpTransport, TransportError, call_ou
 from signers.desktop import process
 from signers.errors import NodeError
 from signers.web import background_calls
+from signers.web.rendering import PageResponse
 from signers.web.server import PageServer
 from signers.workflow.node import SignerNode
 from tests.signers.holder_actions import freeze, write_policies
@@ -200,3 +201,22 @@ def test_a_freeze_that_takes_no_effect_is_an_error(keyed):
     keyed.store("a").database.execute("UPDATE freezes SET lifted = 1, time = time + 86400000")
     with pytest.raises(NodeError, match="NOT frozen"):
         keyed.nodes["a"].freeze(VAULT, "")
+
+
+def test_a_later_page_does_not_get_the_answer_that_a_finished_form_has_used(holder, monkeypatch):
+    answers, delivered = iter(("old", "new")), Event()
+
+    def view(request):
+        try:
+            answer = call_outside("proposals", (), answers.__next__)
+        except TransportError:
+            return PageResponse(409, "")
+        if request.method == "POST":
+            with suppress(TransportError):
+                call_outside("delivery", (), delivered.wait)
+        return PageResponse(200, answer)
+
+    monkeypatch.setattr(holder.app, "respond", view)
+    shown = [holder.post("/")[1], holder.get("/")[1]]
+    delivered.set()
+    assert shown == ["old", "new"]
