@@ -31,9 +31,15 @@ def has_conflict(store: NodeStore, vault_id: str) -> bool:
     return bool(status and status.conflict)
 
 
+def may_be_live(store: NodeStore, vault_id: str, certificate_hash: str) -> bool:
+    """Return whether the history disputes a set's end, or a settlement has overruled it."""
+    status = store.history.status(vault_id)
+    return bool(status and (status.conflict or f":{certificate_hash}" in status.usable))
+
+
 def _find_end(store: NodeStore, share: BackupSet, now: int) -> int:
     """Return a time by which a verified request had retired the share, or 0 if it may still be needed."""
-    if has_conflict(store, share.vault_id):
+    if may_be_live(store, share.vault_id, share.certificate_hash):
         return 0
     held = [each for each in store.shares.of_group(share.group_id) if each.certificate]
     for record in (each for each in held if each.epoch == share.epoch):

@@ -7,7 +7,7 @@ has passed its restore test, and the holder has said where its copy is. That pla
 import json
 
 from mpc.encoding import tagged_hash
-from signers.backups.retention import has_conflict
+from signers.backups.retention import may_be_live
 from signers.errors import NodeError
 from signers.store.backup_records import (
     BACKUP,
@@ -17,6 +17,7 @@ from signers.store.backup_records import (
     retract_backup_event,
 )
 from signers.store.store import NodeStore, clock
+from signers.store.tables.anchors import parse_certificate
 
 # Release 0.4.0 wrote the first setting after a mere download, so it counts only together with the second.
 _SHARES, _PLACE, _TESTED = "downloaded_backup", "backup_place", "tested_backup"
@@ -59,7 +60,11 @@ class SavedCopy:
         if self.hash_shares() or self._store.setting(_SHARES) in ("", _DESTROYED):
             return False
         held = [share for share in self._store.shares.all() if share.certificate]
-        return bool(held) and all(x.erase_at and not has_conflict(self._store, x.vault_id) for x in held)
+        return bool(held) and all(
+            x.erase_at
+            and not may_be_live(self._store, x.vault_id, parse_certificate(x.certificate).hash().hex())
+            for x in held
+        )
 
     def record(self, shares_hash: str, place: str = "") -> None:
         """Record that the holder has a file with these share sets, and forget any other tested file."""

@@ -6,10 +6,13 @@ import pytest
 
 from signers.backups import backup_restore, file_format, rotation, snapshot
 from signers.backups.automatic import AutomaticBackups
+from signers.backups.retention import find_needed_shares
+from signers.backups.saved_copy import SavedCopy
 from signers.desktop import background
 from tests.signers.backup_files import PASSWORD, back_up, restore_from
 from tests.signers.holder_actions import change_policy
 from tests.signers.proved_vaults import (
+    SIGNING,
     Withholding,
     announce,
     complete,
@@ -17,6 +20,7 @@ from tests.signers.proved_vaults import (
     settlement,
     status,
     templates,
+    with_intent,
     world,
 )
 from tests.signers.world import DAY, now_ms
@@ -98,3 +102,28 @@ def test_a_backup_during_a_conflict_has_the_share_that_one_side_retired(world, h
     restore_from(world, "a", backup.path)
     assert status(world).conflict
     assert [each.epoch for each in world.store("a").shares.final()] == epochs
+
+
+@pytest.mark.parametrize("is_overruled", [False, True])
+def test_an_erased_share_is_needed_again_if_a_settlement_overrules_the_erase(world, tmp_path, is_overruled):
+    store, (share,) = world.store("s"), file_format.read(back_up(world, "s")).sets()
+    SavedCopy(store).record(SavedCopy(store).hash_shares(), "safe")
+    with Withholding(world, "abcd") as withheld:
+        erase = world.run(world.ask.erase(SIGNING))
+    before = world.mailbox.tip
+    if is_overruled:
+        dates = {"not_before": now_ms(), "expires": erase.intent.expires}
+        complete(world, with_intent(world, world.ask.role_change(SIGNING), **dates), "abst")
+    withheld.release("abst")
+    if is_overruled:
+        disputed = (world.mailbox.tip, erase.intent.digest())
+        complete(world, settlement(world, before, *sorted(disputed)), "ab")
+        announce(world, "s")
+    # A holder of a larger group could have got the Erase before the promotion.
+    (held,) = store.shares.final()
+    store.shares.retire([held], now_ms())
+    store.shares.erase(held.session_id)
+    later = now_ms() + 30 * DAY
+    assert status(world, "s").conflict == ""
+    assert (share in find_needed_shares(store, tmp_path, [share], later, later)) == is_overruled
+    assert SavedCopy(store).is_obsolete != is_overruled
