@@ -2,6 +2,7 @@
 
 import re
 
+from signers.checks.freeze_checks import describe_freeze
 from signers.checks.proved_history import DISPUTED_SOURCE
 from signers.errors import NodeError, sanitize
 from signers.store.store import NodeStore
@@ -41,4 +42,7 @@ def describe_acceptance(store: NodeStore, request: str) -> tuple[str, str]:
     if not is_change and record.code != DISPUTED_SOURCE:
         raise NodeError("not_a_change", f"request {record.request_id} changes no policy and no holders")
     warning = sanitize(f"WARNING: accepting can override this refusal: {record.message}", 1000)
-    return digest, request_status.full_description(store, record) + f"\n{warning}" * bool(record.code)
+    lines = [request_status.full_description(store, record), *[warning] * bool(record.code)]
+    # A refusal names at most one freeze, but the acceptance of a new group overrides all of them.
+    lines += [sanitize(describe_freeze(each, store), 1000) for each in store.freezes.active(record.vault_id)]
+    return digest, "\n".join(lines)

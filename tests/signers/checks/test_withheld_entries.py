@@ -3,6 +3,7 @@
 import pytest
 
 from signers.checks.decision_facts import list_binding_freezes
+from signers.workflow.repairs import describe_acceptance
 from tests.signers.builders import now_ms
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
@@ -127,3 +128,13 @@ def test_r13_an_acceptance_overrides_only_earlier_freezes_and_only_for_a_new_gro
     assert [list_binding_freezes(node.store, each.intent) for each in requests] == [[], [first]]
     node.updates.accept_freeze(later)
     assert list_binding_freezes(node.store, requests[0].intent) == [later]
+
+
+def test_r13_an_acceptance_shows_every_freeze_that_it_overrides(world):
+    node, request = world.nodes["a"], world.ask.share_to(NEW, "xy")
+    for name in "bc":
+        freeze = SignedFreeze(VAULT, world.card(name), now_ms(), f"reason of {name}")
+        node.updates.accept_freeze(freeze.signed_by(world.nodes[name].identity.sign))
+    world.sync("a")
+    _, text = describe_acceptance(node.store, request.digest)
+    assert [name for name in "bc" if f"reason of {name}" not in text] == []
