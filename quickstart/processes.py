@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from quickstart.errors import DemoFailed
+
 ROOT = Path(__file__).resolve().parent.parent
 _PR_SET_PDEATHSIG = 1
 _LIBC = ctypes.CDLL(None, use_errno=True)
@@ -121,6 +123,21 @@ class ProcessSupervisor:
 def python_command(*arguments: str) -> tuple[str, ...]:
     """Return the process arguments that run `arguments` with the product's interpreter."""
     return (interpreter, *arguments)
+
+
+def run_python(environment: Mapping[str, str], arguments: Sequence[str], failure: str) -> str:
+    """Run Python with `environment` added to this process's, and return its output. Raises DemoFailed."""
+    result = subprocess.run(
+        python_command(*arguments),
+        cwd=ROOT,
+        env={**os.environ, **environment},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    if result.returncode != 0:
+        raise DemoFailed(f"{failure}:\n{result.stderr.strip()}")
+    return result.stdout
 
 
 def die_with_parent(number: signal.Signals = signal.SIGKILL) -> None:

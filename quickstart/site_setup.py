@@ -10,16 +10,41 @@ import secrets
 import sys
 
 import django
+from django.apps import apps
 from django.core.management import call_command
+from django.core.management.sql import emit_post_migrate_signal
+from django.db import connection
+from django.db.migrations.loader import MigrationLoader
+from django.db.migrations.recorder import MigrationRecorder
 
 NODES = ("alice", "bob", "carol", "dave", "erin")
+
+
+def prepare_database() -> None:
+    """Migrate the database. An empty SQLite file gets its tables from the models, which is much faster.
+
+    tests/live/quickstart/test_database.py checks that both ways give the same result. On Postgres they do
+    not, because some migrations have SQL of their own.
+    """
+    if connection.vendor != "sqlite" or connection.introspection.table_names():
+        call_command("migrate", verbosity=0, interactive=False)
+        return
+    recorder = MigrationRecorder(connection)
+    recorder.ensure_schema()
+    with connection.schema_editor() as editor:
+        for model in apps.get_models():
+            if model._meta.can_migrate(connection):
+                editor.create_model(model)
+        for app, name in MigrationLoader(None).graph.nodes:
+            recorder.record_applied(app, name)
+    emit_post_migrate_signal(0, False, connection.alias)
 
 
 def main() -> None:
     """Migrate, then create the organisation, its admin, an API key and an enrolment code for every node."""
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "config.settings.embedded")
     django.setup()
-    call_command("migrate", verbosity=0, interactive=False)
+    prepare_database()
 
     # Models can be imported only after django.setup().
     from vaults import services
