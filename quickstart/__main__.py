@@ -101,8 +101,20 @@ def _parse_arguments() -> tuple[DemoOptions, bool]:
         action="store_true",
         help="Also print ids, keys, addresses, the progress of each request, and commands to try.",
     )
+    parser.add_argument(
+        "--no-chain",
+        action="store_true",
+        help="Do not install or start anvil. Payments are then signed, but not mined.",
+    )
     arguments = parser.parse_args()
-    options = DemoOptions(arguments.state.resolve(), arguments.port, arguments.approve, arguments.verbose)
+    options = DemoOptions(
+        arguments.state.resolve(),
+        arguments.port,
+        arguments.approve,
+        arguments.verbose,
+        chain=not arguments.no_chain,
+        tour=not arguments.exit,
+    )
     return options, arguments.exit
 
 
@@ -123,27 +135,37 @@ def _ignore_further_signals() -> None:
 
 
 def _run_until_stopped(demo: Demo, echo: Callable[[str], None]) -> None:
-    """Watch the child processes and pin missing trust anchors until a signal arrives."""
-    anchors = TrustAnchors(demo.running_nodes(), echo)
+    """Watch the child processes, advance the tour and pin missing trust anchors until a signal arrives."""
+    anchors = TrustAnchors(demo.running_nodes, echo)
     while True:
         threading.Event().wait(1.0)
         demo.processes.check()
         anchors.confirm()
+        if demo.tour:
+            demo.tour.advance()
 
 
 def _print_login_link(demo: Demo) -> None:
     """Print the demo's last lines. They have no time stamps, so that the link is easy to copy."""
-    data = demo.record.data
-    user = data["admin_user"]
+    if demo.tour:
+        invitation, link = "Open this link to approve a payment as a key holder:", demo.tour.link
+    else:
+        user, link = demo.record.data["admin_user"], _create_admin_link(demo)
+        invitation = f"This link logs you in as {user} once you choose a password (valid for an hour):"
     lines = (
         "",
-        f"The demo is ready. This link logs you in as {user} once you choose a password (valid for an hour):",
-        f"  {data['recover_url']}#{demo.create_login_code(user)}",
+        f"The demo is ready. {invitation}",
+        f"  {link}",
         f"The API key and all ids are in {demo.record.path}.",
         *([] if demo.output.verbose else ["Add --verbose to see keys, addresses and commands to try."]),
         "Running until Ctrl-C is pressed.",
     )
     print(*lines, sep="\n", flush=True)
+
+
+def _create_admin_link(demo: Demo) -> str:
+    data = demo.record.data
+    return f"{data['recover_url']}#{demo.create_login_code(data['admin_user'])}"
 
 
 def _print_details(demo: Demo) -> None:
@@ -157,6 +179,8 @@ def _print_details(demo: Demo) -> None:
         "secret in the file below)"
     )
     echo(f"  Web console    {data['admin_url']}")
+    if demo.tour and demo.output.verbose:
+        echo(f"  Admin's login  {_create_admin_link(demo)}  (valid for an hour)")
     if data["chain_url"]:
         echo(f"  Local chain    {data['chain_url']}  (anvil, chain id {data['chain_id']})")
     echo(f"  Service node   {data['service_node_id']}")

@@ -15,13 +15,13 @@ from signers.workflow.node import open_store
 class TrustAnchors:
     """A helper that copies missing trust anchors to demo nodes from the demo node that holds the key."""
 
-    def __init__(self, nodes: Sequence[DemoNode], echo: Callable[[str], None]) -> None:
-        self._nodes, self._echo = nodes, echo
+    def __init__(self, list_nodes: Callable[[], Sequence[DemoNode]], echo: Callable[[str], None]) -> None:
+        self._list_nodes, self._echo = list_nodes, echo
         self._reported: set[str] = set()
 
     def confirm(self) -> None:
         """Pin the anchor of each vault for which a node has refused a request with `no_anchor`."""
-        for node in self._nodes:
+        for node in self._list_nodes():
             for vault_id in _unknown_vaults(node):
                 try:
                     self._copy_anchor(vault_id, node)
@@ -32,7 +32,7 @@ class TrustAnchors:
                     )
 
     def _copy_anchor(self, vault_id: str, joining: DemoNode) -> None:
-        holder = next((node for node in self._nodes if _holds_key(node, vault_id)), None)
+        holder = next((node for node in self._list_nodes() if _holds_key(node, vault_id)), None)
         if holder is None:
             self._report_once(
                 f"No demo node has a key share of vault {vault_id}. To let {joining.name} join it, run "

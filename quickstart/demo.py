@@ -6,9 +6,7 @@ Every step is recorded, so a second run repeats nothing.
 import json
 import os
 import shlex
-import shutil
 import socket
-import subprocess
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -19,16 +17,19 @@ from typing import Any
 import urllib3
 
 import product
-from client import Quorate
+from client import Quorate, QuorateError
 from quickstart import recovery, wallets
+from quickstart.anvil.installer import AnvilInstaller
 from quickstart.errors import DemoFailed
 from quickstart.local_chain import CHAIN_ID, LocalChain
-from quickstart.nodes import DemoNode, in_parallel
+from quickstart.nodes import DemoNode, DemoNodeError, in_parallel
 from quickstart.output import DemoOutput
-from quickstart.processes import ROOT, ProcessSupervisor, python_command
+from quickstart.processes import ProcessSupervisor, python_command, run_python
 from quickstart.scenario import DemoScenario
 from quickstart.site_setup import NODES
 from quickstart.state_file import DemoStateFile
+from quickstart.tour.nodes import SHARED_NODES, start_tour_nodes
+from quickstart.tour.vault import TOUR_VAULT, Tour
 
 
 @dataclass(frozen=True)
@@ -37,13 +38,16 @@ class DemoOptions:
 
     `state` is the demo's folder. `port` is the coordinator's port: 0 picks a free one, and None means the
     last or default port. `approve` is "auto" or "manual", or None for the mode of the state folder.
-    `verbose` adds the details of each step to the output.
+    `verbose` adds the details of each step to the output. `chain` allows a local chain, and `tour` adds the
+    vault in which the user is a holder.
     """
 
     state: Path
     port: int | None
     approve: str | None
     verbose: bool = False
+    chain: bool = True
+    tour: bool = False
 
 
 DEFAULT_PORT = 8700
@@ -55,6 +59,7 @@ class Demo:
     def __init__(self, options: DemoOptions, echo: Callable[[str], None]) -> None:
         self._options = options
         self.output = DemoOutput(echo, options.verbose)
+        self.tour: Tour | None = None
         self._started = time.monotonic()
         self._manual_approval = _is_manual_approval(options)
         state = options.state
@@ -72,8 +77,9 @@ class Demo:
         """Set up whatever is missing, start every process, and run the scenario unless it has finished."""
         port = self._choose_port()
         self._environment["QUORATE_PORT"] = str(port)
-        setup = self._set_up_coordinator()
-        chain = self._start_chain()
+        with AnvilInstaller(is_wanted=self._wants_chain()) as installer:
+            setup = self._set_up_coordinator()
+            chain = self._start_chain(installer)
         self._start_coordinator(port, setup)
         self._create_nodes(port, setup["codes"])
         self._start_nodes()
@@ -97,6 +103,8 @@ class Demo:
         else:
             scenario.run()
         scenario.check_keys()
+        if self._options.tour and not self._manual_approval:
+            self._prepare_tour(api, chain)
         self._back_up_nodes()
         signer = DemoNode("wallets", self._options.state / "nodes" / "wallets")
         service = wallets.DemoWalletService(signer, self.processes, self._manage)
@@ -106,7 +114,32 @@ class Demo:
 
     def running_nodes(self) -> list[DemoNode]:
         """Return the holders' nodes and the service signer, without the node that the scenario loses."""
-        return [node for node in self._nodes.values() if node.name != self.record.data.get("lost_node")]
+        nodes = [node for node in self._nodes.values() if node.name != self.record.data.get("lost_node")]
+        return nodes + (self.tour.running_nodes() if self.tour else [])
+
+    def _prepare_tour(self, api: Quorate, chain: LocalChain | None) -> None:
+        """Create or resume the tour. The demo also runs without it, as its user may have changed any node."""
+        record = DemoStateFile(self._options.state / "tour.json")
+        if not record.data.get("ready"):
+            self.output.show(f"Creating the vault {TOUR_VAULT}, in which you hold a key share")
+            self.record.update(backed_up=False)
+        try:
+            own_nodes = start_tour_nodes(self.record, record, self._nodes, self.processes, self._environment)
+            tour = Tour(
+                api=api,
+                record=record,
+                nodes={name: self._nodes[name] for name in SHARED_NODES} | own_nodes,
+                processes=self.processes,
+                output=DemoOutput(self.output.detail, verbose=False),
+                manual_approval=False,
+                create_login_code=self.create_login_code,
+                chain=chain,
+            )
+            tour.prepare(self._environment)
+        except (DemoFailed, DemoNodeError, QuorateError) as error:
+            self.output.show(f"The demo runs without its tour, which could not be prepared: {error}")
+            return
+        self.tour = tour
 
     def _back_up_nodes(self) -> None:
         """Make and test a backup of every holder's node. The demos of older releases backed up only two."""
@@ -135,19 +168,21 @@ class Demo:
                 ) from error
             return int(probe.getsockname()[1])
 
-    def _start_chain(self) -> LocalChain | None:
-        """Start anvil if it is on the PATH, unless the user has providers or the demo began without it."""
-        data, program = self.record.data, shutil.which("anvil")
+    def _wants_chain(self) -> bool:
+        """Return whether to run anvil: not if the user has providers, or the demo began without it."""
+        began_without = "nodes" in self.record.data and "chain_id" not in self.record.data
+        return self._options.chain and not (os.environ.get("ETHEREUM_NODES") or began_without)
+
+    def _start_chain(self, installer: AnvilInstaller) -> LocalChain | None:
         self.record.update(chain_url=None)
-        if os.environ.get("ETHEREUM_NODES") or ("nodes" in data and "chain_id" not in data):
+        if not self._wants_chain():
             return None
-        if program is None:
-            if "chain_id" in data:
-                self.output.show(
-                    "anvil is not on the PATH, so the demo's local chain is unavailable in this run."
-                )
+        try:
+            program = installer.wait(self.output)
+        except DemoFailed as error:
+            self.output.show(f"The demo runs without a chain, so payments are only signed. {error}")
             return None
-        chain = LocalChain(Path(program).absolute(), self._options.state / "anvil.json", self.processes)
+        chain = LocalChain(program, self._options.state / "anvil.json", self.processes)
         self.output.show(f"Starting a local EVM chain with the id {CHAIN_ID} (anvil)")
         self._wait_for(chain.is_ready, "anvil to respond", 120)
         self._environment |= chain.coordinator_settings()
@@ -165,8 +200,10 @@ class Demo:
                     "Remove the folder, or choose another with --state."
                 )
             people = ["--people"] if self._manual_approval else []
-            printed = self._run_python(
-                ("-m", "quickstart.site_setup", *people), "The database could not be prepared"
+            printed = run_python(
+                self._environment,
+                ("-m", "quickstart.site_setup", *people),
+                "The database could not be prepared",
             )
             DemoStateFile(saved).update(**json.loads(printed))
         else:
@@ -184,21 +221,7 @@ class Demo:
         return printed
 
     def _run_manage(self, *arguments: str) -> str:
-        return self._run_python(("manage.py", *arguments), f"manage.py {arguments[0]} failed")
-
-    def _run_python(self, arguments: tuple[str, ...], failure: str) -> str:
-        """Run Python with the coordinator's settings, and return its output. Raises DemoFailed."""
-        result = subprocess.run(
-            python_command(*arguments),
-            cwd=ROOT,
-            env={**os.environ, **self._environment},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        if result.returncode != 0:
-            raise DemoFailed(f"{failure}:\n{result.stderr.strip()}")
-        return result.stdout
+        return run_python(self._environment, ("manage.py", *arguments), f"manage.py {arguments[0]} failed")
 
     def _start_coordinator(self, port: int, setup: dict[str, Any]) -> None:
         self.output.show(f"Starting the coordinator on 127.0.0.1, port {port}")

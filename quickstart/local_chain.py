@@ -52,7 +52,13 @@ class LocalChain:
     def set_balance(self, address: str, wei: int) -> None:
         self._call("anvil_setBalance", address, hex(wei))
 
-    def _call(self, method: str, *parameters: str) -> Any:
+    def fund(self, address: str, wei: int) -> None:
+        """Pay `wei` from one of anvil's own accounts, unless the address already has a balance."""
+        if not int(self._call("eth_getBalance", address, "latest"), 16):
+            sender = self._call("eth_accounts")[0]
+            self._call("eth_sendTransaction", {"from": sender, "to": address, "value": hex(wei)})
+
+    def _call(self, method: str, *parameters: object) -> Any:
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
         try:
             with urllib3.PoolManager(retries=False) as pool:

@@ -25,18 +25,25 @@ _MANUAL_VIEWPORT = {"width": 860, "height": 850}
 
 
 def main():
-    # With anvil on the PATH, the demo's vault has a balance and a confirmed transfer.
-    (anvil,) = ROOT.glob(".venv-differential/javascript/node_modules/@foundry-rs/anvil-*/bin")
-    os.environ["PATH"] = f"{anvil}{os.pathsep}{os.environ['PATH']}"
     with tempfile.TemporaryDirectory(prefix="screenshots-") as folder:
         state = Path(folder)
-        demo = Demo(DemoOptions(state, port=0, approve="auto"), print)
+        demo = Demo(DemoOptions(state, port=0, approve="auto", tour=True), print)
         try:
             demo.run()
+            save_approval(demo.tour.link)
             take_screenshots(state)
         finally:
             demo.processes.stop()
     print(f"Saved the pictures in {PICTURES}")
+
+
+def save_approval(tour_link):
+    with chromium() as browser:
+        page = browser.new_page(viewport={"width": 860, "height": 756})
+        page.goto(tour_link)
+        page.get_by_role("link", name="Review the payment").click()
+        expect(page.get_by_role("button", name="Approve")).to_be_enabled()
+        page.screenshot(path=PICTURES / "approval.png")
 
 
 def take_screenshots(state):

@@ -65,7 +65,7 @@ def demo(tmp_path_factory):
     log = folder / "log"
     with log.open("w") as output:
         process = subprocess.Popen(
-            [programs / "quorate", "quickstart", "--port", "0", "--approve", "manual"],
+            [programs / "quorate", "quickstart", "--port", "0", "--approve", "manual", "--no-chain"],
             cwd=folder / "empty",
             env=plain_environment(XDG_STATE_HOME=str(folder / "state")),
             stdout=output,

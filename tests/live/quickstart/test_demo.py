@@ -29,6 +29,7 @@ from tests.live.quickstart.demo_process import (
     run,
     running_demo,
 )
+from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -37,7 +38,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 def finished_demo(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
     """The state directory and the verbose output of the one demo that runs to its end."""
     state = tmp_path_factory.mktemp("quickstart") / "state"
-    done = run(state, "--port", "0", "--verbose")
+    done = run(state, "--port", "0", "--verbose", "--no-chain")
     assert done.returncode == 0, done.stdout + done.stderr
     return state, done.stdout
 
@@ -197,8 +198,22 @@ def test_the_printed_admin_login_works(finished_demo: tuple[Path, str], second_r
 
 
 @pytest.mark.long_story
-def test_the_tutorial_works_as_written(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
-    follow_tutorial(finished_demo[0])
+def test_the_tour_works_without_a_chain_and_repeats_a_rejected_request(finished_demo, second_run) -> None:
+    state = finished_demo[0]
+    node = DemoNode("evaluator", state / "nodes" / "evaluator")
+
+    def progress(name):
+        return DemoStateFile(state / "tour.json").data.get(name, {})
+
+    def reject_and_then_approve(name):
+        first = wait_for(lambda: progress(name))["id"]
+        node.run_command("reject", first, "--reason", "A test")
+        wait_for(lambda: progress(name)["id"] != first)
+        node.run_command("approve", progress(name)["id"], "--yes")
+        wait_for(lambda: progress(name)["is_complete"])
+        return progress(name)["status"]
+
+    assert [reject_and_then_approve(name) for name in ("payment", "recovery")] == ["Success", "Success"]
 
 
 @pytest.mark.long_story
@@ -209,32 +224,6 @@ def test_the_readme_example_gets_a_signature(finished_demo: tuple[Path, str], se
         [ROOT / ".venv/bin/python", "-c", example], cwd=ROOT, env=environment(), text=True, timeout=200
     )
     assert len(bytes.fromhex(output)) == 65
-
-
-def follow_tutorial(state: Path) -> None:
-    """Run the shell blocks of docs/tutorial.md in one shell, and compare the output with the page."""
-    page = (ROOT / "docs" / "tutorial.md").read_text().replace("var/quickstart", str(state))
-    ask, submit, approve, result = re.findall(r"^```sh\n(.*?)\n```$", page, re.M | re.S)
-    prompt = re.findall(r"^```text\n(.*?)\n```$", page, re.M | re.S)[1]
-    # The loops replace the time that a reader takes between two steps.
-    script = f"""
-        {ask}
-        {submit}
-        until alice requests | grep 'awaiting your approval'; do sleep 0.2; done
-        echo y | {approve}
-        until {result} | tail -1 | grep succeeded; do sleep 0.2; done
-    """
-    policy = state / "nodes" / "alice" / "policy.toml"
-    automatic = policy.read_text()
-    try:
-        output = subprocess.check_output(
-            ["sh", "-ec", script], cwd=ROOT, env=environment(), text=True, timeout=200
-        )
-    finally:
-        policy.write_text(automatic)
-    assert [line for line in prompt.splitlines() if line not in output] == []
-    request_id = re.search(r"/admin/request/(\d+)/", output)[1]
-    assert re.search(rf"^{request_id}  \w{{16}}  succeeded$", output, re.M)
 
 
 @pytest.mark.long_story

@@ -50,7 +50,7 @@ def _create_second_key(api: Quorate, known: dict[str, Any]) -> str:
 @pytest.mark.long_story
 def test_manual_approval_prints_commands_that_work(tmp_path: Path) -> None:
     state = tmp_path / "state"
-    with running_demo(state, "--port", "0", "--approve", "manual", "--verbose") as process:
+    with running_demo(state, "--port", "0", "--approve", "manual", "--verbose", "--no-chain") as process:
         # Who adds a passkey as it says ends the request that waits, and who makes the vault's key by the API
         # overtakes it. Neither ends the demo.
         read_until(process, "Approve it with each")

@@ -12,7 +12,7 @@ from tests.live.chains.ethereum import PACKAGES, AnvilChain
 from tests.live.chains.external_clients import NODE
 from tests.live.quickstart.demo_process import child_processes, read_state_file, read_until, running_demo
 
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 PATH = os.pathsep.join((str(PACKAGES / ".bin"), str(NODE.parent), os.environ["PATH"]))
 RECIPIENT = transfers.RECIPIENT.address
@@ -39,7 +39,8 @@ def first_run(tmp_path_factory):
     state = tmp_path_factory.mktemp("quickstart") / "state"
     with running_demo(state, "--port", "0", "--verbose", PATH=PATH) as demo:
         output = "".join(read_until(demo, "Running until"))
-        listed, anvil = connect(state)[1].get("/transfers")["data"], anvil_processes(demo)
+        (data, api), anvil = connect(state), anvil_processes(demo)
+        listed = api.get("/transfers", vault_id=data["vault_id"])["data"]
         addresses = {each.laddr.ip for child in anvil for each in child.net_connections()}
     assert addresses == {"127.0.0.1"}
     assert_stopped(anvil)
@@ -54,11 +55,10 @@ def test_the_allowed_payment_is_mined_and_reported(first_run):
     assert (refused["transaction_hash"], "the highest limit is 2 ETH" in output) == (None, True)
 
 
-@pytest.mark.long_story
 def test_a_second_run_continues_the_chain_and_stops_it(first_run):
     state, _, (_, paid) = first_run
     with running_demo(state, PATH=PATH) as demo:
-        read_until(demo, "Running until")
+        assert "/start/" in "".join(read_until(demo, "Running until"))
         (data, api), anvil = connect(state), anvil_processes(demo)
         body = {name: paid[name] for name in ("chain_id", "from", "to", "asset")}
         body |= {"amount": "0.75", "external_id": "again", "target_group_id": data["signing_group_id"]}
@@ -73,7 +73,6 @@ def test_a_second_run_continues_the_chain_and_stops_it(first_run):
     assert_stopped(anvil)
 
 
-@pytest.mark.long_story
 def test_the_demo_starts_no_local_chain_if_rpc_providers_are_configured(first_run):
     state = first_run[0]
     with running_demo(state, PATH=PATH, ETHEREUM_NODES="5=http://127.0.0.1:1") as demo:

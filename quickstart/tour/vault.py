@@ -1,0 +1,126 @@
+"""The tour's vault, with a payment and then a Recovery that both wait for the demo's user.
+
+The progress is kept in tour.json, which the tour's page displays.
+"""
+
+import time
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from client import QuorateError
+from quickstart.errors import DemoFailed
+from quickstart.nodes import DemoNode
+from quickstart.processes import python_command
+from quickstart.tour.nodes import EVALUATOR, LOST
+from quickstart.transfers import ExampleTransfers
+from quickstart.vault_steps import TERMINAL, TIMEOUT_S, ScenarioStep, VaultSteps
+from signers.workflow.node import open_store
+
+TOUR_VAULT = "Operations"
+_MAIN, _SPARE = (EVALUATOR, "dave", LOST), "erin"
+_GROUPS = (
+    ("signing_group_id", "SigningGroup", ("service", EVALUATOR)),
+    ("recovery_group_id", "RecoveryGroup", ("service", "dave", "erin")),
+)
+_DEPOSIT_WEI = 5 * 10**18
+_OPEN_TRANSFER = ("AwaitingApproval", "Signed", "Broadcast", "Mined")
+# Without a limit, a request that always fails at once would be repeated every second.
+_MAX_REQUESTS = 20
+
+
+class Tour(VaultSteps):
+    """The life of the vault Operations. After `prepare`, `link` opens the tour's page."""
+
+    link = ""
+    _submitted = 0
+
+    def running_nodes(self) -> list[DemoNode]:
+        return [self._nodes[name] for name in (EVALUATOR, LOST) if name != self._record.data.get("lost_node")]
+
+    def prepare(self, environment: Mapping[str, str]) -> None:
+        """Create whatever is missing, and start the page. `environment` has the coordinator's settings."""
+        link_file = self._record.path.with_name("tour-link")
+        link_file.unlink(missing_ok=True)
+        node = self._nodes[EVALUATOR]
+        paths = map(str, (node.folder, self._record.path, link_file))
+        self._processes.start("tour", python_command("-m", "quickstart.tour.page", *paths), environment)
+        if not self._record.data.get("ready"):
+            self._make_keys()
+            node.write_policy("ask")
+            # A real holder names the vault while pairing, which the demo skips.
+            with closing(open_store(node.folder)) as store:
+                store.vault_names.set(self._record.data["vault_id"], TOUR_VAULT)
+            self._add_funds()
+            self._record.update(ready=True)
+        self._record.update(has_chain=isinstance(self._example_payments(), ExampleTransfers))
+        self.advance()
+        self.link = self._wait_for_link(link_file)
+
+    def advance(self) -> None:
+        """Record the progress of the open request, and submit the next one when it is due."""
+        problem = ""
+        try:
+            if self._follow("payment", lambda: self._example_payments().submit(allowed=True)):
+                self._lose_a_node(LOST)
+                self._follow("recovery", partial(self._request_recovery, LOST, _SPARE))
+        except (DemoFailed, QuorateError) as error:
+            # The user may have frozen or changed the vault. The next call tries again.
+            problem = str(error)
+        self._record_change("problem", problem)
+
+    def _make_keys(self) -> None:
+        main = "main_group_id"
+        self._make_vault(TOUR_VAULT)
+        self._make_group(main, "MainGroup", _MAIN)
+        key_gen = partial(self._create_request, "KeyGen", main, "Key of the tour's vault")
+        self._run_step(ScenarioStep("key_gen", "KeyGen: generate its key", _MAIN, _MAIN, main, key_gen))
+        self._distribute_anchor(_MAIN)
+        for group, kind, holders in _GROUPS:
+            self._make_group(group, kind, holders)
+            title = f"KeyGenFromKeyGroup: create the shares of its {kind.replace('Group', ' group')}"
+            self._run_step(ScenarioStep(kind, title, holders, holders, group, self._reshare_from_main(group)))
+
+    def _add_funds(self) -> None:
+        """Fund the vault's first address, and let a customer make a deposit."""
+        if self._chain is None:
+            return
+        self._example_payments().prepare()
+        customer = {"external_id": "customer-1041", "label": "Example customer"}
+        address = self._api.post(f"/vaults/{self._record.data['vault_id']}/addresses", customer)["address"]
+        self._chain.fund(address, _DEPOSIT_WEI)
+
+    def _follow(self, name: str, submit: Callable[[], str]) -> bool:
+        """Update the request `name`, and return whether it is complete. A failed one is submitted again."""
+        known = self._record.data.get(name, {})
+        if known.get("is_complete"):
+            return True
+        if not known or known["has_failed"]:
+            if self._submitted >= _MAX_REQUESTS:
+                raise DemoFailed("Too many of its requests have failed. Restart the demo to try again.")
+            known = {"id": submit(), "is_repeated": bool(known)}
+            self._submitted += 1
+        request = self._api.get(f"/requests/{known['id']}")
+        transfers = self._api.get("/transfers", tss_request_id=known["id"])["data"]
+        state = transfers[0]["state"] if transfers else ""
+        status = request["status"]
+        is_complete = status == "Success" and state not in _OPEN_TRANSFER
+        has_failed = status in TERMINAL and status != "Success"
+        progress = {"digest": request["digest"], "status": status, "transfer_state": state}
+        self._record_change(name, known | progress | {"is_complete": is_complete, "has_failed": has_failed})
+        return bool(is_complete)
+
+    def _record_change(self, name: str, value: Any) -> None:
+        if self._record.data.get(name) != value:
+            self._record.update(**{name: value})
+
+    def _wait_for_link(self, file: Path) -> str:
+        deadline = time.monotonic() + TIMEOUT_S
+        while not file.exists():
+            self._processes.check()
+            if time.monotonic() > deadline:
+                raise DemoFailed("The tour's page did not start within two minutes.")
+            time.sleep(0.1)
+        return file.read_text()
