@@ -12,6 +12,7 @@ from mpc.dealing_rules import Source
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
 from tss.archive import list_participants
+from tss.errors import ItemRefused
 from tss.models import Ceremony, ShareSet, TssRequest
 from vaults import policies
 from wire.ceremonies import ceremony_context
@@ -129,7 +130,7 @@ def load_dealing_source(ceremony: Ceremony) -> Source:
 def load_source_certificate(request: TssRequest) -> Certificate | None:
     """Return the certificate of the request's source share set, or None for a KeyGen.
 
-    Raises ShareSet.DoesNotExist, or WireError or EncodingError if the row is corrupt.
+    Raises ItemRefused, or WireError or EncodingError if the row is corrupt.
     """
     intent = parse_intent(request.intent)
     return load_certificate(intent.source.certificate_hash.hex()) if intent.source else None
@@ -145,11 +146,12 @@ def parse_certificate(encoded: bytes) -> Certificate:
 def load_certificate(certificate_hash: str) -> Certificate:
     """Load the certificate with this hex hash. The hash fixes the content, so the result is cached.
 
-    Raises ShareSet.DoesNotExist, or WireError or EncodingError if the row is corrupt.
+    Raises ItemRefused, or WireError or EncodingError if the row is corrupt.
     """
     rows = ShareSet.objects.filter(certificate_hash=certificate_hash).values_list("certificate", flat=True)
     if not rows:
-        raise ShareSet.DoesNotExist(f"no share set has the certificate hash {certificate_hash}")
+        # A restore keeps only one of two rival sets, while nodes may still send items that name the other.
+        raise ItemRefused("unknown_share_set", f"no share set has the certificate hash {certificate_hash}")
     certificate = parse_certificate(bytes(rows[0]))
     if certificate.hash().hex() != certificate_hash:
         raise WireError("certificate", "does not match its hash")

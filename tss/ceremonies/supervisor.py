@@ -24,8 +24,8 @@ from tss.ceremonies import attempts, blame, certificates, presence, publish, rou
 from tss.ceremonies.attempts import NextAttempt
 from tss.ceremonies.startup import get_next_check_time, restart_timeouts
 from tss.documents import load_participant_ids, load_participant_names, parse_intent
-from tss.errors import ITEM_ERRORS, StaleRowError
-from tss.models import Ceremony, CeremonyState, ShareSet, State, TssRequest
+from tss.errors import ITEM_ERRORS, ItemRefused, StaleRowError
+from tss.models import Ceremony, CeremonyState, State, TssRequest
 from tss.requests import entries, erase_result
 from tss.requests.lifecycle import (
     defer_sql,
@@ -407,7 +407,7 @@ def _may_be_activated(ceremony: Ceremony) -> bool:
     """Return whether any participant may already have activated its new share (R26)."""
     try:
         return blame.have_all_prepared(ceremony)
-    except (CanonicalError, WireError, MPCError, ShareSet.DoesNotExist):
+    except (CanonicalError, WireError, MPCError, ItemRefused):
         # Corrupt rows prove nothing, so no other attempt may replace this one.
         return ceremony.round > ROUND_PREPARED
 
@@ -416,7 +416,7 @@ def _is_certified(ceremony: Ceremony) -> bool:
     """Return whether the ceremony's messages yield a valid certificate."""
     try:
         return certificates.build_certificate(ceremony) is not None
-    except (CanonicalError, WireError, MPCError, ShareSet.DoesNotExist):  # The rows are corrupt.
+    except (CanonicalError, WireError, MPCError, ItemRefused):  # The rows are corrupt.
         return False
 
 

@@ -123,6 +123,17 @@ def test_a_vault_continues_after_a_withheld_change_whose_approver_was_revoked(sc
     assert not scene.counts["changes accepted despite a revoked approval"]
 
 
+@pytest.mark.story
+def test_a_vault_continues_after_a_late_approval_that_names_a_dropped_set(scene: Scene) -> None:
+    steps.add_group(scene, SIGNING, "", "now", Conduct(told=""))
+    steps.go_back(scene, 1)
+    steps.add_group(scene, SIGNING, "ij", "now", Conduct(quorum=1))
+    steps.promote(scene, MAIN, False, "now", Conduct(quorum=1, told="ac"))
+    steps.deliver_some(scene, "efgh", [2, 0, 1], "decrees")
+    check_replacement(scene)
+    assert scene.counts["vaults continued by the real coordinator"] == 1
+
+
 def test_r39_a_node_reports_a_rival_change_whose_approver_it_has_revoked(scene: Scene) -> None:
     steps.change_policy(scene, 0, "now", Conduct(told=""))
     steps.go_back(scene, 1)
