@@ -32,6 +32,7 @@ per_day = {{ ETH = "10" }}
 action = "{action}"
 """
 _TIMEOUT_S = 120
+UNPAID_STATES = ("Cancelled", "Reverted", "Replaced")
 
 
 class ExampleTransfers(payments.ExamplePayments):
@@ -69,6 +70,8 @@ class ExampleTransfers(payments.ExamplePayments):
         while True:
             external_id = f"quickstart-{amount}-{next(tries)}"
             transfer = self._api.post(f"{self._vault_path}/transfers", body | {"external_id": external_id})
+            if transfer["state"] in UNPAID_STATES:
+                continue
             request_id: str = transfer["tss_request_id"]
             if self._api.get(f"/requests/{request_id}")["state"] not in payments.RETRY_STATES:
                 return request_id

@@ -7,6 +7,7 @@ import shutil
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import count
 from typing import Any
 
 from client import ApiError, Quorate
@@ -21,7 +22,7 @@ from quickstart.state_file import DemoStateFile
 TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
 TIMEOUT_S = 120
 _OPEN = ("AwaitingApproval", "Approved", "Running")
-_WRONG_STATE, _PROVIDER_UNAVAILABLE = 2029, 90001
+_WRONG_STATE, _DUPLICATE, _PROVIDER_UNAVAILABLE = 2029, 2040, 90001
 
 
 @dataclass(frozen=True)
@@ -74,10 +75,16 @@ class VaultSteps:
     def _make_vault(self, name: str) -> None:
         if self._record.data.get("vault_id"):
             return
-        number = self._record.data.get("vaults", 0) + 1
-        name = f"{name} {number}" if number > 1 else name
-        vault = self._api.post("/wallets/mpc/vaults", {"name": name, "vault_type": "Org-Controlled"})
-        self._output.show(f"Creating the vault {name}")
+        for number in count(self._record.data.get("vaults", 0) + 1):
+            body = {"name": f"{name} {number}" if number > 1 else name, "vault_type": "Org-Controlled"}
+            try:
+                vault = self._api.post("/wallets/mpc/vaults", body)
+                break
+            except ApiError as error:
+                # The user or an interrupted run may have taken the name.
+                if error.code != _DUPLICATE:
+                    raise
+        self._output.show(f"Creating the vault {vault['name']}")
         self._output.detail(f"  Its id is {vault['vault_id']}.")
         book = transfers.ADDRESS_BOOK if self._chain else payments.ADDRESS_BOOK
         path = f"/vaults/{vault['vault_id']}/policy"

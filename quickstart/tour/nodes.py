@@ -1,7 +1,6 @@
 """The two nodes that only the tour has: that of the demo's user, and one that the tour loses."""
 
 import json
-import shutil
 from collections.abc import Mapping
 
 from quickstart.nodes import DemoNode, in_parallel
@@ -25,19 +24,17 @@ def start_tour_nodes(
     # The node's page links to the console at this address, and passkeys work only on localhost.
     coordinator = f"http://localhost:{demo.data['port']}"
     nodes = {name: DemoNode(name, state / "nodes" / name) for name in (EVALUATOR, LOST)}
-    if "nodes" not in tour.data:
+    if "codes" not in tour.data:
         organisation = DemoStateFile(state / "setup.json").data["organisation_id"]
         script = ("-m", "quickstart.tour.account", "enrol", organisation)
-        codes = json.loads(run_python(environment, script, "The tour's user could not be created"))
+        tour.update(codes=json.loads(run_python(environment, script, "The tour's user could not be created")))
 
-        def create(node: DemoNode) -> dict[str, str]:
-            # An interrupted run may have enrolled this node with another code. It has no shares yet.
-            shutil.rmtree(node.folder, ignore_errors=True)
-            node_id = node.create(
-                coordinator=coordinator, code=codes[node.name], service=False, action="auto"
-            )
-            return {"name": node.name, "tss_node_id": node_id}
+    def create(node: DemoNode) -> dict[str, str]:
+        code = tour.data["codes"][node.name]
+        node_id = node.create(coordinator=coordinator, code=code, service=False, action="auto")
+        return {"name": node.name, "tss_node_id": node_id}
 
+    if "nodes" not in tour.data:
         entries = [*demo.data["nodes"], *in_parallel(create, list(nodes.values()))]
         tour.update(nodes=entries, service_node_id=demo.data["service_node_id"], results=[])
     if not tour.data.get("pinned"):

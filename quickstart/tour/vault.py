@@ -15,8 +15,8 @@ from quickstart.errors import DemoFailed
 from quickstart.nodes import DemoNode
 from quickstart.processes import python_command
 from quickstart.tour.nodes import EVALUATOR, LOST
-from quickstart.transfers import ExampleTransfers
-from quickstart.vault_steps import TERMINAL, TIMEOUT_S, ScenarioStep, VaultSteps
+from quickstart.transfers import UNPAID_STATES, ExampleTransfers
+from quickstart.vault_steps import TIMEOUT_S, ScenarioStep, VaultSteps
 from signers.workflow.node import open_store
 
 TOUR_VAULT = "Operations"
@@ -26,7 +26,6 @@ _GROUPS = (
     ("recovery_group_id", "RecoveryGroup", ("service", "dave", "erin")),
 )
 _DEPOSIT_WEI = 5 * 10**18
-_OPEN_TRANSFER = ("AwaitingApproval", "Signed", "Broadcast", "Mined")
 # Without a limit, a request that always fails at once would be repeated every second.
 _MAX_REQUESTS = 20
 
@@ -65,7 +64,7 @@ class Tour(VaultSteps):
         try:
             if self._follow("payment", lambda: self._example_payments().submit(allowed=True)):
                 self._lose_a_node(LOST)
-                self._follow("recovery", partial(self._request_recovery, LOST, _SPARE))
+                self._follow("recovery", self._find_or_request_recovery)
         except (DemoFailed, QuorateError) as error:
             # The user may have frozen or changed the vault. The next call tries again.
             problem = str(error)
@@ -92,22 +91,30 @@ class Tour(VaultSteps):
         address = self._api.post(f"/vaults/{self._record.data['vault_id']}/addresses", customer)["address"]
         self._chain.fund(address, _DEPOSIT_WEI)
 
+    def _find_or_request_recovery(self) -> str:
+        """Return the id of the Recovery, which an interrupted run or the user may already have requested."""
+        path, group = f"/vaults/{self._record.data['vault_id']}/requests", self._record.data["main_group_id"]
+        for request in self._api.get(path, group=group)["data"]:
+            if request["type"] == "Recovery" and not request["status"].endswith("Failed"):
+                return str(request["tss_request_id"])
+        return self._request_recovery(LOST, _SPARE)
+
     def _follow(self, name: str, submit: Callable[[], str]) -> bool:
         """Update the request `name`, and return whether it is complete. A failed one is submitted again."""
         known = self._record.data.get(name, {})
         if known.get("is_complete"):
             return True
-        if not known or known["has_failed"]:
+        if not known or known.get("has_failed"):
             if self._submitted >= _MAX_REQUESTS:
                 raise DemoFailed("Too many of its requests have failed. Restart the demo to try again.")
             known = {"id": submit(), "is_repeated": bool(known)}
             self._submitted += 1
         request = self._api.get(f"/requests/{known['id']}")
         transfers = self._api.get("/transfers", tss_request_id=known["id"])["data"]
-        state = transfers[0]["state"] if transfers else ""
-        status = request["status"]
-        is_complete = status == "Success" and state not in _OPEN_TRANSFER
-        has_failed = status in TERMINAL and status != "Success"
+        state, status = transfers[0]["state"] if transfers and self._chain else "", request["status"]
+        # The coordinator itself tries a transfer again if its signing fails.
+        is_complete = state == "Confirmed" if state else status == "Success"
+        has_failed = state in UNPAID_STATES if state else status.endswith("Failed")
         progress = {"digest": request["digest"], "status": status, "transfer_state": state}
         self._record_change(name, known | progress | {"is_complete": is_complete, "has_failed": has_failed})
         return bool(is_complete)
