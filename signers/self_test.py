@@ -24,7 +24,9 @@ from signers.platforms import desktop, files
 from signers.platforms.program import hold_lock
 from signers.store.engine.encryption import write_new_private_file
 from signers.store.engine.opening import open_database
+from signers.threads import start_thread
 
+_CONNECTION_S = 30
 _PEER = {1: 2, 2: 1}
 
 
@@ -128,7 +130,8 @@ def _sign_with_new_key(digest: bytes) -> Signature:
 
 def check_connection(url: str, folder: Path) -> str:
     with open_pool(url) as pool:
-        status = pool.request("HEAD", url, timeout=20, redirect=False).status
+        response = start_thread(lambda: pool.request("HEAD", url, timeout=20, redirect=False))
+        status = response.result(_CONNECTION_S).status
     return f"{url} responded with HTTP status {status}"
 
 

@@ -24,8 +24,11 @@ from urllib3.util import parse_url, wait_for_read
 
 from signers.coordinator.deadlines import Deadline, break_socket
 from signers.outbound_http import Proxy, find_proxy, new_system_context
+from signers.threads import start_thread
 
 _CONNECT_S = 5.0
+# This is the total deadline for opening a tunnel through a proxy.
+_TUNNEL_S = 30.0
 _CHUNK = 1 << 16
 # Once this is set, no thread of the process sends another request.
 QUITTING = Event()
@@ -195,8 +198,10 @@ class HttpConnectionPool:
         port = self._url.port or client.HTTPS_PORT
         connection.set_tunnel(self._url.host or "", port, proxy.headers, proxy.url.scheme or "http")
         try:
-            connection.connect()
+            start_thread(connection.connect).result(_TUNNEL_S)
         except (OSError, client.HTTPException, urllib3.exceptions.HTTPError) as error:
+            if opened := connection.sock:
+                break_socket(opened)
             connection.close()
             if isinstance(error, ssl.SSLError):
                 raise urllib3.exceptions.SSLError(error) from None

@@ -2,15 +2,19 @@
 
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from urllib.parse import urlsplit
 
 import urllib3
 
 import product
+from signers.coordinator.connection_pool import HttpConnectionPool
 from signers.errors import NodeError
-from signers.outbound_http import is_loopback, open_pool, split_login
+from signers.outbound_http import is_loopback, split_login
+from signers.threads import start_thread
 
-_TIMEOUT_S = 20.0
+# These are total deadlines. Apprise hides its sockets, so its thread is left to end by itself.
+_TIMEOUT_S, _APPRISE_TIMEOUT_S = 20.0, 60.0
 
 
 def make_sender(address: str) -> Callable[[str], None]:
@@ -47,8 +51,11 @@ def make_sender(address: str) -> Callable[[str], None]:
         raise NodeError("bad_channel", f"Apprise does not recognise this {scheme}:// address")
 
     def send(text: str) -> None:
-        if not service.notify(body=text, title="", body_format="text"):
-            raise NodeError("not_sent", f"the notification could not be delivered to the {scheme}:// address")
+        sending = start_thread(lambda: service.notify(body=text, title="", body_format="text"))
+        with suppress(TimeoutError):
+            if sending.result(_APPRISE_TIMEOUT_S):
+                return
+        raise NodeError("not_sent", f"the notification could not be delivered to the {scheme}:// address")
 
     return send
 
@@ -63,19 +70,16 @@ def build_test_notification(node_id: str) -> str:
 
 def _post(address: str, text: str) -> None:
     url, login = split_login(address, "Authorization")
-    headers = {"Content-Type": "text/plain; charset=utf-8", **login}
+    headers = {"Content-Type": "text/plain; charset=utf-8", "User-Agent": "quorate-signer", **login}
     try:
-        # Each notification uses a new connection, because a server may close an idle one just as it is
-        # reused.
-        with open_pool(url) as pool:
-            response = pool.request(
-                "POST", url, body=text.encode(), headers=headers, timeout=_TIMEOUT_S, redirect=False
-            )
+        pool, path = HttpConnectionPool(url), urllib3.util.parse_url(url).request_uri
+        status, _ = pool.post(path, text.encode(), headers, _TIMEOUT_S, _TIMEOUT_S, repeatable=False)
+        pool.disconnect()  # The body is not read, because it could be endless.
     except NodeError as error:
         raise NodeError("not_sent", error.message) from None
-    except (urllib3.exceptions.HTTPError, ValueError) as error:
+    except (urllib3.exceptions.HTTPError, OSError, ValueError) as error:
         raise NodeError(
             "not_sent", f"the notification server did not respond ({type(error).__name__})"
         ) from None
-    if not 200 <= response.status < 300:
-        raise NodeError("not_sent", f"the notification server responded with HTTP status {response.status}")
+    if not 200 <= status < 300:
+        raise NodeError("not_sent", f"the notification server responded with HTTP status {status}")

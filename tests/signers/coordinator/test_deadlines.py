@@ -1,12 +1,19 @@
 """A server that keeps sending bytes cannot keep a call open."""
 
+import sys
 import time
 from contextlib import suppress
-from socket import socket
+from socket import create_server, socket
+from threading import Event
+from unittest.mock import Mock
 
 import pytest
 
-from signers.coordinator import deadlines, transport
+from signers import outbound_http, self_test
+from signers.coordinator import connection_pool, deadlines, transport
+from signers.errors import NodeError
+from signers.threads import start_thread
+from signers.workflow import notification_transport
 from tests.signers.http_server import reply, server
 
 
@@ -42,3 +49,57 @@ def test_only_transferred_bytes_extend_a_deadline_and_a_finished_call_has_none(m
         deadlines.break_overdue(first + 11)
         with pytest.raises(TimeoutError):
             deadline.check()
+
+
+@pytest.fixture
+def endless_header():
+    """The URL of a server that never ends its header, and a future that is done when the client has left."""
+    over = Event()
+
+    def trickle():
+        with suppress(OSError), listener.accept()[0] as client:
+            client.sendall(b"HTTP/1.1 200 OK\r\nX-Slow: ")
+            while not over.wait(0.01):
+                client.sendall(b" ")
+
+    with create_server(("127.0.0.1", 0)) as listener:
+        yield f"http://127.0.0.1:{listener.getsockname()[1]}", start_thread(trickle)
+        over.set()
+
+
+def test_a_notification_ends_at_its_deadline_and_leaves_no_connection(endless_header, monkeypatch):
+    url, left = endless_header
+    monkeypatch.setattr(notification_transport, "_TIMEOUT_S", 0.2)
+    with pytest.raises(NodeError, match="did not respond"):
+        notification_transport.make_sender(url)("text")
+    left.result()
+
+
+def test_a_notification_through_apprise_ends_at_its_deadline(monkeypatch, request):
+    request.addfinalizer((over := Event()).set)
+    monkeypatch.setitem(sys.modules, "apprise", Mock(Apprise=lambda: Mock(notify=lambda **_: over.wait())))
+    monkeypatch.setattr(notification_transport, "_APPRISE_TIMEOUT_S", 0, raising=False)
+    with pytest.raises(NodeError, match="could not be delivered"):
+        notification_transport.make_sender("mailto://127.0.0.1")("text")
+
+
+def test_the_wait_for_a_proxys_tunnel_ends_at_its_deadline(endless_header, monkeypatch):
+    url, _ = endless_header
+    monkeypatch.setattr(connection_pool, "find_proxy", lambda _: outbound_http._parse_proxy(url))
+    monkeypatch.setattr(connection_pool, "_TUNNEL_S", 0.2, raising=False)
+    with pytest.raises(transport.TransportError, match=r"proxy.*timed out") as caught:
+        transport.JsonClient(url.replace("http", "https")).post("/", b"{}", {})
+    assert caught.value.certainly_not_done
+
+
+def test_the_self_test_of_the_connection_ends_at_its_deadline(endless_header, monkeypatch, tmp_path):
+    monkeypatch.setattr(self_test, "_CONNECTION_S", 0, raising=False)
+    with pytest.raises(TimeoutError):
+        self_test.check_connection(endless_header[0], tmp_path)
+
+
+@pytest.mark.parametrize(("rest", "target"), [("", "/"), ("/ä b?auth=x%2F#y", "/%C3%A4%20b?auth=x%2F")])
+def test_a_notification_keeps_the_path_and_the_query_of_its_address(rest, target):
+    with server(reply(b"")) as (url, calls):
+        notification_transport.make_sender(url + rest)("text")
+    assert [(path, "User-Agent" in headers) for path, headers, _ in calls] == [(target, True)]
