@@ -29,7 +29,7 @@ def verify_and_store_freeze(
         freeze.verify()
     except WireError as error:
         raise RefusalError("bad_freeze", str(error)) from None
-    if freeze.time > store.now() + MAX_AHEAD_MS:
+    if freeze.time > store.latest_time() + MAX_AHEAD_MS:
         raise RefusalError(
             "bad_freeze", f"the freeze is dated {format_utc(freeze.time)}, which is in the future"
         )

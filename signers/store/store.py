@@ -156,7 +156,7 @@ class NodeStore:
             raise NodeError(
                 "clock_behind",
                 f"the system clock shows {format_utc(now)}, but this node has already seen"
-                f" {format_utc(mark)}, so it does nothing except backups. If the clock is wrong, correct it."
+                f" {format_utc(mark)}, so it approves and signs nothing. If the clock is wrong, correct it."
                 f" If it was wrong earlier and is correct now, run `{product.command('signer')} clock reset`"
                 " on this node",
             )
@@ -165,6 +165,11 @@ class NodeStore:
             self._high_water = self._stored_high_water = now
             self.set_setting(HIGH_WATER, str(now))
         return now
+
+    def latest_time(self) -> int:
+        """Return `now`, or the high-water mark while the clock is behind, so that a holder can say no."""
+        mark = self._load_high_water()
+        return mark if clock() < mark else self.now()
 
     def _load_high_water(self) -> int:
         """Return the high-water mark: the latest time that any process of this node has seen."""

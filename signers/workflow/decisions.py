@@ -147,7 +147,7 @@ class RequestDecisions(NodePart):
             digest=bytes.fromhex(digest),
             decision=decision,
             node_id=self._identity.node_id,
-            time=self._store.now(),
+            time=self._store.latest_time(),
             reason=sanitize(reason, _MAX_REASON),
         ).signed_by(self._identity.sign)
 

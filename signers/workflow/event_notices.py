@@ -74,7 +74,7 @@ def notify_vault_frozen(store: NodeStore, freeze: SignedFreeze) -> None:
     text = (
         f"{description} Your node will not sign for this vault until a PolicyChange request lifts the freeze."
     )
-    store.notices.add(HolderNotice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.now()))
+    store.notices.add(HolderNotice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.latest_time()))
 
 
 def advise_on_late_promotion(change: PendingChange) -> str:

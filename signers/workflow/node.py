@@ -289,17 +289,11 @@ class SignerNode:
         Raises RefusalError as `freeze_checks.verify_and_store_freeze` does. If it raises TransportError, the
         freeze is already in force on this node.
         """
-        unsigned = SignedFreeze(vault_id, self.store.card(), self.store.now(), sanitize(reason, MAX_REASON))
-        freeze = unsigned.signed_by(self.identity.sign)
-        with self.store.database.transaction():
-            if self.updates.accept_freeze(freeze):
-                self.store.freezes.mark_unsent(freeze)
-        if not self.store.freezes.active(vault_id):
-            raise NodeError(
-                "bad_freeze",
-                "the vault is NOT frozen, because your last lifted freeze is dated later than this computer's"
-                " clock: stop your node, and ask another holder to freeze the vault",
-            )
+        with self.store.database.exclusive_transaction():
+            at = self.store.freezes.claim_time(vault_id, self.identity.node_id, self.store.latest_time())
+            unsigned = SignedFreeze(vault_id, self.store.card(), at, sanitize(reason, MAX_REASON))
+            self.updates.accept_freeze(freeze := unsigned.signed_by(self.identity.sign))
+            self.store.freezes.mark_unsent(freeze)
         self._send_freeze(freeze)
         return freeze
 

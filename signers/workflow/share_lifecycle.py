@@ -267,7 +267,7 @@ class ShareLifecycle(NodePart):
             epoch=epoch,
             session_id=bytes.fromhex(session_id),
             node_id=self._identity.node_id,
-            time=self._store.now(),
+            time=self._store.latest_time(),
         ).signed_by(self._identity.sign)
         self._store.statements.add(statement, own=True)
 

@@ -4,7 +4,7 @@ from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.rows import Table, upsert
 from wire.intents.intent import Intent
-from wire.votes.freeze import SignedFreeze
+from wire.votes.freeze import MAX_AHEAD_MS, SignedFreeze
 
 _IS_NEWER = "freezes.time < excluded.time"
 
@@ -33,6 +33,16 @@ class Freezes(Table):
             if is_new:
                 self._changes.add(freeze.vault_id)
         return is_new
+
+    def claim_time(self, vault_id: str, node_id: str, now: int) -> int:
+        """Return the time for this node's next freeze, which the caller adds in the same transaction.
+
+        A freeze that a wrong clock dated far ahead is deleted, because nobody else accepts or lifts it.
+        """
+        sql = "DELETE FROM freezes WHERE vault_id = ? AND node_id = ? AND time >= ?"
+        self._execute(sql, vault_id, node_id, now + MAX_AHEAD_MS)
+        sql = "SELECT time FROM freezes WHERE vault_id = ? AND node_id = ?"
+        return max(now, int(self._value(sql, vault_id, node_id, default=0)) + 1)
 
     def active(self, vault_id: str) -> list[SignedFreeze]:
         """Return the freezes of the vault that have not been lifted, oldest first."""

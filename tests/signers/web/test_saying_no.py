@@ -11,10 +11,13 @@ from signers.coordinator import connection_pool
 from signers.coordinator.transport import HttpTransport, TransportError, call_outside
 from signers.desktop import process
 from signers.errors import NodeError
+from signers.store.store import HIGH_WATER, clock
+from signers.store.tables.shares import PREPARED
 from signers.web import background_calls
 from signers.web.rendering import PageResponse
 from signers.web.server import PageServer
 from signers.workflow.node import SignerNode
+from tests.signers.desktop.pages import Visitor, start_page
 from tests.signers.holder_actions import freeze, write_policies
 from tests.signers.http_server import reply, server
 from tests.signers.node_records import own_decision, stored_record
@@ -22,8 +25,11 @@ from tests.signers.sign_requests import approved_then_closed, sign, text_to_sign
 from tests.signers.web.page_client import Browser, buttons, holder, words
 from tests.signers.world import ASK_POLICY, VAULT
 from tests.waiting import wait_for
+from wire.votes.freeze import MAX_AHEAD_MS
 
 __all__ = ["holder"]
+
+YEAR_MS = 365 * 86_400_000
 
 
 def test_every_way_to_say_no_works_while_no_call_to_the_coordinator_returns(keyed):
@@ -196,11 +202,57 @@ def test_a_rejection_binds_although_the_coordinator_has_just_closed_the_request(
     assert request.decisions[keyed.node_id("a")].decision == "reject"
 
 
-def test_a_freeze_that_takes_no_effect_is_an_error(keyed):
+@pytest.mark.parametrize("ahead", [60_000, YEAR_MS])
+def test_a_freeze_works_although_the_last_lifted_one_is_dated_later(keyed, ahead):
     freeze(keyed)
-    keyed.store("a").database.execute("UPDATE freezes SET lifted = 1, time = time + 86400000")
-    with pytest.raises(NodeError, match="NOT frozen"):
-        keyed.nodes["a"].freeze(VAULT, "")
+    keyed.store("a").database.execute("UPDATE freezes SET lifted = 1, time = ?", (lifted := clock() + ahead,))
+    freeze(keyed)
+    (active,) = keyed.store("a").freezes.active(VAULT)
+    assert (active.time > lifted) == (ahead < MAX_AHEAD_MS)
+
+
+def put_clock_behind(store):
+    store.set_setting(HIGH_WATER, str(mark := clock() + YEAR_MS))
+    return mark
+
+
+@pytest.mark.parametrize("action", ["reject", "withdraw"])
+def test_r15_a_payment_can_be_stopped_while_the_clock_is_behind(keyed, holder, action):
+    keyed.approve(request := text_to_sign(keyed), "a")
+    put_clock_behind(keyed.store("a"))
+    path = f"/request/{request.digest}"
+    assert path in holder.get("/")[1]
+    assert holder.post(f"{path}/{action}", **holder.hidden(path, action))[0].status == 303
+    assert own_decision(keyed, request) == action
+
+
+def test_r15_a_prepared_set_can_be_rejected_while_the_clock_is_behind(keyed, holder):
+    keyed.approve(request := keyed.ask.refresh())
+    store, names = keyed.store("a"), iter("abc" * 20)
+    while not any(share.state == PREPARED for share in store.shares.all()):
+        keyed.sync(next(names))
+    put_clock_behind(store)
+    path = f"/request/{request.digest}"
+    assert holder.post(f"{path}/reject", **holder.hidden(path, "reject"))[0].status == 303
+    assert not store.sessions.active()
+
+
+def test_r15_the_app_can_freeze_but_not_approve_while_the_clock_is_behind(keyed):
+    request = text_to_sign(keyed)
+    keyed.sync("a")
+    mark = put_clock_behind(store := keyed.store("a"))
+    visitor, path = Visitor(start_page(keyed.nodes["a"])), f"/freeze/{VAULT}"
+    pages = "/overview", "/vaults", path, f"/request/{request.digest}"
+    assert {visitor.get(each).status for each in pages} == {200}
+    with pytest.raises(NodeError, match="system clock"):
+        keyed.nodes["a"].approve(stored_record(keyed, request, "a"))
+    assert visitor.post(path).status == 303
+    assert [each.time for each in store.freezes.active(VAULT)] == [mark]
+    # Nobody could lift this freeze for a year, so the holder must be able to replace it.
+    store.reset_clock()
+    assert "Send a new freeze" in visitor.get("/vaults").text
+    visitor.post(path)
+    assert [each.time <= clock() for each in store.freezes.active(VAULT)] == [True]
 
 
 def test_a_later_page_does_not_get_the_answer_that_a_finished_form_has_used(holder, monkeypatch):
