@@ -13,6 +13,7 @@ from signers.store.backup_records import (
     BACKUP,
     DRILL,
     PASSWORD_STATE,
+    load_event_sets,
     record_backup_event,
     retract_backup_event,
 )
@@ -66,10 +67,10 @@ class SavedCopy:
             for x in held
         )
 
-    def record(self, shares_hash: str, place: str = "") -> None:
+    def record(self, shares_hash: str) -> None:
         """Record that the holder has a file with these share sets, and forget any other tested file."""
         with self._store.database.transaction():
-            for name, value in ((_SHARES, shares_hash), (_PLACE, place), (_TESTED, "")):
+            for name, value in ((_SHARES, shares_hash), (_PLACE, ""), (_TESTED, "")):
                 self._store.set_setting(name, value)
             self.retract_unconfirmed()
 
@@ -86,6 +87,12 @@ class SavedCopy:
     def record_test(self, shares_hash: str, certificate_hashes: list[str], made_at: int) -> None:
         """Remember a backup that has passed its restore test, until the holder confirms its copy."""
         self._store.set_setting(_TESTED, json.dumps([shares_hash, certificate_hashes, made_at, clock()]))
+
+    def record_restore(self, made_at: int) -> None:
+        """Count a restore as the test of its file, which may be on this computer and nowhere else."""
+        shares_hash, certificate_hashes = self.hash_shares(), load_event_sets(self._store, BACKUP)
+        self.record(shares_hash)
+        self.record_test(shares_hash, certificate_hashes, made_at)
 
     def confirm(self, place: str) -> None:
         """Count the last tested backup, whose copy is at `place`. Raises NodeError."""

@@ -99,8 +99,7 @@ class _NodeFolder:
                     backups = AutomaticBackups(node)
                     backups.set_password(correct_typed_password(secret.value))
                     backups.set_confirmed(not backups.password_file.exists())
-                    copy = SavedCopy(store)
-                    copy.record(copy.hash_shares(), "the kit from which you restored this node")
+                    SavedCopy(store).record_restore(contents.made_at)
 
     def unlock(self) -> Callable[[], AbstractContextManager[SignerNode]]:
         with self.context.unlock_node() as node:

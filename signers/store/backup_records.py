@@ -27,7 +27,7 @@ def record_backup_event(store: NodeStore, event: str, certificate_hashes: Iterab
 
 def retract_backup_event(store: NodeStore, event: str) -> None:
     """Replace the last event by one without share sets. Only a new time makes the node report it."""
-    if _load_sets(store, event):
+    if load_event_sets(store, event):
         record_backup_event(store, event, (), (load_event_time(store, event) or 0) + 1)
 
 
@@ -44,11 +44,11 @@ def _load_event(store: NodeStore, event: str) -> Json:
         return None
     return {
         "time": time,
-        "sets": list[Json](rotating_window(_load_sets(store, event), MAX_BACKED_UP, clock())),
+        "sets": list[Json](rotating_window(load_event_sets(store, event), MAX_BACKED_UP, clock())),
     }
 
 
-def _load_sets(store: NodeStore, event: str) -> list[str]:
+def load_event_sets(store: NodeStore, event: str) -> list[str]:
     first, more = (json.loads(store.setting(f"last_{event}{part}") or "null") for part in ("", "_more"))
     if not first:
         return []
@@ -84,7 +84,7 @@ def load_backup_page(store: NodeStore, position: str) -> BackupPage:
     stop, is_last = start + MAX_BACKED_UP, True
     for event, time in times.items():
         if time is not None:
-            sets = _load_sets(store, event)
+            sets = load_event_sets(store, event)
             events[event] = {"time": time, "sets": list[Json](sets[start:stop])}
             is_last = is_last and len(sets) <= stop
     return BackupPage(events, end if is_last else f"{end}+{stop}", is_last)

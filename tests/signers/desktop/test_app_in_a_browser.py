@@ -130,6 +130,10 @@ def test_a_new_laptop_restores_a_backup_and_keeps_its_password(computer, at, coo
         see(at, result)
     press(at, "Skip")
     see(at, "No requests are waiting")
+    at.page.get_by_role("link", name="say where it is").click()
+    at.page.get_by_label("Where are the copies?").fill("two USB sticks")
+    press(at, "I have saved the kit away from this computer")
+    see(at, "Copies of your current shares: two USB sticks")
     (automatic,) = wait_for(
         lambda: list(computer.state.with_suffix(".backups").glob("*.quorate")), seconds=120
     )

@@ -13,6 +13,8 @@ from embit.ec import PrivateKey
 from chains.addresses import ethereum_address
 from signers.backups import backup_restore, file_format, rotation
 from signers.backups.saved_copy import SavedCopy
+from signers.cli.app import _NodeFolder
+from signers.cli.context import CliContext
 from signers.desktop.welcome import WelcomePage
 from signers.errors import NodeError
 from signers.store import backup_records
@@ -167,3 +169,18 @@ def test_a_kit_may_be_packed_again_but_must_have_one_whole_backup(keyed, tmp_pat
         path.write_bytes(data)
         with pytest.raises((NodeError, quorate_recover.Fault), match=reason):
             read(path)
+
+
+def test_a_restored_kit_counts_only_when_its_holder_says_where_it_is(keyed, tmp_path):
+    visitor, password = start_app(keyed)
+    context = CliContext(tmp_path / "new laptop")
+    context.sibling_path(".app").mkdir()
+    _NodeFolder(context, 0).restore(visitor.save_kit(password), password)
+    with context.unlock_node() as node:
+        assert backup_records.load_backup_status(node.store)["backup"]["sets"] == []
+        visitor = Visitor(start_page(node))
+        visitor.post("/setup/skip", step="notifications")
+        assert "no confirmed copy" in visitor.get("/").text
+        assert visitor.post("/backup/confirm", place="bank").status == 303
+        assert backup_records.load_backup_status(node.store)["backup"] == reported(keyed)["backup"]
+        assert "no confirmed copy" not in visitor.get("/").text
