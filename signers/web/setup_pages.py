@@ -77,7 +77,7 @@ class SetupPages:
                     peer.name,
                     RUN_BY[peer.card.kind],
                     _fingerprint(peer.card),
-                    _peer_hash(peer),
+                    _peer_hash(peer, store.pins.revision()),
                     peer.card.node_id in removed,
                 )
                 for peer in peers
@@ -97,8 +97,8 @@ class SetupPages:
         return self._renderer.redirect("/holders")
 
     def _pin_peer(self, form: Mapping[str, str]) -> PageResponse:
-        peers = self._node.unpinned_peers()
-        peer = next((peer for peer in peers if _peer_hash(peer) == form.get("shown")), None)
+        peers, revision = self._node.unpinned_peers(), self._node.store.pins.revision()
+        peer = next((peer for peer in peers if _peer_hash(peer, revision) == form.get("shown")), None)
         if peer is None:
             raise stale_page_error()
         self._node.pin_peers([peer], checked_how=form.get("how", ""), pinned_by=getuser())
@@ -192,9 +192,10 @@ class SetupPages:
         return self._renderer.redirect("/messages")
 
 
-def _peer_hash(peer: ListedPeer) -> str:
+def _peer_hash(peer: ListedPeer, pins_revision: str) -> str:
     """Return the hash of everything that a pin stores. The node id commits to the node's keys (R4)."""
-    return content_hash(peer.name, peer.card.node_id, peer.card.kind)
+    # The coordinator can hold up the form, which must not undo an Unpin that was made in the meantime.
+    return content_hash(peer.name, peer.card.node_id, peer.card.kind, pins_revision)
 
 
 def _fingerprint(card: HolderCard) -> bytes:

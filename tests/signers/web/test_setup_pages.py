@@ -105,3 +105,14 @@ def test_entering_the_access_code_redirects_to_the_requested_page_only_if_it_is_
         browser.app._code_used = False
         response, _ = browser.post("/open", code=browser.app.access_code, next=wanted)
         assert sessions.split_session_path(response.headers["Location"])[1] == led
+
+
+def test_r5_a_pin_that_the_coordinator_held_up_cannot_undo_an_unpin(world: World, browser: Browser) -> None:
+    token, node, dora = browser.open(), world.nodes["a"], NodeIdentity.generate()
+    with server(peers(("Dora", dora))) as (url, _):
+        node.store.set_setting("coordinator", url)
+        held = browser.hidden("/holders", "holders")
+        browser.post("/holders", **browser.hidden("/holders", "holders"), how="call")
+        browser.post("/holders/unpin", token=token, node=dora.node_id)
+        browser.post("/holders", **held, how="call")
+    assert node.store.pins.removed() == {dora.node_id}
