@@ -10,7 +10,7 @@ from signers.checks.verdict import DELAYED
 from signers.errors import sanitize
 from signers.platforms.notifications import show_notification
 from signers.store.store import NodeStore, clock
-from signers.store.tables.notice_queue import EVENT, TAKEOVER
+from signers.store.tables.notice_queue import EVENT, REFUSED, TAKEOVER
 from signers.threads import start_thread
 from signers.workflow import request_status
 from signers.workflow.event_notices import DESKTOP_SETTING
@@ -22,6 +22,7 @@ MAX_PER_HOUR = 20
 _HOUR_MS = 3600 * 1000
 _MAX_TEXT = 200
 _WAITING = "waiting"
+_NO_OBJECTION = ("", "rejected", "withdrawn")
 
 
 class Announcer:
@@ -29,7 +30,8 @@ class Announcer:
 
     def __init__(self, store: NodeStore, origin: str) -> None:
         self._store, self._origin = store, origin
-        self._shown_at: defaultdict[str, list[int]] = defaultdict(list)
+        # This has the time, the kind and the keys of each notification of the last hour.
+        self._shown: list[tuple[int, str, list[str]]] = []
         self.problem = ""
 
     def announce_news(self) -> None:
@@ -39,15 +41,19 @@ class Announcer:
         for record in store.requests.all():
             if record.code == DELAYED or request_status.waits_for_holder(store, record):
                 texts.setdefault(f"{TAKEOVER if record.code else _WAITING} {record.digest}", "")
+            elif record.code not in _NO_OBJECTION and store.notices.has(key := f"{REFUSED} {record.digest}"):
+                texts[key] = ""  # Other nodes may accept a Recovery that this node refuses.
         stored = store.setting(DESKTOP_SETTING)
-        announced = texts.keys() & json.loads(stored or "[]")
+        self._shown = [each for each in self._shown if each[0] > now - _HOUR_MS]
+        # The coordinator can close a request and present it again, which must not use up the budget.
+        repeated = [key for _, _, keys in self._shown for key in keys]
+        announced = texts.keys() & [*json.loads(stored or "[]"), *repeated]
         news = defaultdict(list)
         for key in (key for key in texts if key not in announced):
             news["freeze" if key.startswith(f"{EVENT} freeze ") else key.partition(" ")[0]].append(key)
         for kind, keys in news.items():
-            recent = [time for time in self._shown_at[kind] if time > now - _HOUR_MS]
-            if len(recent) < MAX_PER_HOUR:
-                self._shown_at[kind] = [*recent, now]
+            if sum(shown_kind == kind for _, shown_kind, _ in self._shown) < MAX_PER_HOUR:
+                self._shown.append((now, kind, keys))
                 start_thread(partial(self._show, *self._describe(keys[0], texts[keys[0]], len(keys) - 1)))
                 announced.update(keys)
         if (value := json.dumps(sorted(announced))) != stored:

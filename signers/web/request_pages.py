@@ -58,6 +58,10 @@ def _is_recovery(record: RequestRecord) -> bool:
     return f'"type":"{RECOVERY}"' in record.intent
 
 
+def _is_refused(record: RequestRecord) -> bool:
+    return record.verdict == REFUSED and record.code not in (DELAYED, "rejected", "withdrawn")
+
+
 class RequestPages:
     """The views of requests, for one browser session."""
 
@@ -206,7 +210,7 @@ class RequestPages:
             can_withdraw=may_object and own_decision == APPROVE,
             has_vote=record.verdict != NOTICE,
             is_undelivered=any(item.key[0] == record.digest for item in store.unsent.of_kind(DECISION)),
-            is_refused=record.verdict == REFUSED and record.code not in (DELAYED, "rejected", "withdrawn"),
+            is_refused=_is_refused(record),
             has_unlisted_changes=len(book_changes) > MAX_ADDRESS_BOOK_ROWS
             or has_unlisted_previews(book_changes),
             needs_pairing=step == _PAIR_FIRST,
@@ -244,9 +248,10 @@ class RequestPages:
         return "" if record.attempt else _RECHECKING
 
     def _next_step(self, record: RequestRecord, setup_step: str) -> str:
-        if setup_step and _is_recovery(record):
-            return f"{setup_step} If you did not expect this Recovery, reject it now."
-        return setup_step or self._status_line(record)
+        text = setup_step or self._status_line(record)
+        if record.state == OPEN and _is_refused(record) and _is_recovery(record):
+            return f"{text.removesuffix('.')}. If you did not expect this Recovery, reject it now."
+        return text
 
     def _vault_name(self, record: RequestRecord) -> str:
         return self._node.store.vault_names.get(record.vault_id)

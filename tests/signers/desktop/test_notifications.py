@@ -10,6 +10,7 @@ from signers.desktop import announcer
 from signers.platforms.notifications import show_notification
 from signers.workflow import event_notices
 from tests.chains.evm_builders import PAYEE_TEXT
+from tests.signers.desktop.pages import LinkedPage, Visitor
 from tests.signers.holder_actions import write_policies
 from tests.signers.notifications import NotificationInbox
 from tests.signers.sign_requests import request_payment, text_to_sign
@@ -77,3 +78,29 @@ def test_a_notification_with_a_code_has_the_warnings_of_the_page(keyed, monkeypa
     assert f"Warning: Recipient {PAYEE_TEXT}: Not in the address book" in inbox.news()[0]
     text_to_sign(keyed, "p\u0430yment")
     assert "LOOK-ALIKE" in inbox.news()[0]
+
+
+@pytest.mark.slow
+def test_r17_a_recovery_that_only_this_node_refuses_is_announced(make_world, shown):
+    world = make_world(*"abfgx")
+    world.keygen("ab")
+    world.run(world.ask.share_to("spare", "fg", role="recovery"))
+    write_policies(world, "version = 1", "b")
+    path = f"/request/{world.ask.recovery({'a': 'x'}, source='spare').digest}"
+    world.sync("b")
+    announcer.Announcer(world.store("b"), "").announce_news()
+    assert [(text[:14], link) for text, link in shown] == [("You can object", path)]
+    visitor = Visitor(LinkedPage(world.nodes["b"]))
+    assert "reject it now" in visitor.get(path).text
+    visitor.post(f"{path}/reject")
+    assert "reject it now" not in visitor.get(path).text
+
+
+def test_a_request_that_the_coordinator_closes_and_presents_again_is_announced_once(keyed, shown):
+    request, desktop = text_to_sign(keyed), announcer.Announcer(keyed.store("a"), "")
+    for _ in range(2):
+        keyed.sync("a")
+        desktop.announce_news()
+        keyed.store("a").requests.close(request.digest, "AwaitingApproval")
+        desktop.announce_news()
+    assert len(shown) == 1
