@@ -48,7 +48,7 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
 
 
 def _name(store: NodeStore, node_ids: Iterable[str]) -> str:
-    labels = {pin.node_id: pin.label for pin in store.pins.all()} | {store.card().node_id: "your node"}
+    labels = store.pins.labels() | {store.card().node_id: "your node"}
     return ", ".join(sanitize(labels.get(each) or each) for each in node_ids)
 
 

@@ -8,7 +8,7 @@ from signers.checks.checked_request import CheckedRequest
 from signers.checks.intent_checks import load_vault_policy
 from signers.checks.local_policy import AUTO, LocalRule
 from signers.checks.node_snapshot import NodeSnapshot
-from signers.checks.rule_refusals import NOT_NOW
+from signers.checks.rule_refusals import RuleRefusalError
 from signers.errors import RefusalError
 from signers.store.store import NodeStore
 from wire.policy.address_book import AddressBook
@@ -29,12 +29,10 @@ def _explain_rule(rule: LocalRule, request: CheckedRequest, known: NodeSnapshot)
         return "does not cover this key, this kind of signature or this organisation"
     try:
         replace(known.rules, rules=(rule,)).rule_for(known.rule_input)
+    except RuleRefusalError as refusal:
+        return refusal.of_rule
     except RefusalError as refusal:
-        if refusal.code == NOT_NOW:
-            # The rest promises another check, which only a refused request gets.
-            return f"is used up or not in force now: {refusal.message.partition(': this node will')[0]}"
-        reason = refusal.message.removeprefix("no rule in policy.toml allows ")
-        return f"does not {'match:' if reason == refusal.message else 'allow'} {reason}"
+        return f"does not match: {refusal.message}"
     if request.by_passkey:
         return (
             "matches now, but did not when the request arrived" if request.automatic else "needs your passkey"

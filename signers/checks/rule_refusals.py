@@ -21,6 +21,14 @@ NOT_NOW = "not_now"
 _MAX_NAMED = 3
 
 
+class RuleRefusalError(RefusalError):
+    """A refusal by the local rules. `of_rule` is its reason as the rest of a sentence about one rule."""
+
+    def __init__(self, code: str, message: str, of_rule: str) -> None:
+        super().__init__(code, message)
+        self.of_rule = of_rule
+
+
 def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> RefusalError:
     """Return the RefusalError that explains why none of `rules` allows the request.
 
@@ -106,10 +114,11 @@ def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> Refu
     conditions = f" during the hours {rule.hours} UTC" if rule.hours else ""
     conditions += f" up to {format_amounts(rule.per_day)} in 24 hours" if rule.per_day is not None else ""
     until = format_utc(rule.earliest_time(request))
-    return RefusalError(
+    return RuleRefusalError(
         NOT_NOW,
         f"the rule in policy.toml allows this request only{conditions}: this node will check it again"
         f" automatically at {until}",
+        f"is used up or not in force now: it allows this request only{conditions}",
     )
 
 
@@ -165,7 +174,7 @@ def _fee_refusal(rule: SpendingLimits, request: RuleInput) -> RefusalError:
 
 
 def _no_rule(what: str) -> RefusalError:
-    return RefusalError("no_rule", f"no rule in policy.toml allows {what}")
+    return RuleRefusalError("no_rule", f"no rule in policy.toml allows {what}", f"does not allow {what}")
 
 
 def _join_names(names: Sequence[str]) -> str:

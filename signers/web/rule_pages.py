@@ -82,8 +82,13 @@ class RulePages:
             rule, (text, policy) = file.policy.rules[position], file.draft(position, None, replaces=True)
         else:
             anchor = self._node.anchor(form.get("vault", ""))
-            book = find_address_book(self._store, anchor) or AddressBook()
-            position, text, policy = _draft_rule(file, form, book)
+            found = find_address_book(self._store, anchor)
+            if found is None and form.get("to", "").strip():
+                raise NodeError(
+                    "bad_rule",
+                    "your node has not received the vault's address book: try again after the next payment",
+                )
+            position, text, policy = _draft_rule(file, form, book := found or AddressBook())
             rule = policy.rules[position]
             if reason := policy.find_unreachable_rules(self._store.setting("organisation_id")).get(position):
                 raise NodeError("bad_rule", f"this rule would never match: {reason}")
@@ -122,8 +127,11 @@ class RulePages:
         vaults = ", ".join("every vault" if each == "*" else f"vault {label(each)}" for each in rule.vaults)
         sign = "Payments" if rule.for_payments else "Payments and other signatures"
         types = ", ".join(sign if each == SIGN else each for each in rule.types)
+        if not vaults:
+            return f"{types}: Turned off, because the rule names no vault", ""
         conditions = (
             rule.description,
+            "those hours mean all day" if rule.hours and rule.hours.start == rule.hours.end else "",
             "operations such as staking count as payments"
             if rule.for_payments and rule.pays_unattended
             else "",
@@ -137,9 +145,7 @@ class RulePages:
             "also with blind signing" if rule.bare_digests else "",
             'only with "not frozen" statements of other nodes' if rule.not_frozen_by else "",
         )
-        return f"{types} in {vaults or 'no vault'}: {_ACTIONS[rule.action]}", "; ".join(
-            filter(None, conditions)
-        )
+        return f"{types} in {vaults}: {_ACTIONS[rule.action]}", "; ".join(filter(None, conditions))
 
 
 def _draft_rule(file: RuleFile, form: Mapping[str, str], book: AddressBook) -> tuple[int, str, LocalPolicy]:

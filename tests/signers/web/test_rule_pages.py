@@ -11,7 +11,7 @@ from signers.web.rule_form import fill_form, read_rule
 from tests.chains.evm_builders import PAYEE_TEXT
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import own_decision
-from tests.signers.sign_requests import pay
+from tests.signers.sign_requests import pay, sign
 from tests.signers.web.page_client import LIMIT, buttons, hidden_fields, holder, words
 from wire.policy.address_book import AddressBook, NamedRecipient
 
@@ -176,3 +176,27 @@ def test_a_second_limit_says_that_it_does_not_lower_the_first(holder):
     assert "does not lower" not in page
     save(holder, page)
     assert "does not lower" in review(holder, most_0="1", per_day_0="1")
+
+
+@pytest.mark.paired
+def test_a_used_up_limit_promises_no_further_check(keyed, holder):
+    save(holder, review(holder))
+    sign(keyed, pay(keyed, 2, 0), "b")
+    page = holder.get(f"/request/{pay(keyed, 2, 1).digest}")[1]
+    assert (
+        "Rule 2 is used up or not in force now: it allows this request only up to 4 ETH in 24 hours." in page
+    )
+
+
+def test_hours_that_end_when_they_start_are_described_as_all_day(holder):
+    assert ["all day" in review(holder, hours=f"08:00-{end}:00") for end in ("08", "18")] == [True, False]
+
+
+def test_a_rule_without_vaults_is_described_as_turned_off(holder):
+    assert "Import, Export: Turned off" in holder.get("/rules")[1]
+
+
+def test_a_missing_address_book_is_named_as_a_possible_cause(holder, monkeypatch):
+    assert "not received" not in review(holder, any_recipient="", to="Acme")
+    monkeypatch.setattr("signers.web.rule_pages.find_address_book", lambda *_: None)
+    assert "not received" in review(holder, any_recipient="", to="Acme")
