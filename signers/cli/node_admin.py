@@ -184,8 +184,8 @@ def _overlap_warnings(store: NodeStore) -> Iterator[tuple[str, str, str]]:
 def clock_() -> None:
     """Manage the protection against clock rollback.
 
-    The node records the latest time that it has seen. While the clock is behind that time, the node does
-    nothing except backups.
+    The node records the latest time that it has seen. While the clock is behind that time, the node
+    approves and signs nothing. You can still make backups, reject, withdraw and freeze.
     """
 
 
@@ -250,8 +250,8 @@ def change_password(
         if new_key_store and new == old:
             raise click.UsageError("DIR.key already has this key. Rename it, and give it with --key-file.")
         # A password is the first step of a deliberate move, because a key store stays on its computer.
-        if new.kind == PASSWORD:
-            allow_move(store)
+        if new.kind == PASSWORD and allow_move(store):
+            click.echo("A copy made before the next start will not count as restored on another computer.")
         store.save_keyring(store.keyring().reseal(old, new))
         store.log("password_changed", "the node's data key was encrypted with a new password or key")
     click.echo("Changed the password or key that unlocks this node.")

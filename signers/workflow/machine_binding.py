@@ -27,10 +27,11 @@ def bind_to_next_machine(store: NodeStore) -> None:
         store.set_setting(_SETTING, _ANY_MACHINE)
 
 
-def allow_move(store: NodeStore) -> None:
-    """Let the holder move a stopped node from its own machine. Raises NodeError `machine_unknown`."""
+def allow_move(store: NodeStore) -> bool:
+    """Let a stopped node leave its own machine, and return whether it may. Raises NodeError."""
     if (bound := store.setting(_SETTING)) and bound == _identify() and store.database.lock():
         store.set_setting(_SETTING, _ANY_MACHINE)
+    return store.setting(_SETTING) == _ANY_MACHINE
 
 
 def check_machine(store: NodeStore, runner: CeremonyRunner) -> None:

@@ -71,7 +71,8 @@ def test_r30_a_copy_continues_no_session(laptop, start_on):
 @pytest.mark.parametrize(("changed_on", "restored"), [("old", False), ("new", True)])
 def test_only_the_original_machine_can_prepare_a_move(laptop, start_on, monkeypatch, changed_on, restored):
     monkeypatch.setattr(desktop, "read_machine_id", lambda: changed_on)
-    assert laptop.command("a", "change-password", input="a password for the move\n" * 2).exit_code == 0
+    changed = laptop.command("a", "change-password", input="a password for the move\n" * 2)
+    assert (changed.exit_code, "another computer" in changed.output) == (0, not restored)
     monkeypatch.setattr(desktop, "read_machine_id", lambda: "new")
     node = laptop.nodes["a"]
     check_machine(node.store, node.runner)
