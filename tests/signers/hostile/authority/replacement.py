@@ -102,7 +102,7 @@ def _upload(scene: Scene, site: CoordinatorWithRealNodes) -> list[str]:
             node.lift_restriction(pending)
     while stored != (stored := (TssRequest.objects.count(), HistoryEntry.objects.count())):
         errors = upload_history(site)
-        if _accept_switches(site):
+        if _accept_switches(site) or _accept_rival_main_sets(scene, site):
             errors = upload_history(site)
     return errors
 
@@ -113,6 +113,22 @@ def _accept_switches(site: CoordinatorWithRealNodes) -> bool:
     digests = {each.digest for each in waiting if (link := parse_intent(each.intent).history) and link.sets}
     for digest in digests:
         accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
+    return bool(digests)
+
+
+def _accept_rival_main_sets(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
+    """Accept the Main group's unproved shares as the operator, if other shares have taken the group's id.
+
+    See "Uploaded requests that wait for a confirmation" in docs/operators/failures.md.
+    """
+    true = [each.digest for each in scene.view.requests]
+    waiting = UnconfirmedUpload.objects.filter(
+        accepted=False, digest__in=true, reason__contains="another share set"
+    )
+    digests = {x.digest for x in waiting if parse_intent(x.intent).target.group_id == scene.view.main}
+    for digest in digests:
+        accept_upload(actor=SYSTEM, vault=site.vault, digest=digest)
+    scene.counts["unproved rival sets accepted by the operator"] += len(digests)
     return bool(digests)
 
 

@@ -100,6 +100,19 @@ def test_a_vault_continues_once_the_operator_accepts_the_erase_of_a_former_main_
         assert scene.counts["vaults continued by the real coordinator"] == 1
 
 
+@pytest.mark.story
+def test_a_vault_continues_once_the_operator_accepts_a_main_group_whose_id_was_reused(vaults) -> None:
+    with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
+        steps.add_group(scene, SIGNING, "", "now", Conduct(told=""))
+        steps.go_back(scene, 1)
+        steps.add_group(scene, SIGNING, "ij", "an hour ago", Conduct(quorum=1, told="abcd"))
+        steps.promote(scene, MAIN, True, "now", Conduct(quorum=1, told="abcdij"))
+        steps.reveal(scene, "abcdefghij", False)
+        check_replacement(scene)
+        assert scene.counts["unproved rival sets accepted by the operator"] == 1
+        assert scene.counts["vaults continued by the real coordinator"] == 1
+
+
 @pytest.mark.parametrize("name", ["c", "i"], ids=["older share", "no share"])
 def test_r30_a_refresh_ends_a_quarantine_after_the_group_has_changed_its_role(
     scene: Scene, name: str
