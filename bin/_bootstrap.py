@@ -1,6 +1,6 @@
 """The installer of the checkout's virtual environments: `python -m bin._bootstrap LOCK...`.
 
-Each LOCK is a key of ENVIRONMENTS. Every package is pinned by hash in requirements/*.txt, and all but one are
+Each LOCK is a key of ENVIRONMENTS. Every package is pinned by hash in requirements/, and all but one are
 wheels. A second run finds the stamp file of the first and does nothing, and concurrent runs wait for each
 other. pip reads its usual configuration (pip.conf, PIP_*).
 """
@@ -86,13 +86,19 @@ def main(names: list[str]) -> int:
     return 0
 
 
+def find_lock(name: str) -> Path:
+    """Return the path of a lock file. The files that only tests use are in requirements/tests/."""
+    for_tests = REQUIREMENTS / "tests" / f"{name}.txt"
+    return for_tests if for_tests.exists() else REQUIREMENTS / f"{name}.txt"
+
+
 def _lock_digest(lock: str) -> str:
     """Return a hash of the lock file and of the other lock files that affect its environment."""
     text = hashlib.sha256()
     for name in (lock, "pip", "coincurve-py314", "embit"):
-        text.update((REQUIREMENTS / f"{name}.txt").read_bytes())
+        text.update(find_lock(name).read_bytes())
     if lock == "dev":
-        text.update((REQUIREMENTS / "cosmic-ray.txt").read_bytes())
+        text.update(find_lock("cosmic-ray").read_bytes())
     if lock in JAVASCRIPT:
         text.update((JAVASCRIPT[lock] / "package-lock.json").read_bytes())
     return text.hexdigest()
@@ -129,17 +135,17 @@ def _make_environment(name: str) -> None:
     shutil.rmtree(venv, ignore_errors=True)
     _debian.print_progress(f"Creating {folder} with Python {sys.version.split()[0]} ...")
     _make_venv(venv)
-    _debian.print_progress(f"Installing requirements/{name}.txt into {folder} ...")
+    _debian.print_progress(f"Installing {find_lock(name).relative_to(REQUIREMENTS.parent)} into {folder} ...")
     python = venv / "bin" / "python"
-    _pip([str(python), "-m", "pip"], "install", "--requirement", str(REQUIREMENTS / f"{name}.txt"))
+    _pip([str(python), "-m", "pip"], "install", "--requirement", str(find_lock(name)))
     if name in ("run", "dev") and sys.version_info[:2] == (3, 14):
         _coincurve.install(python, REQUIREMENTS / "coincurve-py314.txt")
     if name == "dev":
         # Build isolation is off, because it would download build tools that are not locked.
         source = ["--no-binary=embit", "--no-build-isolation"]
-        embit = REQUIREMENTS / "embit.txt"
+        embit = find_lock("embit")
         _pip([str(python), "-m", "pip"], "install", *source, "--requirement", str(embit))
-        cosmic_ray = REQUIREMENTS / "cosmic-ray.txt"
+        cosmic_ray = find_lock("cosmic-ray")
         _pip([str(python), "-m", "pip"], "install", "--requirement", str(cosmic_ray))
     if name == "node":
         _node.install(venv, JAVASCRIPT[name])

@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from bin._bootstrap import CACHE, REQUIREMENTS, BootstrapError, file_lock
+from bin._bootstrap import CACHE, REQUIREMENTS, BootstrapError, file_lock, find_lock
 from bin._debian import print_progress
 
 PYTHON = "3.12"
@@ -35,7 +35,7 @@ _UNWANTED = {"setuptools", "wheel", "packaging"}
 def provide(platform: str, *locks: str) -> Path:
     """Return the interpreter of a cached runtime that has the packages of the lock files `locks`."""
     folder = CACHE / "runtimes" / "-".join((platform, *locks))
-    files = [REQUIREMENTS / f"{name}.txt" for name in locks]
+    files = [find_lock(name) for name in locks]
     digest = hashlib.sha256(b"".join(file.read_bytes() for file in (_LOCK, *files))).hexdigest()
     stamp = folder / "quorate.txt"
     with file_lock("runtimes.lock"):

@@ -14,7 +14,7 @@ from product import ROOT
 from tests.packages.building import run
 
 AGES = {"1.0.0": timedelta(days=30), "2.0.0": timedelta(days=7.1), "3.0.0": timedelta(days=6.9)}
-SOURCES = sorted((ROOT / "requirements").glob("*.in"))
+SOURCES = sorted((ROOT / "requirements").rglob("*.in"))
 
 
 def test_every_locked_package_has_an_exact_version_and_a_hash():
@@ -66,13 +66,13 @@ def registry():
 @pytest.mark.story
 @pytest.mark.slow
 def test_locking_ignores_versions_that_are_less_than_seven_days_old(registry, tmp_path):
-    for name in ("bin", "requirements"):
+    for name in ("bin", "requirements", "requirements/tests"):
         (tmp_path / name).mkdir()
     shutil.copy(ROOT / "bin/lock", tmp_path / "bin")
     for name in (".venv-dev", ".venv-node"):
         (tmp_path / name).symlink_to(ROOT / name)
     for source in SOURCES:
-        (tmp_path / "requirements" / source.name).write_text("example\n")
+        (tmp_path / source.relative_to(ROOT)).write_text("example\n")
     npm_locks = [tmp_path / name for name in run("git", "ls-files", "*/package-lock.json", cwd=ROOT).split()]
     for lock in npm_locks:
         lock.parent.mkdir(parents=True, exist_ok=True)
@@ -81,7 +81,7 @@ def test_locking_ignores_versions_that_are_less_than_seven_days_old(registry, tm
     path = f"PATH={tmp_path}/.venv-dev/bin:/usr/bin:/bin"
     run("env", "-i", f"HOME={tmp_path}", path, *settings, tmp_path / "bin/lock")
 
-    locks = [(tmp_path / f"requirements/{source.stem}.txt").read_text() for source in SOURCES]
+    locks = [(tmp_path / source.relative_to(ROOT)).with_suffix(".txt").read_text() for source in SOURCES]
     assert {package.version for lock in locks for package in parse_lock(lock)} == {"2.0.0"}
     packages = [json.loads(lock.read_text())["packages"] for lock in npm_locks if lock.exists()]
     assert {each["node_modules/example"]["version"] for each in packages} == {"2.0.0"}
