@@ -1,5 +1,6 @@
-"""Tests that hold the references of the command line and of policy.toml to the code."""
+"""Tests that hold the references of the REST API, of the command line and of policy.toml to the code."""
 
+import json
 import os
 import re
 import subprocess
@@ -13,6 +14,7 @@ from mpc.message_hash import MESSAGE_HASHES
 from product import ROOT
 from signers.checks.local_policy import LocalPolicy, LocalRule, parse_policy
 from signers.cli.commands import HELP_SECTIONS
+from tests.interface import openapi_document
 from tests.interface.cli_reference import PAGE
 from tests.interface.compatibility import SNAPSHOT
 from wire.intents.intent import REQUEST_TYPES
@@ -32,6 +34,13 @@ def test_the_cli_reference_is_up_to_date(tmp_path):
         check=True,
     ).stdout
     assert PAGE.read_text() == generated, "run: python -m tests.interface.cli_reference --update"
+
+
+def test_the_committed_openapi_document_is_the_one_that_the_coordinator_serves(client):
+    committed = json.loads(openapi_document.FILE.read_text())
+    # A diff of two such large documents would take pytest minutes.
+    is_current = committed == client.get("/v2/openapi.json").json()
+    assert is_current, f"run: {openapi_document.COMMAND}"
 
 
 def documented_commands():
