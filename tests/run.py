@@ -6,8 +6,8 @@ story, and runs the tests marked embedded again on SQLite. It leaves out the tes
 `bin/campaign long-stories` runs with --long-stories.
 
 All stages run even if one fails, and the exit code is 0 if all passed. Types, migrations and live tests run
-in parallel with the other tests, and their output is printed at the end. So are the files in ../shared for
-whose lack tests were skipped; with CI=true, such tests fail.
+in parallel with the other tests, and their output is printed at the end. So are the files for whose lack
+tests were skipped (tests/shared_files.py).
 """
 
 import argparse

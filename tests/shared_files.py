@@ -1,7 +1,8 @@
-"""The files that tests read from `../shared`, such as published vectors, and their pytest plugin.
+"""The files that tests read from outside the repository, such as published vectors, and their pytest plugin.
 
-These files are not in the repository. A test gets one from `require`, `load` or `cases`, and is skipped if
-the file is missing. With CI=true, the test fails instead, unless the whole folder is missing, as in a fork.
+A test gets a file from `require`, `load` or `cases`, and is skipped if the file is missing. The maintainers
+keep the files in `../shared`. Where that folder exists, it is the only source, and with CI=true a missing
+file fails the test. Other checkouts fetch or generate the files into .cache/shared/.
 """
 
 import gzip
@@ -13,31 +14,24 @@ from typing import Any
 
 import pytest
 
-FOLDER = Path(__file__).resolve().parents[2] / "shared"
+from bin._vectors import FILES, LOCAL_FOLDER
+
+_MAINTAINERS_FOLDER = Path(__file__).resolve().parents[2] / "shared"
+HAS_MAINTAINERS_FOLDER = _MAINTAINERS_FOLDER.is_dir()
+FOLDER = _MAINTAINERS_FOLDER if HAS_MAINTAINERS_FOLDER else LOCAL_FOLDER
 # bin/test sets this variable to a file, to which each pytest run appends its skipped tests.
 LOG_VARIABLE = "QUORATE_MISSING_FILES_LOG"
-_MISSING = "missing file ../shared/"
-_BIPS = "github.com/bitcoin/bips at 7fe0b034ec96"
-# Where the files of each folder come from. The tests expect exactly these versions and selections.
+_MISSING = "missing file shared/"
+# How to get the files of each folder.
 SOURCES = {
-    "vectors/bip32": f"the test vectors in bip-0032.mediawiki of {_BIPS}, converted to JSON",
-    "vectors/bip340": f"bip-0340/ of {_BIPS}",
-    "vectors/bip341": f"bip-0341/ of {_BIPS}",
-    "vectors/bip445": "python/vectors/ of github.com/siv2r/bip-frost-signing at 29467acc3b54",
-    "vectors/erc7730": "a selection from github.com/ethereum/clear-signing-erc7730-registry at 3b66ba289cd3",
-    "vectors/evm": "a selection from testcases/ of github.com/ethers-io/ethers.js at 98c49d091eb8",
-    "vectors/psbt": f"the 73 PSBTs in BIP 174, 370 and 371 of {_BIPS}, converted to JSON",
-    "vectors/rfc9591": "poc/ of github.com/cfrg/draft-irtf-cfrg-frost at 127452b93acb",
-    "vectors/zf-frost/secp256k1": (
-        "frost-secp256k1/tests/helpers/ of github.com/ZcashFoundation/frost at 0966bd1529aa"
-    ),
-    "inputs": "the maintainers' unpublished samples of keys, backups and rules in unusual encodings",
-    "released": "an archive of the folder that `bin/quickstart --exit --state state` leaves in a release",
+    "vectors": "Run bin/fetch-vectors.",
+    "released": "Run .venv-dev/bin/python -m tests.campaigns.released_demos.",
+    "inputs": "These files are unpublished. The same tests also run on generated samples.",
 }
 
 
 def require(name: str) -> Path:
-    """Return the path of a file in `../shared`, or skip the calling test if the file is missing."""
+    """Return the path of a file in `FOLDER`, or skip the calling test if the file is missing."""
     if not _exists(name):
         pytest.skip(_MISSING + name)
     return FOLDER / name
@@ -63,20 +57,23 @@ def cases(name: str, extract: Callable[[Any], Iterable[Any]], *, arguments: int 
 
 def _exists(name: str) -> bool:
     assert _folder_of(name) in SOURCES, f"add the source of {name} to SOURCES"
+    assert _folder_of(name) != "vectors" or name in FILES, f"add {name} to tests/vectors.toml"
     return (FOLDER / name).is_file()
 
 
 def _folder_of(name: str) -> str:
-    return name.rpartition("/")[0]
+    return name.partition("/")[0]
 
 
 def explain(missing: Mapping[str, str]) -> str:
     """Say how many tests were skipped, and how to supply their files. `missing` has each test's file."""
     count = f"{len(missing)} tests were" if len(missing) > 1 else "1 test was"
-    lines = [f"{count} skipped for lack of files that are not in the repository. Put these in {FOLDER}:"]
+    lines = [f"{count} skipped for lack of files in {FOLDER}:"]
     for folder, source in SOURCES.items():
         if names := sorted({name for name in missing.values() if _folder_of(name) == folder}):
-            lines += [*(f"  {name}" for name in names), f"    from {source}"]
+            lines += [*(f"  {name}" for name in names), f"    {source}"]
+    if HAS_MAINTAINERS_FOLDER:
+        lines.append(f"The commands write to {LOCAL_FOLDER}. Copy the files from there.")
     return "\n".join(lines)
 
 
@@ -93,7 +90,7 @@ def _missing_file(report: pytest.TestReport) -> str:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
-    if os.environ.get("CI") == "true" and FOLDER.is_dir() and (name := _missing_file(report)):
+    if os.environ.get("CI") == "true" and HAS_MAINTAINERS_FOLDER and (name := _missing_file(report)):
         report.outcome, report.longrepr = "failed", f"{_MISSING}{name}, which is required with CI=true"
     return report
 

@@ -15,7 +15,7 @@ from tests.lanes import StageResult
 
 pytestmark = pytest.mark.slow
 
-NAME = "vectors/bip445/example.json"
+NAME = "vectors/bip445/tweak_vectors.json"
 EXAMPLE = f"""
 import pytest
 from tests.shared_files import cases, load, require
@@ -44,7 +44,9 @@ def test_other_reason():
 def clone(tmp_path: Path) -> Path:
     tests = tmp_path / "clone" / "tests"
     tests.mkdir(parents=True)
-    shutil.copy(shared_files.__file__, tests)
+    (tests.parent / "bin").mkdir()
+    for name in ("tests/shared_files.py", "tests/vectors.toml", "bin/__init__.py", "bin/_vectors.py"):
+        shutil.copy(ROOT / name, tests.parent / name)
     (tests / "__init__.py").touch()
     (tests / "test_example.py").write_text(EXAMPLE)
     return tests.parent
@@ -59,20 +61,24 @@ def run_pytest(clone: Path, *options: str, **variables: str) -> subprocess.Compl
 def test_a_test_without_its_file_is_skipped_and_the_source_is_named(clone: Path) -> None:
     result = run_pytest(clone)
     assert (result.returncode, "= 4 skipped in" in result.stdout) == (0, True)
-    for text in ("3 tests were skipped", str(clone.parent / "shared"), NAME, "siv2r/bip-frost-signing"):
+    for text in ("3 tests were skipped", str(clone / ".cache/shared"), NAME, "bin/fetch-vectors"):
         assert text in result.stdout
 
 
 def test_in_ci_a_missing_file_is_a_failure_only_if_the_folder_exists(clone: Path) -> None:
+    fetched = clone / ".cache/shared" / NAME
+    fetched.parent.mkdir(parents=True)
     assert run_pytest(clone, CI="true").returncode == 0
+    fetched.write_text("[[1, 1]]")
     (clone.parent / "shared").mkdir()
     result = run_pytest(clone, CI="true")
     assert (result.returncode, "= 1 failed, 1 skipped, 2 errors in" in result.stdout) == (1, True)
     assert f"{NAME}, which is required with CI=true" in result.stdout
 
 
-def test_every_case_runs_if_the_shared_file_exists(clone: Path) -> None:
-    file = clone.parent / "shared" / NAME
+@pytest.mark.parametrize("folder", ["shared", "clone/.cache/shared"])
+def test_every_case_runs_if_the_shared_file_exists(clone: Path, folder: str) -> None:
+    file = clone.parent / folder / NAME
     file.parent.mkdir(parents=True)
     file.write_text("[[1, 1], [2, 2]]")
     result = run_pytest(clone, CI="true")

@@ -33,4 +33,7 @@ jobs:
           # The compatibility tests run the code of earlier releases.
           fetch-depth: 0
           persist-credentials: false
+      # The tests of a file that cannot be fetched are skipped, and .ci/run names the file.
+      - run: bin/fetch-vectors
+        continue-on-error: true
       - run: .ci/run

@@ -25,9 +25,9 @@ from signers.store.engine.encryption import parse_password, read_key_file, read_
 from signers.store.identity import NodeIdentity
 from signers.vertex_api.settings import load_settings
 from signers.wallets.rules import load_rules
-from tests.shared_files import require
 from tests.signers.backup_files import decrypt_backup, decrypt_offline, encode_backup
 from tests.signers.cli.running import run, run_ok
+from tests.signers.sample_files import sample
 from tests.signers.sample_keys import MNEMONIC, SECRET, pkcs8
 from tests.signers.wallets.sample_rules import rules_text
 from tests.signers.world import ASK_POLICY
@@ -35,6 +35,8 @@ from verifier import quorate_recover, quorate_verify
 from wire.codec.canonical_json import CanonicalError
 from wire.intents.intent import ExpectedKey
 from wire.trust_anchor import TrustAnchor
+
+__all__ = ["sample"]
 
 URL = "https://quorate.example.com"
 ID = "7d235d04-8439-4abc-a3d6-8eb749685d72"
@@ -201,8 +203,8 @@ def test_environment_token_and_tls_files_with_a_byte_order_mark_are_accepted_or_
 
 
 @pytest.mark.slow
-def test_a_utf16_card_is_refused_and_an_anchor_with_a_utf8_bom_is_accepted(tmp_path: Path) -> None:
-    card, anchor = str(require("inputs/card-utf16.json")), str(require("inputs/anchor-utf8-bom.json"))
+def test_a_utf16_card_is_refused_and_an_anchor_with_a_utf8_bom_is_accepted(tmp_path: Path, sample) -> None:
+    card, anchor = str(sample("card-utf16.json")), str(sample("anchor-utf8-bom.json"))
     run_ok(tmp_path / "n1", "init")
     assert "is saved as UTF-16" in run(tmp_path / "n1", "pin", card, "--checked-how", "x").output
     assert f"vault {ID}" in run_ok(tmp_path / "n1", "anchor", "pin", anchor, "--checked-how", "x")

@@ -24,10 +24,12 @@ from signers.errors import NodeError
 from signers.hd_keys import derive_ed25519_seed, parse_hardened_path
 from signers.private_key_formats import parse_private_key
 from signers.wallets.chain_key_formats import format_chain_private_key, parse_chain_private_key
-from tests.shared_files import require
 from tests.signers.cli.running import as_key_file, run
+from tests.signers.sample_files import sample
 from tests.signers.sample_keys import ED, MNEMONIC, SECP, SECRET, SEED, WALLET, pkcs8
 from tests.signers.world import VAULT, World
+
+__all__ = ["sample"]
 
 PAIR = SEED + SigningKey(SEED).verify_key.encode()
 SCALAR = b"\x06" * 32
@@ -231,9 +233,11 @@ def test_import_bring_shows_the_public_key_and_reports_if_it_is_already_loaded(w
         ),
     ],
 )
-def test_sample_key_files_are_parsed_or_refused_with_the_reason(chain: str, names: tuple[str, ...]) -> None:
+def test_sample_key_files_are_parsed_or_refused_with_the_reason(
+    chain: str, names: tuple[str, ...], sample
+) -> None:
     on = get_wallet_chain(chain, imported=True)
-    texts = [require(f"inputs/{name}").read_bytes().decode() for name in names]
+    texts = [sample(name).read_bytes().decode() for name in names]
     if chain == "EVM":
         for text in (texts[0], texts[2]):
             assert (
@@ -248,5 +252,5 @@ def test_sample_key_files_are_parsed_or_refused_with_the_reason(chain: str, name
         parse_chain_private_key(on, texts[1], "scalar"),
         parse_chain_private_key(on, texts[2], "seed"),
     )
-    assert "GyGKxMyg1p9SsHfm15MkNUu1u9TN2JtTspcdmrtGUdse" in exported.describe()
-    assert seed.public_key.hex().startswith("d03688669ac2")
+    assert texts[0].strip() in exported.describe()
+    assert seed.public_key == SigningKey(bytes.fromhex(texts[2])).verify_key.encode()

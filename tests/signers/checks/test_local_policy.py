@@ -17,14 +17,16 @@ from signers.errors import NodeError, RefusalError
 from signers.vertex_api.settings import VertexSettings
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.psbt_builders import PAYEE, Coin, payment
-from tests.shared_files import require
 from tests.signers.builders import ORGANISATION
+from tests.signers.sample_files import sample
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, VAULT, World
 from tests.wire.builders import EXPECTED, intent
 from wire.codec.canonical_json import canonical_bytes
 from wire.intents.intent import REQUEST_TYPES, Intent
 from wire.intents.payloads import complete_new_batch
 from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
+
+__all__ = ["sample"]
 
 OTHER = "7d235d04-8439-4abc-a3d6-8eb749685d72"
 LOOPBACK, REMOTE = "http://127.0.0.1:8000", "https://quorate.example.com"
@@ -311,9 +313,9 @@ def test_a_narrow_signing_rule_after_a_wider_one_is_reported_as_unreachable(
     assert idle(SIGN | wide, SIGN | narrow).keys() == {1}
 
 
-def test_rules_files_with_uppercase_ids_or_a_byte_order_mark_are_accepted() -> None:
-    capitals = require("inputs/policy-vault-id-upper-case.toml")
-    with_mark, request = require("inputs/policy-utf8-bom.toml"), require("inputs/request-good.json")
+def test_rules_files_with_uppercase_ids_or_a_byte_order_mark_are_accepted(sample) -> None:
+    capitals = sample("policy-vault-id-upper-case.toml")
+    with_mark, request = sample("policy-utf8-bom.toml"), sample("request-good.json")
     asked = Intent.parse(canonical_bytes(json.loads(request.read_text())["intent"]))
     assert local_policy.load_policy(capitals, REMOTE).rule_for(RuleInput(asked)).action == "ask"
     assert local_policy.load_policy(with_mark, REMOTE).rules[0].delay == 3600

@@ -15,11 +15,13 @@ from signers.store.engine.encryption import (
     parse_password,
     read_password_file,
 )
-from tests.shared_files import require
 from tests.signers.backup_files import decrypt_backup
+from tests.signers.sample_files import sample
 from tests.signers.world import CHEAP
 from verifier import quorate_recover
 from wire.user_input import UserInputError, password_forms
+
+__all__ = ["sample"]
 
 TYPED = "Grün Wald 2026!"
 # As macOS writes accents into files, and as some keyboards type a space.
@@ -112,7 +114,7 @@ def test_the_recovery_program_normalizes_passwords_as_nodes_do(text: str) -> Non
     ],
 )
 def test_sample_backups_with_legacy_encodings_or_line_endings_decrypt(
-    backup: str, password: str, tmp_path: Path
+    backup: str, password: str, tmp_path: Path, sample
 ) -> None:
-    private_copy = write_password_file(tmp_path, require(f"inputs/{password}").read_bytes())
-    assert decrypt_backup(require(f"inputs/{backup}"), read_password_file(private_copy))
+    private_copy = write_password_file(tmp_path, sample(password).read_bytes())
+    assert decrypt_backup(sample(backup), read_password_file(private_copy))
