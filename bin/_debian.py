@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 POLICY_RC_D = Path("/usr/sbin/policy-rc.d")
+_KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 
 class DebianError(RuntimeError):
@@ -31,10 +32,11 @@ def install(packages: Sequence[str]) -> None:
         _run(["apt-get", "install", "--yes", "--no-install-recommends", *packages])
 
 
-def unpack(packages: Sequence[str], folder: Path, *, dependencies: bool = True) -> None:
+def unpack(packages: Sequence[str], folder: Path, *, dependencies: bool = True, suite: str = "") -> None:
     """Download `packages` with their missing dependencies, and unpack them into `folder`.
 
-    This needs no privileges, because apt keeps its lists and downloads in `folder`.apt.
+    This needs no privileges, because apt keeps its lists and downloads in `folder`.apt. With `suite`, such
+    as "unstable", the packages come from that suite with all their dependencies, including the C library.
     """
     apt_folder = folder.with_name(folder.name + ".apt")
     downloads = apt_folder / "downloads"
@@ -46,6 +48,8 @@ def unpack(packages: Sequence[str], folder: Path, *, dependencies: bool = True) 
         *("-o", "Debug::NoLocking=true", "-o", f"APT::Sandbox::User={_user_name()}"),
         *("-o", "Acquire::AllowInsecureRepositories=false", "-o", "APT::Get::AllowUnauthenticated=false"),
     ]
+    if suite:
+        options += _suite_options(suite, apt_folder)
     _run(["apt-get", *options, "update"])
     wanted = list(packages)
     if dependencies:
@@ -57,6 +61,21 @@ def unpack(packages: Sequence[str], folder: Path, *, dependencies: bool = True) 
     for package in sorted(downloads.glob("*.deb")):
         _run(["dpkg-deb", "--extract", str(package), str(folder)])
     shutil.rmtree(apt_folder)
+
+
+def _suite_options(suite: str, apt_folder: Path) -> list[str]:
+    """Return options with which apt sees only `suite` of this machine's mirror, and nothing as installed."""
+    archives = _run(["apt-get", "indextargets", "--no-release-info", "--format", "$(REPO_URI)"]).split()
+    mirror = next((each for each in archives if each.endswith("/debian/")), None)
+    if mirror is None:
+        raise DebianError("None of apt's sources ends in /debian/. Add a Debian mirror to them.")
+    sources, status = apt_folder / "sources.list", apt_folder / "status"
+    sources.write_text(f"deb [signed-by={_KEYRING}] {mirror} {suite} main\n")
+    status.touch()
+    return [
+        *("-o", f"Dir::Etc::SourceList={sources}", "-o", "Dir::Etc::SourceParts=-"),
+        *("-o", f"Dir::State::status={status}"),
+    ]
 
 
 def _user_name() -> str:

@@ -1,10 +1,6 @@
 """The commands of docs/api/bitcoin.md: a wallet builds payments, the vault signs them, and they are mined."""
 
 import json
-import os
-import re
-import shlex
-import subprocess
 import sys
 from base64 import b64decode
 from collections.abc import Callable
@@ -15,10 +11,9 @@ from embit.finalizer import finalize_psbt
 from embit.psbt import PSBT
 from embit.transaction import Transaction
 
-from quickstart.processes import ROOT
 from tests.chains.psbt_builders import PAYEE
 from tests.live.chains.bitcoin import COIN, BdkWallet, Regtest
-from tests.live.chains.conftest import LiveVault
+from tests.live.chains.bitcoin_shell import PAGE, docs_example, shell
 
 pytestmark = [
     pytest.mark.long_story,
@@ -27,52 +22,7 @@ pytestmark = [
     pytest.mark.skipif(sys.version_info >= (3, 14), reason="bdkpython has no build for it"),
 ]
 
-PAGE = (ROOT / "docs" / "api/bitcoin.md").read_text()
-
-
-def docs_example(of: str) -> str:
-    (found,) = [each for each in re.findall(r"^```\w+\n(.*?)^```", PAGE, re.M | re.S) if of in each]
-    return str(found)
-
-
-@pytest.fixture
-def shell(vault: LiveVault, tmp_path: Path) -> Callable[..., str]:
-    """A function that runs a shell command for a user who has installed and configured the client."""
-    settings = docs_example('vault = "Treasury"')
-    for shown, real in (
-        ("https://quorate.example.com", vault.stack.site_url),
-        ("SECRET_HEX", vault.stack.setup["api_secret"]),
-        ("52ab...", vault.stack.response_key),
-        ("Treasury", vault.id),
-    ):
-        assert shown in settings
-        settings = settings.replace(shown, real)
-    config = tmp_path / ".config" / "quorate" / "client.toml"
-    config.parent.mkdir(parents=True)
-    config.write_text(settings)
-    config.chmod(0o600)
-    program = tmp_path / "bin" / "quorate-bitcoin"
-    program.parent.mkdir()
-    program.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m client.bitcoin "$@"\n')
-    program.chmod(0o700)
-    path = f"{program.parent}{os.pathsep}{os.environ['PATH']}"
-    environment = {**os.environ, "HOME": str(tmp_path), "PYTHONPATH": str(ROOT), "PATH": path}
-
-    def run(line: str, given: str = "") -> str:
-        done = subprocess.run(
-            ["/bin/sh", "-ec", line],
-            cwd=tmp_path,
-            env=environment,
-            input=given,
-            capture_output=True,
-            text=True,
-            check=False,
-            timeout=120,
-        )
-        assert done.returncode == 0, done.stderr
-        return done.stdout
-
-    return run
+__all__ = ["shell"]
 
 
 def test_a_psbt_from_a_bdk_wallet_is_signed_and_mined_for_each_address_type(
