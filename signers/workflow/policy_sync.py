@@ -146,6 +146,8 @@ class PolicySync(NodePart):
         self._attachment_fetcher.fetch_for_changes(transport, response.decrees)
         rosters = [self._verify_roster(self._anchor(vault_id), verifier, group) for group in response.groups]
         current = self._sign_statement(self._anchor(vault_id))
+        # `current` covers this exchange's own writes, which must not cause another turn at once.
+        self._store.anchors.changed.discard(vault_id)
         self._unsettled = self._unsettled - {vault_id} | ({vault_id} if current.open_ceremony else set())
         if current == sent and not has_more:
             gaps = policy_enforcement.find_enforcement_gaps(

@@ -4,6 +4,7 @@ import copy
 import shutil
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -150,7 +151,9 @@ class World:
         """Tell the nodes that the vault has policy updates, and let them fetch all updates."""
         for node in (self.nodes[name] for name in names or self.names):
             node.policy_sync.exchange(node.transport, [VAULT])
+            turns = count()
             while node.policy_sync.has_more:
+                assert next(turns) < 200, "The node never stops asking the coordinator."
                 node.policy_sync.exchange(node.transport, [])
 
     def command(self, name: str, *arguments: str, input: str | None = None) -> Result:

@@ -15,6 +15,7 @@ import pytest
 
 from tests.signers.hostile.authority import steps
 from tests.signers.hostile.authority.fixes import FIXES
+from tests.signers.hostile.authority.forging import forge
 from tests.signers.hostile.authority.machine import PROVED, THEMES, UNPROVED, HostileHistory
 from tests.signers.hostile.authority.replacement import check_replacement
 from tests.signers.hostile.authority.scene import Conduct, Scene
@@ -145,6 +146,17 @@ def test_a_vault_continues_after_a_late_approval_that_names_a_dropped_set(scene:
     steps.deliver_some(scene, "efgh", [2, 0, 1], "decrees")
     check_replacement(scene)
     assert scene.counts["vaults continued by the real coordinator"] == 1
+
+
+@pytest.mark.story
+def test_a_node_that_waits_for_an_entry_does_not_download_a_forgery_without_pause(vaults) -> None:
+    with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
+        steps.replace_holder(scene, 1, False, "now", Conduct())
+        steps.switch(scene, "now", Conduct())
+        steps.recover(scene, False, "now", Conduct(trick="last round", told=""))
+        forge(scene, "take_over_group", 1, "none", "now", False, ("downloads",), "e")
+        assert scene.counts["forgeries shown, proved"] == 1
+        assert not scene.world.nodes["e"].policy_sync.has_more
 
 
 def test_r39_a_node_reports_a_rival_change_whose_approver_it_has_revoked(scene: Scene) -> None:
