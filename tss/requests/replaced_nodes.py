@@ -75,7 +75,7 @@ def recount_votes(request: TssRequest, actor: Actor) -> bool:
 
 def _update_holders(vault_id: uuid.UUID, holders: Sequence[Holder]) -> None:
     replaced = {holder.node_id for holder in holders if holder.status == HolderStatus.CHANGED}
-    replaced |= _find_revoked(vault_id, {holder.node_id for holder in holders})
+    replaced |= find_revoked(vault_id, {holder.node_id for holder in holders})
     required = parse_policy(Vault.objects.get(pk=vault_id).policy).required_approvals if replaced else 0
     others = Counter(holder.group_id for holder in holders if holder.node_id not in replaced)
     for holder in holders:
@@ -86,7 +86,7 @@ def _update_holders(vault_id: uuid.UUID, holders: Sequence[Holder]) -> None:
             holder.save(update_fields=["replaced_elsewhere"])
 
 
-def _find_revoked(vault_id: uuid.UUID, node_ids: set[str]) -> set[str]:
+def find_revoked(vault_id: uuid.UUID, node_ids: set[str]) -> set[str]:
     """Return those of the nodes that a request has replaced, unless a conflict disputes or has dropped it."""
     sets = ShareSet.objects.filter(group__vault=vault_id, ceremony__request__type__in=REPLACING_TYPES)
     intents = map(parse_intent, sets.values_list("ceremony__request__intent", flat=True))

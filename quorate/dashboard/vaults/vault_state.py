@@ -22,6 +22,7 @@ from tss.builders.source_holders import cap_approvals, is_own_node
 from tss.documents import parse_intent, parse_manifest, parse_policy
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, RequestType, State, TssRequest
 from tss.requests.preconditions import find_unsatisfiable_reason
+from tss.requests.replaced_nodes import find_revoked
 from vaults.models import Group, GroupType, Holder, Member, Node, Role, Vault
 from vaults.representation import is_online
 from vaults.scopes import role_allows
@@ -213,7 +214,10 @@ def load_vault_state(ctx: MemberContext, vault: Vault) -> VaultState:
 
 
 def load_vault_states(ctx: MemberContext, vaults: Iterable[Vault]) -> list[VaultState]:
-    """Return the state of each of these vaults of the member's organisation, in a fixed number of queries."""
+    """Return the state of each of these vaults of the member's organisation.
+
+    The number of queries grows only with the vaults in which a node was replaced.
+    """
     # The states share this query, which runs once and only if an obstacle names members.
     members = Member.objects.filter(organisation=ctx.organisation, user__is_active=True).order_by("name")
     states = {vault.pk: VaultState(ctx, vault, members) for vault in vaults}
@@ -231,4 +235,7 @@ def load_vault_states(ctx: MemberContext, vaults: Iterable[Vault]) -> list[Vault
     replacing = requests.filter(type__in=(RequestType.RECOVERY, RequestType.RESHARE), state=State.SUCCEEDED)
     for vault_id, intent in replacing.values_list("vault", "intent"):
         states[vault_id].replaced.update(each.old for each in parse_intent(intent).replaces)
+    for state in states.values():
+        if state.replaced and state.vault.history_tip:
+            state.replaced = find_revoked(state.vault.pk, state.replaced)
     return list(states.values())
