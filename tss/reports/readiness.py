@@ -19,16 +19,21 @@ from django.db.models import (
     Value,
     When,
 )
+from django.db.models.functions import Coalesce
 from django.utils import timezone
 
 from tss.ceremonies.presence import online_window
 from tss.documents import parse_policy
-from tss.models import ReportedSet
+from tss.models import ReportedSet, ShareSet, State, TssRequest
 from tss.vault_state import select_active_freezes, select_epochs_ahead
 from vaults.models import Holder
 from vaults.selectors import groups_in_use, signing_type
 from wire.intents.intent import SIGN
 from wire.policy.required_approvals import source_approvals_needed
+from wire.policy.vault_policy import VaultPolicy
+
+# The reason of a failed request quotes the code with which a node has aborted.
+BANNED_PEER = "(banned_peer)"
 
 
 @dataclass(frozen=True)
@@ -37,19 +42,35 @@ class GroupReadiness:
 
     `voters` counts the holders whose approvals count, `able` those of them whose nodes can sign, and `online`
     those of these that are online. `is_behind` is true if a holder has newer shares than the database.
+    `needed_at_most` is the number for the highest spending tier. `has_ban` is true if the vault's latest
+    failure was that one of these holders has banned another (R31), which nodes report in no other way.
     """
 
     type: str
+    threshold: int
     needed: int
+    needed_at_most: int
     voters: int
     able: int
     online: int
     is_frozen: bool
     is_behind: bool
+    has_ban: bool
 
     @property
     def can_sign(self) -> bool:
-        return self.online >= self.needed and not self.is_frozen and not self.is_behind
+        return self.online >= self.needed and not (self.is_frozen or self.is_behind or self.is_stopped_by_ban)
+
+    @property
+    def is_stopped_by_ban(self) -> bool:
+        """Return whether no other holder could sign in the place of the banned one."""
+        return self.has_ban and self.able <= self.threshold
+
+
+def count_payment_approvals(threshold: int, holders: int, policy: VaultPolicy) -> tuple[int, int]:
+    """Return a group's approvals for a payment below all spending tiers, and for one in the highest tier."""
+    needed = source_approvals_needed(SIGN, threshold, holders, policy, ())
+    return needed, max([needed, *(tier.approvals for tier in policy.spending)])
 
 
 def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
@@ -59,7 +80,9 @@ def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
     voters = seats.filter(Holder.CAN_APPROVE)
     able = voters.filter(~Exists(reported.filter(epoch__lt=F("group__epoch"))), needs_refresh=False)
     # No threshold is below two, so most policies need not be loaded, which matters with many vaults.
-    is_plain = Q(vault__policy__contains='"required_approvals":2,')
+    is_plain = Q(vault__policy__contains='"required_approvals":2,') & ~Q(
+        vault__policy__contains='"spending":[{'
+    )
     rows = (
         groups_in_use()
         .filter(vault__in=vaults)
@@ -72,21 +95,34 @@ def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
             online=_count(able.filter(node__last_seen_at__gte=timezone.now() - online_window())),
             is_frozen=Exists(select_active_freezes(OuterRef("vault"))),
             is_behind=Exists(select_epochs_ahead(OuterRef("vault"))),
+            has_ban=_select_has_ban(),
         )
     )
-    counts = ("voters", "able", "online", "is_frozen", "is_behind")
+    counts = ("voters", "able", "online", "is_frozen", "is_behind", "has_ban")
     groups = defaultdict(list)
     for vault_id, type, threshold, size, policy, *values in rows.values_list(
         "vault", "type", "threshold", "participants", "strict_policy", *counts
     ):
-        needed = (
-            source_approvals_needed(SIGN, threshold, size, parse_policy(policy), ()) if policy else threshold
-        )
-        groups[vault_id].append(GroupReadiness(type, needed, *values))
+        needed = most = threshold
+        if policy:
+            needed, most = count_payment_approvals(threshold, size, parse_policy(policy))
+        groups[vault_id].append(GroupReadiness(type, threshold, needed, most, *values))
     return {
         vault_id: [group for group in in_use if group.type == signing_type({each.type for each in in_use})]
         for vault_id, in_use in groups.items()
     }
+
+
+def _select_has_ban() -> Coalesce:
+    """Select `GroupReadiness.has_ban` as a column of groups. It reads one request, however many failed."""
+    failed = TssRequest.objects.filter(vault=OuterRef("vault"), state=State.FAILED)
+    same_shares = ShareSet.objects.filter(
+        group=OuterRef("target_group"), active=True, created_at__lte=OuterRef("created_at")
+    )
+    is_ban = When(
+        Exists(same_shares), target_group=OuterRef("pk"), state_reason__contains=BANNED_PEER, then=True
+    )
+    return Coalesce(Subquery(failed.order_by("-created_at", "-id").values(is_ban=Case(is_ban))[:1]), False)
 
 
 def _count(holders: "QuerySet[Holder]") -> Subquery:

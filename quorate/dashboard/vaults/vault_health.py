@@ -62,6 +62,10 @@ NEEDS_REFRESH = Health(
     "The vault can sign, but a restored node cannot until you rotate the key shares of its group.",
     *_HOLDERS_TAB,
 )
+BANNED = replace(
+    NEEDS_REFRESH,
+    sentence="One node has banned another. Payments that need both fail until you rotate the key shares.",
+)
 REPLACING = Health("warn", "Holder being replaced", "The vault can sign in the meantime.", *_HOLDERS_TAB)
 NO_BACKUPS = Health(
     "warn", "Backups missing", "The vault can sign, but too few holders have a backup.", *_RECOVERY_TAB
@@ -72,7 +76,7 @@ UNTESTED = Health(
     "The vault can sign, but too few backups were tested recently.",
     *_RECOVERY_TAB,
 )
-READY = Health("good", "Ready", "Enough key holders are online to sign, and their backups are tested.")
+READY = Health("good", "Ready", "Enough key holders are online to sign, and enough backups are tested.")
 
 
 @dataclass(frozen=True)
@@ -108,9 +112,9 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_KEY
         if exported_at(vault):
             return EXPORTED
-        return _assess_signing(signing.get(vault.pk, ())) or _assess_protection(
-            list(groups[vault.pk].values())
-        )
+        signers = signing.get(vault.pk, ())
+        health = _assess_signing(signers) or _assess_protection(list(groups[vault.pk].values()))
+        return _assess_tiers(signers) if health == READY else health
 
     return {vault.pk: assess_one(vault) for vault in vaults}
 
@@ -120,6 +124,8 @@ def _assess_signing(groups: Sequence[GroupReadiness]) -> Health | None:
     if not groups:
         return OFFLINE
     if all(group.can_sign for group in groups):
+        if any(group.has_ban for group in groups):
+            return BANNED
         return NEEDS_REFRESH if any(group.able < group.voters for group in groups) else None
     if any(group.can_sign for group in groups):
         return PARTLY
@@ -132,9 +138,23 @@ def _assess_signing(groups: Sequence[GroupReadiness]) -> Health | None:
         )
     elif group.able < group.needed:
         sentence = "A restored node cannot sign most payments until you rotate the key shares of its group."
+    elif group.is_stopped_by_ban:
+        sentence = BANNED.sentence
     if group.type == GroupType.SIGNING:
         sentence += " The Main group does not sign while the vault has a Signing group."
     return replace(OFFLINE, sentence=sentence)
+
+
+def _assess_tiers(groups: Sequence[GroupReadiness]) -> Health:
+    """Return the health of a vault that is ready for payments below all spending tiers."""
+    group = max(groups, key=lambda each: each.online - each.needed_at_most)
+    if group.online >= group.needed_at_most:
+        return READY
+    sentence = (
+        f"The highest spending tier needs {group.needed_at_most} approvals, but only {group.online} holders "
+        "can sign now. Smaller payments can be signed."
+    )
+    return Health("warn", "Large payments blocked", sentence, *_HOLDERS_TAB)
 
 
 def _assess_protection(groups: Sequence[Sequence[Any]]) -> Health:
