@@ -7,6 +7,10 @@ from vaults.representation import membership
 from vaults.selectors import memberships_elsewhere
 from wire.ceremonies.share_set_statement import ERASED
 
+SAVE_OTHER_SHARES = (
+    "A backup has all of a node's shares, so a holder with other shares must first save a new backup."
+)
+
 
 def list_erasure_progress(request: TssRequest) -> list[ErasureProgress]:
     """Return the erasure progress of each share set that the request has retired.

@@ -11,7 +11,8 @@ from foundation.app_settings import app_settings
 from tss.ceremonies import attempts, presence, rounds, startup
 from tss.documents import load_participant_names, parse_intent
 from tss.models import Ceremony, CeremonyState, Evidence, Refusal, RequestType, SignedBy, State, TssRequest
-from tss.reports.erasure_progress import list_erasure_progress, list_other_memberships
+from tss.reports.erasure_progress import SAVE_OTHER_SHARES, list_erasure_progress, list_other_memberships
+from tss.reports.readiness import BANNED_PEER
 from tss.reports.review_flags import list_review_flags
 from tss.reports.verification_documents import get_voter_names
 from tss.representation import milliseconds, tallies_or_empty
@@ -236,6 +237,12 @@ def _explain_running(request: TssRequest) -> _StateExplanation:
 def _explain_failed(request: TssRequest) -> _StateExplanation:
     reason = _build_reason("failed", request.state_reason, request.failed_node_ids)
     summary = f"The request failed: {request.state_reason}."
+    if BANNED_PEER in request.state_reason:
+        advice = (
+            "One node has banned another, which may be compromised. Find out why, and then replace that node "
+            "or rotate the group's key shares. Until then, other holders must sign."
+        )
+        return summary, [reason], advice
     if not request.retryable:
         return summary, [reason], f"The request cannot be retried. {_NEW_REQUEST}"
     if is_past_commit_point(request):
@@ -260,7 +267,8 @@ def _explain_erased(request: TssRequest) -> _StateExplanation:
     count = f"{progress['erased']} of {progress['participants']} nodes have erased their shares"
     missing = progress["not_erased"]
     if not missing:
-        return f"The request succeeded: {count}.", [], "Ask the group's holders to destroy their old backups."
+        advice = f"Ask the group's holders to destroy their old backups. {SAVE_OTHER_SHARES}"
+        return f"The request succeeded: {count}.", [], advice
     names = dict(request.target_group.holders.values_list("node", "name"))
     message = (
         f"these holders have not yet confirmed that they erased their shares: {_join_names(missing, names)}"

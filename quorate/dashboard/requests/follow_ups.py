@@ -119,7 +119,10 @@ def _erasure(request: TssRequest, erasure: ErasureProgress) -> FollowUp:
         )
     # After an Erase, the remaining shares are those of the Main group, which is its source.
     successor = request.source_group_id if request.type == RequestType.ERASE else request.target_group_id
-    if select_holders_with_backups().filter(group=successor, tested_at=None).exists():
+    current = select_holders_with_backups().filter(group__vault=request.vault_id)
+    tests = list(current.values_list("group", "tested_at"))
+    # If that group has been retired since, all the groups in use have taken its place.
+    if not all([at for group, at in tests if group == successor] or [at for _, at in tests]):
         text += " Keep the old backups for now, because some of the current shares have no tested backup."
     else:
         text += (

@@ -6,9 +6,10 @@ from typing import Any
 from django.db.models import F
 
 from quorate.dashboard.display.labels import group_name
+from quorate.dashboard.vaults.loss_tolerance import RemainingGroup
 from tss.documents import parse_policy
 from tss.models import OPEN_STATES, RequestType, ShareSet, State, TssRequest
-from tss.reports.erasure_progress import get_erasure_progress
+from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from vaults.selectors import groups_in_use, parse_id
 from wire.intents.intent import ERASE
@@ -29,7 +30,7 @@ class ErasureStatus:
 def find_group(vault: Vault, group_id: str) -> Group | None:
     """Return a group of the vault, including a deleted one."""
     key = parse_id(group_id)
-    return None if key is None else Group.objects.filter(vault=vault, pk=key).first()
+    return None if key is None else vault.groups.filter(pk=key).first()
 
 
 def former_groups(vault: Vault) -> list[ErasureStatus]:
@@ -50,6 +51,12 @@ def last_recovery_warning(group: Group) -> str:
     )
 
 
+def approvals_needed(group: Group) -> int:
+    """Return the approvals that the policy requires of a group in use, or else the group's threshold."""
+    is_in_use = group.status == GroupStatus.VALID and group.retired_at is None
+    return RemainingGroup(group, ()).needed if is_in_use else group.threshold
+
+
 def context(vault: Vault, group: Group) -> dict[str, Any]:
     """Return the template context of the group's page."""
     last_set = group.share_sets.order_by("-epoch").first()
@@ -64,6 +71,8 @@ def context(vault: Vault, group: Group) -> dict[str, Any]:
         "group": group,
         "holders": group.holders.order_by("index"),
         "shares": shares,
+        "needed": approvals_needed(group),
+        "save_other_shares": SAVE_OTHER_SHARES,
         "erase": erases.filter(state=State.SUCCEEDED).first(),
         "pending": erases.filter(state__in=OPEN_STATES).first(),
         "erasable": shares is not None and bool(shares.not_erased) and not is_main,

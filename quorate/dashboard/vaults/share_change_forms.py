@@ -30,7 +30,7 @@ from quorate.dashboard.vaults import group_page
 from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
 from quorate.dashboard.vaults.vault_state import VaultState, join_node_names, load_vault_state, replace_links
 from tss.models import OPEN_STATES, RequestType, TssRequest
-from tss.reports.erasure_progress import get_erasure_progress
+from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
 from tss.requests.preconditions import find_unfinished_dealing
 from vaults.models import Group, GroupType, Vault
 from vaults.services import schedule_refresh
@@ -256,7 +256,7 @@ def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
         "confirmation code is not enough. The group to be erased has no vote.",
         (
             "The group's nodes erase their shares after the vault's grace period, so they must keep running.",
-            "The group's holders destroy the backups that contain these shares.",
+            f"The group's holders destroy the backups that contain these shares. {SAVE_OTHER_SHARES}",
         ),
     )
     return run_flow(

@@ -141,7 +141,7 @@ def holders(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndC
     return "dashboard/vault_holders.html", {
         **_tab_context(viewer, vault, "holders"),
         "holder_acts": actions.key_holder_actions(viewer, vault),
-        "groups": [(group, times.get(group.pk)) for group in groups],
+        "groups": [(group, group_page.approvals_needed(group), times.get(group.pk)) for group in groups],
         "signing_groups": signing_groups(_in_use(groups)),
         "former_groups": group_page.former_groups(vault),
     }
