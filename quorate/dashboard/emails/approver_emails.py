@@ -25,8 +25,9 @@ from quorate.dashboard.onboarding.node_setup import node_page_url
 from quorate.dashboard.requests.summaries import summary_sentence
 from quorate.dashboard.selectors import open_votes
 from quorate.webhooks import smtp_errors
-from tss.models import State, Voter
+from tss.models import Refusal, State, Voter
 from tss.representation import request_url
+from tss.requests.replaced_nodes import REFRESH_NEEDED
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 
@@ -64,10 +65,18 @@ def queue_due_emails() -> int:
     )
 
 
+def _wanted_votes() -> "QuerySet[Voter]":
+    """Return the open votes, except those of nodes that have said that they cannot sign the request."""
+    unable = Refusal.objects.filter(request=OuterRef("request"), node=OuterRef("node"), code=REFRESH_NEEDED)
+    return open_votes().exclude(Exists(unable))
+
+
 def _voters_without_email(kind: LetterKind) -> "QuerySet[Voter]":
     """Return the open votes whose owner has an e-mail address but no e-mail of this kind yet."""
     existing = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"), kind=kind)
-    rows = open_votes().filter(request__state=State.AWAITING_APPROVAL, request__expires_at__gt=timezone.now())
+    rows = _wanted_votes().filter(
+        request__state=State.AWAITING_APPROVAL, request__expires_at__gt=timezone.now()
+    )
     return rows.filter(node__owner__user__is_active=True, node__owner__user__email__gt="").exclude(
         Exists(existing)
     )
@@ -133,7 +142,7 @@ def _vote_is_open(email: Letter) -> bool:
     """Return whether the request is still waiting for the vote of the e-mail's recipient."""
     if email.request.state != State.AWAITING_APPROVAL or email.request.expires_at <= timezone.now():
         return False
-    return open_votes().filter(request=email.request, node__owner=email.member).exists()
+    return _wanted_votes().filter(request=email.request, node__owner=email.member).exists()
 
 
 def _build_message(email: Letter) -> EmailMessage | None:

@@ -9,6 +9,7 @@ from quorate.dashboard.onboarding.node_setup import can_pair, node_page_url
 from quorate.dashboard.permissions import Viewer
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Refusal, SignedBy, State, TssRequest, Voter
+from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.responses import Explanation
 from tss.vote_tally import Tally, find_missing_signatures
 
@@ -59,8 +60,9 @@ def list_waiting_holders(
         codes = {each["code"] for each in explanation["waiting_for"] if voter.node_id in each["node_ids"]}
         found = list(_find_problems(request, voter, codes, refusals.get(voter.node_id)))
         tasks = [task for _, task in found]
+        cannot_sign = voter.node_id in refusals and refusals[voter.node_id].code == REFRESH_NEEDED
         # The page already says who has not voted, so only the viewer is asked to review the request.
-        if is_voting and (voter.node_id in lacking or viewer.owns(voter.node)):
+        if is_voting and not cannot_sign and (voter.node_id in lacking or viewer.owns(voter.node)):
             tasks.append(_approval_task(request, lacking.get(voter.node_id, "")))
         elif "round" in codes and not tasks:
             tasks.append(HolderTask("Keep the node running. Its next message has not arrived yet."))

@@ -64,7 +64,8 @@ class HolderBallot:
 
     `decision` is "" until the holder has decided with all required signatures. `counts` is true if the
     holder's approval would count. `mine` is true if the viewer owns the holder. `waiting` has the holder's
-    tasks while the request waits for the holder.
+    tasks while the request waits for the holder. `is_excluded` is true for a node that is replaced or has
+    failed to sign.
     """
 
     name: str
@@ -74,6 +75,7 @@ class HolderBallot:
     counts: bool
     mine: bool
     waiting: WaitingHolder | None = None
+    is_excluded: bool = False
 
 
 @dataclass(frozen=True)
@@ -214,7 +216,7 @@ def _own_decision_text(meters: tuple[VoteMeter, ...]) -> str:
         Decision(ballot.decision)
         for meter in meters
         for ballot in meter.ballots
-        if ballot.mine and ballot.decision
+        if ballot.mine and ballot.decision and not ballot.is_excluded
     }
     return _OWN_DECISION_TEXTS[decisions.pop()] if len(decisions) == 1 else ""
 
@@ -260,6 +262,7 @@ def vote_meters(viewer: Viewer, request: TssRequest) -> tuple[VoteMeter, ...]:
             tuple(signatures.get(node_id, ())),
             node_id in tally.counting or decision in (Decision.REJECT, Decision.WITHDRAW),
             node_id in own_node_ids,
+            is_excluded=node_id in request.excluded_nodes.split(),
         )
 
     return tuple(

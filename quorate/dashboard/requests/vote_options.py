@@ -12,6 +12,7 @@ from quorate.dashboard.onboarding.node_setup import card_passkey_ids, current_re
 from quorate.dashboard.permissions import Viewer
 from tss.documents import get_holder_cards
 from tss.models import Refusal, SignedBy, State, TssRequest, Voter
+from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.vote_tally import find_missing_signatures
 from vaults.models import Member, Node
 from vaults.scopes import VOTING_ROLES
@@ -92,6 +93,8 @@ def load_vote_options(viewer: Viewer, request: TssRequest) -> VoteOptions | None
 def _explain_no_vote(viewer: Viewer, request: TssRequest) -> VoteObstacle | None:
     """Return why a member of the request's organisation has no vote, or None if they have already voted."""
     own = [voter for voter in request.voters.all() if viewer.owns(voter.node)]
+    if own and {voter.node_id for voter in own} <= set(request.excluded_nodes.split()):
+        return VoteObstacle("Your approval does not count, because your node is replaced or cannot sign.")
     if request.organisation_id not in viewer.organisations or any(
         voter.target or voter.counts_as_source for voter in own
     ):
@@ -122,6 +125,11 @@ def _find_setup_obstacle(
     nodes = list(rows.annotate(refusal=Subquery(refusals.values("code"))))
     targets = {voter.node_id for voter in request.voters.all() if voter.target}
     voting_nodes = [voter.node for voter in request.voters.all()]
+    if all(node.refusal == REFRESH_NEEDED for node in nodes):
+        return VoteObstacle(
+            "Your node cannot sign this request, because it was restored from a backup. Other holders must "
+            "approve it. You can still reject it."
+        )
     for node in nodes:
         # A refusal stays on record after its cause is fixed, so the node's newer report overrides it.
         report = current_report(node)
