@@ -23,6 +23,7 @@ from quorate.dashboard.forms.typed_fields import NoteField
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.permissions import get_viewer
 from quorate.dashboard.requests import request_page, summaries
+from quorate.dashboard.vaults.signing_groups import explain_new_signing_group
 from quorate.dashboard.views import get_request_or_404
 from tss import services
 from tss.models import RequestType, TssRequest
@@ -90,6 +91,7 @@ def _preview_context(ctx: MemberContext, new_request: TssRequest) -> dict[str, A
     return {
         **(_sign_context(request, is_batch=is_batch) if request.type == RequestType.SIGN else {}),
         "asked": request,
+        "signing_changes": list(explain_new_signing_group(request)),
         "heading": labels.request_title(request),
         "meaning": summary,
         "members": request_page.named_members(request, summary),
