@@ -6,6 +6,8 @@ import pytest
 
 from signers.backups import backup_restore, file_format
 from signers.backups.automatic import AutomaticBackups
+from signers.backups.saved_copy import SavedCopy
+from signers.store.backup_records import BACKUP, load_backup_status
 from signers.workflow.node import open_store
 from tests.quorate.dashboard.browsing import page, submit_form, words
 from tests.quorate.dashboard.conftest import recently_logged_in
@@ -126,6 +128,11 @@ class Team:
         shutil.rmtree(state := self.real.folder / name)
         contents = backup_restore.open_backup(file_format.read(self.kits[name]), PASSWORD)
         backup_restore.restore_node(contents, open_store(state), SECRET, state, CHEAP).store.close()
-        self.real.open(name).resume_rules()
+        (node := self.real.open(name)).resume_rules()
+        # The app retracts a backup whose place it does not know.
+        copy, sets = SavedCopy(node.store), load_backup_status(node.store)[BACKUP]["sets"]
+        if sets:
+            copy.record_test(copy.hash_shares(), sets, contents.made_at)
+            copy.confirm("two USB sticks")
         for other in self.real.nodes.keys() - {name}:
             self.real.pin(name, other)
