@@ -24,7 +24,7 @@ def vote(world: World, request: Request, device: Authenticator, **changes: Any) 
 
 def write_policies(world: World, text: str, *names: str) -> None:
     for name in names or world.names:
-        (world.state(name) / "policy.toml").write_text(text)
+        (world.state(name) / "policy.toml").write_bytes(text.encode())
 
 
 def reject(world, request, names="a"):
