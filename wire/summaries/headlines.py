@@ -35,10 +35,13 @@ def _describe_key_gen(documents: ParsedDocuments) -> str:
 
 
 def _describe_key_gen_from_key_group(documents: ParsedDocuments) -> str:
+    effect = ", but the coordinator no longer asks it to sign payments" * (
+        documents.manifest.role == "signing"
+    )
     return (
         f"Create shares of the root key of {documents.vault_phrase} for the"
         f" {documents.manifest.participants} holders of {documents.target_phrase}: {documents.quorum_phrase}"
-        " will be able to use the key. The Main group keeps its own shares."
+        f" will be able to use the key. The Main group keeps its own shares{effect}."
     )
 
 

@@ -8,6 +8,7 @@ import subprocess
 import sys
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -178,3 +179,12 @@ def test_repeated_automatic_starts_show_an_error_once(home, monkeypatch):
     ):
         Launcher(home).show_error(error, always=always)
         assert opened.call_count == count
+
+
+def test_windows_gets_the_start_page_as_a_path_without_percent_encoding(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path / "J\u00fcrgen"))
+    launcher = Launcher(tmp_path)
+    monkeypatch.setattr("signers.desktop.launcher.os", SimpleNamespace(name="nt", environ={"BROWSER": ""}))
+    monkeypatch.setattr("webbrowser.open", opened := Mock())
+    launcher.open_browser()
+    opened.assert_called_once_with(str(tmp_path / "J\u00fcrgen" / "quorate-signer-start.html"))

@@ -185,3 +185,9 @@ def test_each_message_of_a_batch_has_the_rows_and_warnings_of_the_pages(vault: V
     assert f"Recipient: {PAYEE_TEXT}\n       WARNING: Not in the address book." in first
     assert "WARNING: Cannot be decoded." in second
     assert "CAUTION: 1 recipient is not in the address book." in second
+
+
+@pytest.mark.parametrize("role", ["signing", "recovery"])
+def test_a_node_says_that_a_signing_group_takes_over_the_payments(vault, role):
+    text = " ".join(description_of(vault, vault.share_to("second", "bc", 2, role)).split())
+    assert ("no longer asks it to sign payments" in text) == (role == "signing")
