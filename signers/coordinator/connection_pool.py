@@ -135,6 +135,10 @@ class HttpConnectionPool:
         except client.HTTPException as error:
             deadline.check()
             raise ConnectionError(f"the response was truncated: {error!r}") from None
+        except OSError:
+            # On Windows, reading a broken socket fails instead of returning nothing.
+            deadline.check()
+            raise
         finally:
             deadline.end()
             response.close()

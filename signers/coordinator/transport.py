@@ -395,11 +395,12 @@ def classify_network_error(error: Exception) -> tuple[bool, str]:
             is_refusal = isinstance(cause, OSError) and not isinstance(cause, TimeoutError)
             reason = cause if is_refusal else classify_network_error(cause)[1]
             return True, f"the proxy in HTTPS_PROXY did not open a connection: {reason}"
-        case urllib3.exceptions.SSLError(args=[ssl.SSLCertVerificationError(), *_]):
+        case urllib3.exceptions.SSLError(args=[ssl.SSLCertVerificationError(verify_message=why), *_]):
             return (
                 True,
-                f"the TLS connection failed: {error}. Add a private CA to this computer's trusted"
-                " certificates, or set SSL_CERT_FILE to its PEM file",
+                f"the TLS connection failed: [CERTIFICATE_VERIFY_FAILED] certificate verify failed: {why}."
+                " Add a private CA to this computer's trusted certificates, or set SSL_CERT_FILE to its PEM"
+                " file",
             )
         case urllib3.exceptions.SSLError():
             return True, f"the TLS connection failed: {error}"
