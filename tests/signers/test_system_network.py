@@ -51,7 +51,7 @@ def test_the_proxy_of_the_system_applies_unless_it_is_overridden(monkeypatch, sy
 
 @pytest.mark.parametrize(
     ("is_trusted", "name", "connects"),
-    [(True, "127.0.0.1", True), (False, "127.0.0.1", False), (True, "other.example.com", False)],
+    [(True, "localhost", True), (False, "localhost", False), (True, "other.example.com", False)],
 )
 def test_the_system_verifies_the_certificate_and_its_name(monkeypatch, tmp_path, is_trusted, name, connects):
     authority, real = trustme.CA(), truststore.SSLContext
@@ -65,7 +65,9 @@ def test_the_system_verifies_the_certificate_and_its_name(monkeypatch, tmp_path,
     monkeypatch.setattr(desktop, "VERIFIES_CERTIFICATES", True)
     monkeypatch.setattr(truststore, "SSLContext", with_authority)
     monkeypatch.setattr("signers.cli.self_test.CHECKS", {})
-    with server(reply({}, 503), authority.issue_cert(name)) as (url, seen):
+    with server(reply({}, 503), authority.issue_cert(name)) as (address, seen):
+        # Wine's verifier matches no IP address in a certificate.
+        url = address.replace("127.0.0.1", "localhost")
         with pytest.raises(TransportError):
             HttpTransport(url, "node", lambda _: bytes(64)).peers()
         assert bool(seen) == connects
