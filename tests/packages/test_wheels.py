@@ -42,7 +42,9 @@ def test_the_quorate_wheel_contains_exactly_the_product_files(wheels):
         for path in product.ROOT.iterdir()
         if path.is_dir() and not path.name.startswith(".") and path.name not in {*NOT_SHIPPED, "quorate"}
     ]
-    expected = set().union({"tree/manage.py", "tree/product.py"}, *map(files, folders))
+    expected = set().union(
+        {"tree/manage.py", "tree/product.py", "tree/requirements/node.txt"}, *map(files, folders)
+    )
     expected -= files(product.ROOT / "client" / "typescript") | files(product.ROOT / "client" / "wallet")
     names = {name for name in wheels["quorate"].namelist() if ".dist-info/" not in name}
     assert {name.partition("/")[0] for name in names} == {"quorate"}

@@ -107,7 +107,7 @@ def test_a_backup_during_a_conflict_has_the_share_that_one_side_retired(world, h
 @pytest.mark.parametrize("is_overruled", [False, True])
 def test_an_erased_share_is_needed_again_if_a_settlement_overrules_the_erase(world, tmp_path, is_overruled):
     store, (share,) = world.store("s"), file_format.read(back_up(world, "s")).sets()
-    SavedCopy(store).record(SavedCopy(store).hash_shares(), "safe")
+    SavedCopy(store).record(SavedCopy(store).hash_shares())
     with Withholding(world, "abcd") as withheld:
         erase = world.run(world.ask.erase(SIGNING))
     before = world.mailbox.tip
