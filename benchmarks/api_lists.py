@@ -10,8 +10,6 @@ which should be at most 1.5.
 
 import argparse
 import json
-import os
-import subprocess
 import tempfile
 import time
 import urllib.request
@@ -23,7 +21,7 @@ from typing import Any
 import psycopg
 
 from client import Quorate
-from quickstart.processes import ROOT, ProcessSupervisor, python_command
+from quickstart.processes import ProcessSupervisor, python_command, run_python
 from tests.live.stack import with_path
 from tests.services import provide_postgres, provide_redis
 from tests.services.server import free_port
@@ -122,17 +120,7 @@ def _start_coordinator(
 
 
 def _run(environment: dict[str, str], *arguments: str) -> str:
-    done = subprocess.run(
-        python_command(*arguments),
-        cwd=ROOT,
-        env={**os.environ, **environment},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    if done.returncode != 0:
-        raise SystemExit(f"{arguments[0]} failed:\n{done.stderr}")
-    return done.stdout
+    return run_python(environment, arguments, f"{arguments[0]} failed")
 
 
 def _response_key(url: str) -> str:
