@@ -10,7 +10,7 @@ from getpass import getuser
 from signers.coordinator.responses import ListedPeer
 from signers.coordinator.transport import call_outside
 from signers.errors import NodeError
-from signers.store.tables.pins import RUN_BY
+from signers.store.tables.pins import RUN_BY, PinStore
 from signers.web.background_calls import NO_ANSWER_YET
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
@@ -77,7 +77,7 @@ class SetupPages:
                     peer.name,
                     RUN_BY[peer.card.kind],
                     _fingerprint(peer.card),
-                    _peer_hash(peer, store.pins.revision()),
+                    _peer_hash(peer, store.pins),
                     peer.card.node_id in removed,
                 )
                 for peer in peers
@@ -97,8 +97,8 @@ class SetupPages:
         return self._renderer.redirect("/holders")
 
     def _pin_peer(self, form: Mapping[str, str]) -> PageResponse:
-        peers, revision = self._node.unpinned_peers(), self._node.store.pins.revision()
-        peer = next((peer for peer in peers if _peer_hash(peer, revision) == form.get("shown")), None)
+        peers, pins = self._node.unpinned_peers(), self._node.store.pins
+        peer = next((peer for peer in peers if _peer_hash(peer, pins) == form.get("shown")), None)
         if peer is None:
             raise stale_page_error()
         self._node.pin_peers([peer], checked_how=form.get("how", ""), pinned_by=getuser())
@@ -192,10 +192,11 @@ class SetupPages:
         return self._renderer.redirect("/messages")
 
 
-def _peer_hash(peer: ListedPeer, pins_revision: str) -> str:
+def _peer_hash(peer: ListedPeer, pins: PinStore) -> str:
     """Return the hash of everything that a pin stores. The node id commits to the node's keys (R4)."""
     # The coordinator can hold up the form, which must not undo an Unpin that was made in the meantime.
-    return content_hash(peer.name, peer.card.node_id, peer.card.kind, pins_revision)
+    revision = pins.revision() if peer.card.node_id in pins.removed() else ""
+    return content_hash(peer.name, peer.card.node_id, peer.card.kind, revision)
 
 
 def _fingerprint(card: HolderCard) -> bytes:

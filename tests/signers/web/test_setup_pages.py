@@ -111,8 +111,11 @@ def test_r5_a_pin_that_the_coordinator_held_up_cannot_undo_an_unpin(world: World
     token, node, dora = browser.open(), world.nodes["a"], NodeIdentity.generate()
     with server(peers(("Dora", dora))) as (url, _):
         node.store.set_setting("coordinator", url)
-        held = browser.hidden("/holders", "holders")
-        browser.post("/holders", **browser.hidden("/holders", "holders"), how="call")
-        browser.post("/holders/unpin", token=token, node=dora.node_id)
-        browser.post("/holders", **held, how="call")
-    assert node.store.pins.removed() == {dora.node_id}
+        # The second time, the held form is itself meant to undo an earlier Unpin.
+        for _ in range(2):
+            held = browser.hidden("/holders", "holders")
+            browser.post("/holders", **browser.hidden("/holders", "holders"), how="call")
+            assert not node.store.pins.removed()
+            browser.post("/holders/unpin", token=token, node=dora.node_id)
+            browser.post("/holders", **held, how="call")
+            assert node.store.pins.removed() == {dora.node_id}
