@@ -50,11 +50,23 @@ def test_the_proxy_of_the_system_applies_unless_it_is_overridden(monkeypatch, sy
 
 
 @pytest.mark.parametrize(
-    ("is_trusted", "name", "connects"),
-    [(True, "localhost", True), (False, "localhost", False), (True, "other.example.com", False)],
+    ("is_trusted", "sends_root", "name", "connects"),
+    [
+        pytest.param(True, True, "localhost", True, id="trusted_root_that_is_sent"),
+        pytest.param(True, False, "localhost", True, id="trusted_root_that_is_not_sent"),
+        pytest.param(False, True, "localhost", False, id="unknown_root_that_is_sent"),
+        pytest.param(False, False, "localhost", False, id="unknown_root_that_is_not_sent"),
+        pytest.param(True, False, "other.example.com", False, id="other_name"),
+    ],
 )
-def test_the_system_verifies_the_certificate_and_its_name(monkeypatch, tmp_path, is_trusted, name, connects):
+def test_the_system_verifies_the_certificate_and_its_name(
+    monkeypatch, tmp_path, is_trusted, sends_root, name, connects
+):
     authority, real = trustme.CA(), truststore.SSLContext
+    certificate = authority.issue_cert(name)
+    if sends_root:
+        chain = certificate.private_key_and_cert_chain_pem.bytes() + authority.cert_pem.bytes()
+        certificate.private_key_and_cert_chain_pem = trustme.Blob(chain)
 
     def with_authority(protocol):
         context = real(protocol)
@@ -65,7 +77,7 @@ def test_the_system_verifies_the_certificate_and_its_name(monkeypatch, tmp_path,
     monkeypatch.setattr(desktop, "VERIFIES_CERTIFICATES", True)
     monkeypatch.setattr(truststore, "SSLContext", with_authority)
     monkeypatch.setattr("signers.cli.self_test.CHECKS", {})
-    with server(reply({}, 503), authority.issue_cert(name)) as (address, seen):
+    with server(reply({}, 503), certificate) as (address, seen):
         # Wine's verifier matches no IP address in a certificate.
         url = address.replace("127.0.0.1", "localhost")
         with pytest.raises(TransportError):
