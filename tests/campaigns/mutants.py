@@ -1,7 +1,7 @@
 """Mutation testing: breaks the checks that guard keys, money and privacy, one at a time, and reports whether
 a test fails.
 
-    bin/campaign mutants [MODULE...] [--minutes N] [--quick] [--only REGEX] [-k TESTS] [--list]
+    bin/campaign mutants [MODULE...] [--sample N] [--minutes N] [--quick] [--only REGEX] [-k TESTS] [--list]
 
 mutation_targets.toml lists the modules and the test files that cover them: what a node checks, decides,
 stores and erases; how votes are counted, how requests end, and who deals after a failure; which addresses get
@@ -21,6 +21,7 @@ addresses that it names.
 import argparse
 import contextlib
 import fcntl
+import json
 import os
 import socket
 import struct
@@ -33,6 +34,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bin._bootstrap import CACHE, ROOT
+from tests.campaigns.mutant_sample import draw_sample
 from tests.campaigns.mutation_plugin import Record, cover_of
 from tests.campaigns.settled import entries_for, entry_matches, may_survive, save_settled_results
 from tests.services import ServiceError, provide_postgres, provide_redis
@@ -40,6 +42,7 @@ from tests.services import ServiceError, provide_postgres, provide_redis
 _TARGETS = tomllib.loads(Path(__file__).with_name("mutation_targets.toml").read_text())
 HELD = tuple((tuple(group["modules"]), tuple(group["tests"])) for group in _TARGETS["group"])
 MODULES = tuple(module for modules, _ in HELD for module in modules)
+_SAMPLED = [each for group in _TARGETS["group"] if not group.get("exhaustive") for each in group["modules"]]
 
 _RECORDS = CACHE / "mutants"
 _INSIDE = "QUORATE_MUTANTS_INSIDE"
@@ -57,6 +60,13 @@ def main(arguments: list[str]) -> int:
         metavar="MODULE",
         help="a path like signers/workflow/share_lifecycle.py; default: all",
     )
+    parser.add_argument(
+        "--sample",
+        type=int,
+        metavar="N",
+        help="only N mutants, drawn from all groups that are not exhaustive",
+    )
+    parser.add_argument("--seed", type=int, default=1, help="which sample to draw (default: 1)")
     parser.add_argument("--minutes", type=float, default=60.0, help="how long to go on (default: 60)")
     parser.add_argument("--only", default="", metavar="REGEX", help="only changes that it finds")
     parser.add_argument(
@@ -74,14 +84,18 @@ def main(arguments: list[str]) -> int:
     options = parser.parse_args(arguments)
     if unknown := set(options.modules) - set(MODULES):
         parser.error(f"no such module: {', '.join(sorted(unknown))}; there are {', '.join(MODULES)}")
-    modules = options.modules or list(MODULES)
+    if options.sample is not None and options.sample < 1:
+        parser.error("--sample must be at least 1")
+    selected = _select(options.modules or list(MODULES), options.sample, options.seed)
+    if not selected:
+        parser.error("the sample has no mutant of these modules")
     if not options.list:
         if not os.environ.get(_INSIDE):
             return _rerun_in_namespaces(arguments)
         try:
             raise_loopback()
             choice = [f"--only={options.only}", "-k", options.k, *["--quick"] * options.quick]
-            failing = _try_all(modules, time.time() + 60 * options.minutes, choice)
+            failing = _try_all(selected, time.time() + 60 * options.minutes, choice)
         except (ServiceError, NetworkNotIsolated) as error:
             print(f"bin/campaign mutants: {error}", file=sys.stderr)
             return 2
@@ -91,7 +105,15 @@ def main(arguments: list[str]) -> int:
                 file=sys.stderr,
             )
             return 2
-    return _report(modules)
+    return _report(selected)
+
+
+def _select(modules: list[str], size: int | None, seed: int) -> dict[str, list[str]]:
+    """Return the changes to try by module. A sample does not depend on which modules are named."""
+    if size is None:
+        return {module: list(Record(module, _RECORDS).functions) for module in modules}
+    sample = draw_sample({module: Record(module, _RECORDS).functions for module in _SAMPLED}, size, seed)
+    return {module: sample[module] for module in modules if module in sample}
 
 
 class NetworkNotIsolated(Exception):
@@ -130,8 +152,8 @@ def raise_loopback() -> None:
         flags("lo", _SET_FLAGS, flags("lo") | _UP)
 
 
-def _try_all(modules: list[str], until: float, choice: list[str]) -> list[str]:
-    """Try the mutants of all modules, and return the modules whose tests fail without any mutation."""
+def _try_all(selected: dict[str, list[str]], until: float, choice: list[str]) -> list[str]:
+    """Try the selected mutants, and return the modules whose tests fail without any mutation."""
     failing: list[str] = []
     with contextlib.ExitStack() as stack:
         env = os.environ | {
@@ -141,10 +163,12 @@ def _try_all(modules: list[str], until: float, choice: list[str]) -> list[str]:
             "PYTHONDONTWRITEBYTECODE": "1",
         }
         for held, tests in HELD:
-            chosen = [each for each in held if each in modules]
+            chosen = [each for each in held if each in selected]
             if chosen and time.time() < until:
                 with _bind_mounted_copies(chosen) as covers:
-                    if not _try(chosen, tests, env, covers, [f"--until={until}", *choice]):
+                    (file := covers / "selected.json").write_text(json.dumps(selected))
+                    options = [f"--until={until}", f"--selected={file}", *choice]
+                    if not _try(chosen, tests, env, covers, options):
                         failing += chosen
                 for each in chosen:
                     record = Record(each, _RECORDS)
@@ -183,23 +207,23 @@ def _try(
     return done.returncode in (0, 5)  # 5: `-k` selected no test
 
 
-def _report(modules: list[str]) -> int:
+def _report(selected: dict[str, list[str]]) -> int:
     print(f"\n{'module':32}  mutants  untried   caught  survive  without a reason")
     news: list[str] = []
     rows: list[tuple[int, ...]] = []
-    for module in modules:
+    for module, changes in selected.items():
         record = Record(module, _RECORDS)
-        survivors = record.survivors()
+        survivors = [each for each in record.survivors() if each in changes]
         explained = may_survive(module, survivors)
         open_ones = [each for each in survivors if each not in explained]
-        total, tried = len(record.functions), len(record.results)
+        total, tried = len(changes), len(record.results.keys() & changes)
         rows.append((total, total - tried, tried - len(survivors), len(survivors), len(open_ones)))
         _print_row(module, rows[-1])
         news += [f"{module}: {change}" for change in open_ones]
         stale = [
             each
             for each in entries_for(module)
-            if entry_matches(each, *record.results) and not entry_matches(each, *survivors)
+            if entry_matches(each, *record.results) and not entry_matches(each, *record.survivors())
         ]
         news += [f"{module}: caught by now, take it off the list: {entry}" for entry in stale]
     _, untried, _, _, unexplained = sums = tuple(map(sum, zip(*rows, strict=True)))

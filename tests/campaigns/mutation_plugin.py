@@ -101,6 +101,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--covers", type=Path, required=True, help="the folder with the mutated copies")
     parser.addoption("--records", type=Path, required=True, help="the folder with the recorded results")
     parser.addoption("--until", type=float, required=True, help="Unix time at which to stop")
+    parser.addoption("--selected", type=Path, help="a JSON file with the changes to try, by module")
     parser.addoption("--only", default="", help="only changes that this expression finds")
     parser.addoption("--quick", action="store_true", help="one of the tests that go the same way")
 
@@ -127,11 +128,11 @@ class Module:
         self.record = Record(name, options.records, tests, quick=options.quick)
         self.may_survive = may_survive(name, self.record.functions)
         known = () if options.only else self.record.results
-        self.pending = [
-            each
-            for each in mutants(self.source)
-            if re.search(options.only, each.change) and each.change not in known
-        ]
+        changes = (
+            json.loads(options.selected.read_text())[name] if options.selected else self.record.functions
+        )
+        wanted = {each for each in changes if re.search(options.only, each) and each not in known}
+        self.pending = [each for each in mutants(self.source) if each.change in wanted] if wanted else []
 
     def forget(self, line: int) -> None:
         """Clear the module's caches if a cached value may depend on the function at this line."""

@@ -1,7 +1,8 @@
 """The mutation results that are shared between machines, and the reasons why mutants may survive.
 
 For each module, settled.json has a digest of every function whose mutants were all caught or have a reason in
-survivors.toml. The digest covers the function's text, its mutants, and which of them may survive.
+survivors.toml. The digest covers the function's text, its mutants, and which of them may survive. In other
+functions, each such mutant has its own digest.
 """
 
 import hashlib
@@ -10,7 +11,7 @@ import os
 import re
 import tomllib
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 SURVIVORS = Path(__file__).with_name("survivors.toml")
@@ -38,22 +39,24 @@ def load_settled_results(module: str, functions: Mapping[str, str]) -> dict[str,
     """Return the results of mutants that were tried earlier. The argument and the result have the form used
     in `Record`.
     """
-    known = _read().get(module, "").split()
+    known = set(_read().get(module, "").split())
     return {
         change: "" if survives else "an earlier campaign"
-        for digest, changes in _by_function(module, functions)
-        if digest in known
+        for function, changes in _by_function(module, functions).items()
         for change, survives in changes.items()
+        if known & {_digest(function, changes), _digest(function, {change: survives})}
     }
 
 
 def save_settled_results(module: str, functions: Mapping[str, str], results: Mapping[str, str]) -> None:
-    """Write the digests of the module's fully tried functions to settled.json."""
-    digests = [
-        digest
-        for digest, changes in _by_function(module, functions)
-        if all(change in results and (results[change] or may) for change, may in changes.items())
-    ]
+    """Write the digests of the module's mutants that were caught or may survive to settled.json."""
+    digests = []
+    for function, changes in _by_function(module, functions).items():
+        done = {each: may for each, may in changes.items() if each in results and (results[each] or may)}
+        if done == changes:
+            digests.append(_digest(function, changes))
+        else:
+            digests += [_digest(function, {change: may}) for change, may in done.items()]
     kept = {**_read(), module: " ".join(sorted(digests))}
     some = {name: known for name, known in kept.items() if known}
     # Replace the file atomically, because another campaign may read it at any moment.
@@ -62,15 +65,17 @@ def save_settled_results(module: str, functions: Mapping[str, str], results: Map
     written.replace(SETTLED)
 
 
-def _by_function(module: str, functions: Mapping[str, str]) -> Iterator[tuple[str, dict[str, bool]]]:
-    """Yield each function's digest with its changes and whether each change may survive."""
+def _by_function(module: str, functions: Mapping[str, str]) -> dict[str, dict[str, bool]]:
+    """Return each function's changes, and whether each change may survive."""
     may = may_survive(module, functions)
     found: defaultdict[str, dict[str, bool]] = defaultdict(dict)
     for change, function in functions.items():
         found[function][change] = change in may
-    for function, changes in found.items():
-        text = json.dumps([function, sorted(changes.items())])
-        yield hashlib.sha256(text.encode()).hexdigest()[:10], changes
+    return found
+
+
+def _digest(function: str, changes: Mapping[str, bool]) -> str:
+    return hashlib.sha256(json.dumps([function, sorted(changes.items())]).encode()).hexdigest()[:10]
 
 
 def _read_survivors() -> dict[str, dict[str, list[str]]]:

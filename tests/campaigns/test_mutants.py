@@ -13,6 +13,7 @@ import pytest
 from bin._bootstrap import ROOT
 from tests.campaigns import mutants as campaign
 from tests.campaigns import settled
+from tests.campaigns.mutant_sample import draw_sample
 from tests.campaigns.mutants import HELD, MODULES, NetworkNotIsolated, raise_loopback
 from tests.campaigns.mutation_plugin import Record
 from tests.campaigns.mutations import mutants
@@ -141,7 +142,11 @@ def test_settled_results_are_reused_only_while_the_function_and_reasons_are_unch
     settled.save_settled_results(
         "door.py", functions, {"open: a -> b": "a test", "lock: a -> b": "", "shut: a -> b": ""}
     )
-    assert settled.load_settled_results("door.py", functions) == {"lock: a -> b": ""}
+    assert settled.load_settled_results("door.py", functions) == {
+        "open: a -> b": "an earlier campaign",
+        "lock: a -> b": "",
+    }
+    assert "open: a -> b" not in settled.load_settled_results("door.py", functions | {"open: a -> b": "4"})
     results = dict.fromkeys(functions, "a test") | {"lock: a -> b": ""}
     settled.save_settled_results("door.py", functions, results)
     known = settled.load_settled_results("door.py", functions)
@@ -153,6 +158,27 @@ def test_settled_results_are_reused_only_while_the_function_and_reasons_are_unch
     give_reasons()
     assert "lock: a -> b" not in settled.load_settled_results("door.py", functions)
     assert not settled.load_settled_results("wall.py", functions)
+
+
+def test_a_sample_depends_on_its_seed_and_keeps_its_members_when_other_mutants_go() -> None:
+    changes = {module: [f"f: {number} -> pass" for number in range(100)] for module in ("a.py", "b.py")}
+    sample = draw_sample(changes, 20, seed=1)
+    assert len(sample["a.py"]) + len(sample["b.py"]) == 20
+    assert sample != draw_sample(changes, 20, seed=2)
+    assert sample == draw_sample({"b.py": changes["b.py"][::-1], "a.py": sample["a.py"]}, 20, seed=1)
+
+
+def test_a_sample_is_complete_once_its_own_mutants_are_caught(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    module = "wire/votes/passkey_approval.py"
+    monkeypatch.setattr(campaign, "_RECORDS", tmp_path)
+    monkeypatch.setattr(campaign, "_SAMPLED", [module])
+    monkeypatch.setattr(settled, "SETTLED", tmp_path / "settled.json")
+    record = Record(module, tmp_path)
+    (change,) = draw_sample({module: record.functions}, 1, seed=1)[module]
+    record.add(change, "a test")
+    assert [campaign.main(["--list", f"--sample={size}"]) for size in (1, 2)] == [0, 3]
 
 
 def test_a_new_record_starts_from_the_settled_results(
