@@ -184,7 +184,7 @@ class Demo:
             return None
         chain = LocalChain(program, self._options.state / "anvil.json", self.processes)
         self.output.show(f"Starting a local EVM chain with the id {CHAIN_ID} (anvil)")
-        self._wait_for(chain.is_ready, "anvil to respond", 120)
+        self.processes.wait_for(chain.is_ready, "anvil to respond", 120)
         self._environment |= chain.coordinator_settings()
         self.record.update(chain_id=CHAIN_ID, chain_url=chain.url)
         return chain
@@ -237,7 +237,7 @@ class Demo:
             self._environment,
         )
         origin = f"http://127.0.0.1:{port}"
-        response = self._wait_for(
+        response = self.processes.wait_for(
             lambda: _get_json(f"{origin}/.well-known/quorate-response-key"), "the coordinator to respond", 120
         )
         self.record.update(
@@ -297,20 +297,6 @@ class Demo:
             child = self.processes.children.get(f"node-{entry['name']}")
             entry["pid"] = child.pid if child else None
         self.record.update(nodes=self.record.data["nodes"], site_pid=self.processes.children["site"].pid)
-
-    def _wait_for(self, probe: Callable[[], Any], description: str, seconds: float) -> Any:
-        """Poll `probe` until it returns a true value, and return that value. Raises DemoFailed."""
-        deadline = time.monotonic() + seconds
-        while time.monotonic() < deadline:
-            self.processes.check()
-            value = probe()
-            if value:
-                return value
-            time.sleep(0.1)
-        raise DemoFailed(
-            f"Timed out after {seconds:.0f} seconds waiting for {description}. The logs are in"
-            f" {self._options.state / 'logs'}."
-        )
 
 
 def _is_manual_approval(options: DemoOptions) -> bool:

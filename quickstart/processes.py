@@ -6,10 +6,11 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from quickstart.errors import DemoFailed
 
@@ -104,6 +105,19 @@ class ProcessSupervisor:
                     f"The process {child.name} exited with status {child.process.returncode}. "
                     f"The last lines of {child.log} are:\n{child.log_tail()}"
                 )
+
+    def wait_for(self, probe: Callable[[], Any], description: str, seconds: float) -> Any:
+        """Poll `probe` until it returns a true value, and return that value. Raises DemoFailed."""
+        deadline = time.monotonic() + seconds
+        while time.monotonic() < deadline:
+            self.check()
+            if value := probe():
+                return value
+            time.sleep(0.1)
+        raise DemoFailed(
+            f"Timed out after {seconds:.0f} seconds waiting for {description}. The logs are in"
+            f" {self._log_dir}."
+        )
 
     def stop(self) -> None:
         """Send SIGTERM to all children, and kill those that are still running after the grace period."""

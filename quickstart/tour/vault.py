@@ -3,11 +3,9 @@
 The progress is kept in tour.json, which the tour's page displays.
 """
 
-import time
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from client import QuorateError
@@ -56,7 +54,8 @@ class Tour(VaultSteps):
             self._record.update(ready=True)
         self._record.update(has_chain=isinstance(self._example_payments(), ExampleTransfers))
         self.advance()
-        self.link = self._wait_for_link(link_file)
+        self._processes.wait_for(link_file.exists, "the tour's page to start", TIMEOUT_S)
+        self.link = link_file.read_text()
 
     def advance(self) -> None:
         """Record the progress of the open request, and submit the next one when it is due."""
@@ -122,12 +121,3 @@ class Tour(VaultSteps):
     def _record_change(self, name: str, value: Any) -> None:
         if self._record.data.get(name) != value:
             self._record.update(**{name: value})
-
-    def _wait_for_link(self, file: Path) -> str:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not file.exists():
-            self._processes.check()
-            if time.monotonic() > deadline:
-                raise DemoFailed("The tour's page did not start within two minutes.")
-            time.sleep(0.1)
-        return file.read_text()
