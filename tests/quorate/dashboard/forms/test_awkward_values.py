@@ -10,7 +10,9 @@ import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db import transaction
 from django.urls import reverse
+from django.utils import timezone
 
+from quorate.deposits.models import ChainCursor
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT
 from tests.quorate.dashboard.forms.form_urls import urls_of_forms
 from tests.tss.request_helpers import overwrite_policy
@@ -106,6 +108,8 @@ def submit(browser, url, form, name, value):
 @pytest.mark.timeout(900)
 def test_no_awkward_value_ends_in_a_server_error(keyed, ada):
     overwrite_policy(keyed, book=BOOK.to_json())
+    # The scanner creates this row before it records a chain's first deposit.
+    ChainCursor.objects.create(chain_id=1, look_at=timezone.now(), starts_at=timezone.now())
     request = keyed.request(type="Refresh")
     cancel_request(actor=keyed.actor, request=request)
     pages = [*urls_of_forms(keyed, request).values(), *urls_of_pages(keyed, request)]
