@@ -69,6 +69,12 @@ def test_a_valid_entry_keeps_its_facts_and_its_wire_form(name):
     assert bool(completed.key_proof) == (name == "erase")
 
 
+@pytest.mark.parametrize("name", VALID)
+def test_only_a_proved_dealing_is_named_by_its_set(name):
+    built = VALID[name]
+    assert verify(built).entry_id == (built.set_hash if name == "new group" else built.digest).hex()
+
+
 FOREIGN_POLICY = policy(vault_id="other")
 MISMATCHED = {
     "a Sign": build("Sign", None, ROOT, ROOT.manifest, ROOT.set_hash),

@@ -1,5 +1,7 @@
 """The rules of a vault's state that only rare histories reach (R39). test_state.py has the common ones."""
 
+import pytest
+
 from tests.wire.history.entry_builders import (
     build,
     change_policy,
@@ -11,7 +13,7 @@ from tests.wire.history.entry_builders import (
     recover,
     reshare,
 )
-from wire.history.state import apply, compute_side, compute_state
+from wire.history.state import apply, compute_side, compute_state, is_outside
 from wire.intents.erase_proof import valid_until
 from wire.intents.intent import CONVERTED, RETIRED, HistoryLink, NodeReplacement
 
@@ -131,3 +133,33 @@ def test_a_reshare_on_another_side_overtakes_only_the_entries_after_the_fork():
 def test_replaced_holders_cannot_settle_their_own_overtaken_change():
     settlement = change_policy(CHANGE, ROOT).settling()
     assert overtaken(settlement, CHANGE, NEW_HOLDERS) == {settlement.digest}
+
+
+@pytest.mark.parametrize(
+    ("known", "is_dropped", "expected"),
+    [
+        pytest.param([KEPT], False, True, id="no entry"),
+        pytest.param([LOST], False, False, id="created"),
+        pytest.param([LOST], True, True, id="dropped"),
+        pytest.param([reshare(ROOT, LOST)], False, False, id="replaced"),
+        pytest.param([LOST, erase(ROOT, ROOT, LOST)], True, False, id="dropped and erased"),
+    ],
+)
+def test_a_set_without_an_entry_or_a_dropped_set_is_outside_until_an_entry_ends_it(
+    known, is_dropped, expected
+):
+    assert is_outside([each.entry for each in known], LOST.set_hash, [LOST.set_hash] * is_dropped) == expected
+
+
+def test_a_settling_recovery_is_overtaken_only_if_its_own_dealers_were_replaced():
+    settlement = RECOVERY.settling()
+    assert not overtaken(settlement, reshare(ROOT, SIGNING, "xy"))
+    assert overtaken(settlement, reshare(ROOT, SPARE, "xy")) == {settlement.digest}
+
+
+def test_only_a_settling_recovery_disregards_another_group_with_the_id_of_its_source():
+    same_id, erased = new_group(None, ROOT, "spare", "eh", "recovery"), erase(ROOT, ROOT, SPARE)
+    recovery = recover(ROOT, same_id, ROOT, "xy")
+    assert not overtaken(recovery.settling(), erased)
+    for built in (recovery, promote(ROOT, same_id, SIGNING).settling()):
+        assert overtaken(built, erased) == {built.digest}
