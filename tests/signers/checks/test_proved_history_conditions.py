@@ -10,6 +10,7 @@ from signers.checks import proved_history
 from signers.checks.decision_facts import record_acceptance
 from signers.checks.proved_history import (
     CONFLICT,
+    DISPUTED_SOURCE,
     MISSING_ENTRIES,
     UNKNOWN_HISTORY,
     UNPROVED_REQUEST,
@@ -23,6 +24,7 @@ from signers.store.tables.anchors import first_anchor
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.notice_queue import EVENT
 from signers.store.tables.requests import OPERATOR
+from signers.store.tables.shares import ABANDONED, FINAL, PREPARED
 from tests.signers.history_node import HistoryNode, documents
 from tests.wire.builders import VAULT, card
 from tests.wire.history.entry_builders import (
@@ -35,6 +37,7 @@ from tests.wire.history.entry_builders import (
     promote,
     recover,
     reshare,
+    roster,
     switch,
 )
 from wire.intents.intent import HistoryLink
@@ -126,9 +129,12 @@ def test_an_entry_without_its_root_is_stored_and_changes_nothing(node):
 def test_r6_a_change_by_revoked_holders_needs_acceptance_or_a_later_entry_that_is_no_refresh(
     node, is_accepted
 ):
+    # Without a share, the node would forget the revocations when it stores the root.
+    node.hold(ROOT)
     revoke(node, "bc")
     assert refusal(node.add, CHANGE, ROOT, reshare(CHANGE, SIGNING)) == "bad_decree"
     assert (node.has(CHANGE), node.has(ROOT)) == (False, True)
+    assert refusal(node.add, CHANGE) == "bad_decree"
     if is_accepted:
         record_acceptance(node.store, CHANGE.digest.hex())
     else:
@@ -159,7 +165,10 @@ def test_a_switch_from_another_policy_is_refused_by_a_node_that_has_or_receives_
 ):
     take_part(node, ROOT)
     node.anchors.apply_change(CHANGE.intent, node.data_key)
-    assert refusal(node.add, switch(ROOT)) == code
+    outdated = switch(ROOT)
+    assert refusal(node.add, outdated) == code
+    record_acceptance(node.store, outdated.digest.hex())
+    assert refusal(node.add, outdated) == ""
 
 
 @pytest.mark.parametrize(
@@ -303,3 +312,107 @@ def test_a_dropped_set_is_not_recovered_while_the_kept_set_is_withheld(node):
     node.add(ROOT, SPARE, dropped, settlement := keep(ROOT, kept, kept))
     recovery = recover(settlement, SPARE, dropped, "ax").intent
     assert refusal(node.checks.history.check_line, node.anchor, recovery) == "target_superseded"
+
+
+def test_a_recovery_that_settles_a_conflict_may_replace_a_set_that_a_side_has_dropped(node):
+    rivals = [reshare(ROOT, ROOT) for _ in range(2)]
+    sides = [keep(ROOT, each, each) for each in rivals]
+    node.add(ROOT, SPARE, *rivals, *sides)
+    for kept, own, other in zip(rivals, sides, reversed(sides), strict=True):
+        recovery = recover(own, SPARE, kept, "ax").settling(other)
+        assert refusal(node.checks.history.check_line, node.anchor, recovery.intent) == ""
+
+
+def test_r6_a_change_by_revoked_holders_is_stored_only_as_a_side_of_a_conflict(node):
+    node.add(ROOT, RIVAL)
+    revoke(node, "bc")
+    assert refusal(node.add, change_policy(RIVAL, ROOT)) == "bad_decree"
+    node.add(CHANGE)
+    assert CHANGE.digest.hex() in node.store.history.status(VAULT).conflict
+
+
+@pytest.mark.parametrize(
+    ("built", "codes"),
+    [
+        pytest.param(change_policy(CHANGE, ROOT), [CONFLICT, ""], id="same rules"),
+        pytest.param(change_policy(CHANGE, ROOT, erase_grace=3), [CONFLICT, CONFLICT], id="changed rule"),
+        pytest.param(recover(CHANGE, SPARE, ROOT, "ax"), ["", ""], id="mere receiver"),
+    ],
+)
+def test_a_voter_can_accept_too_few_approvals_only_for_a_settlement_that_changes_no_rule(node, built, codes):
+    node.add(ROOT, SPARE, CHANGE, RIVAL)
+    built = built.but(min_software="0.5.0")
+    assert settle(node, built.settling(RIVAL)) == ""
+    before = settle(node, short := built.settling(RIVAL, approvals=1))
+    record_acceptance(node.store, short.digest.hex())
+    assert [before, settle(node, short)] == codes
+
+
+KEPT, DROPPED = reshare(ROOT, SPARE, "fg"), reshare(ROOT, SPARE, "af")
+LEGACY = new_group(None, ROOT, "legacy", "af", "recovery")
+
+
+def test_a_recovery_may_drop_its_own_source(node):
+    node.add(ROOT, SPARE, KEPT, DROPPED)
+    assert settle(node, recover(ROOT, DROPPED, ROOT, "ax").settling(keeps=(KEPT.entry.created_set,))) == ""
+
+
+def test_a_set_of_a_switch_is_hearsay_unless_it_is_main_or_held_or_has_an_entry(node):
+    node.hold(own := new_group(None, ROOT, "own", "ad"))
+    node.add(switch(ROOT, own, LEGACY, SPARE), SPARE)
+    assert node.checks.history.find_hearsay(node.anchor) == {LEGACY.set_hash}
+
+
+def reinstate(node, source, *, is_accepted=False) -> bool:
+    recovery = recover(ROOT, source, ROOT, "ax")
+    if is_accepted:
+        record_acceptance(node.store, recovery.digest.hex())
+    return node.checks.history.reinstate(node.anchor, recovery.intent, source.entry.created_set)
+
+
+def test_a_set_without_an_entry_is_reinstated_unless_the_nodes_share_of_it_is_retired(node):
+    node.hold(LEGACY, second := reshare(None, LEGACY))
+    node.hold(reshare(None, second), state=PREPARED)
+    node.store.shares.retire([node.share(LEGACY)], 1)
+    assert (reinstate(node, LEGACY), reinstate(node, second)) == (False, True)
+
+
+@pytest.mark.parametrize(("is_accepted", "state"), [(False, ABANDONED), (True, FINAL)])
+def test_a_dropped_set_is_reinstated_but_its_share_is_usable_only_after_acceptance(node, is_accepted, state):
+    node.hold(DROPPED)
+    node.add(ROOT, SPARE, KEPT, DROPPED, keep(ROOT, ROOT, KEPT))
+    assert [reinstate(node, each, is_accepted=is_accepted) for each in (KEPT, DROPPED)] == [False, True]
+    assert node.share(DROPPED).state == state
+
+
+def test_an_acceptance_revives_no_share_unless_the_entries_show_that_it_was_dropped(node):
+    node.hold(LEGACY)
+    node.store.shares.set_dropped(node.share(LEGACY).session_id, True)
+    assert reinstate(node, LEGACY, is_accepted=True)
+    assert node.share(LEGACY).state == ABANDONED
+
+
+SWITCH, OMITTED = switch(ROOT, LEGACY), new_group(None, ROOT, "omitted", "ad")
+REFRESHED = reshare(SWITCH, LEGACY)
+RENAMED = build("Reshare", None, LEGACY, roster("other", "af", "recovery", epoch=2))
+
+
+@pytest.mark.parametrize(
+    ("built", "code"),
+    [
+        pytest.param(reshare(SWITCH, LEGACY), "", id="named source"),
+        pytest.param(reshare(SWITCH, reshare(None, LEGACY)), "", id="its successor"),
+        pytest.param(reshare(SWITCH, RENAMED), DISPUTED_SOURCE, id="its successor in another group"),
+        pytest.param(reshare(SWITCH, SIGNING), "", id="source with an entry"),
+        pytest.param(reshare(SWITCH, OMITTED), DISPUTED_SOURCE, id="omitted source"),
+        pytest.param(reshare(None, OMITTED), "", id="unproved request"),
+        pytest.param(promote(SWITCH, ROOT, LEGACY), "target_not_certified", id="promotion of a named set"),
+        pytest.param(promote(SWITCH, ROOT, REFRESHED), "", id="promotion after a Refresh"),
+    ],
+)
+def test_a_set_without_an_entry_is_never_promoted_and_deals_only_if_named_or_accepted(node, built, code):
+    node.add(SWITCH, REFRESHED, SIGNING)
+    check = (node.checks.history.check_unproved_sets, node.anchor, built.intent, built.source.certificate)
+    assert refusal(*check) == code
+    record_acceptance(node.store, built.digest.hex())
+    assert refusal(*check) == ("" if code == DISPUTED_SOURCE else code)
