@@ -1,9 +1,11 @@
 """Each effect of a vault's proved state on a node's tables, and the conditions of that effect (R39)."""
 
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
+from signers.store.tables.notice_queue import EVENT
 from signers.store.tables.shares import ABANDONED, FINAL, PREPARED
 from tests.signers.history_node import HistoryNode
 from tests.wire.builders import NOW, VAULT, card, node_ids, policy, signer
@@ -279,3 +281,47 @@ def test_no_other_erasure_is_cancelled(node, entries):
     node.store.shares.retire([node.share(SIGNING)], AFTER_GRACE)
     node.add(ROOT, SIGNING, *entries)
     assert node.share(SIGNING).erase_at == AFTER_GRACE
+
+
+@pytest.mark.parametrize(("state", "revoked"), [(PREPARED, set()), (FINAL, {"old"})])
+def test_r40_a_node_without_a_certified_share_forgets_unproved_revocations(node, state, revoked):
+    node.hold(ROOT, state=state)
+    node.anchors.revoke(VAULT, "old")
+    node.add(ROOT)
+    assert node.anchors.revoked(VAULT) == revoked
+
+
+def was_told_of_drop(node, built) -> bool:
+    """Return whether the holder has a notice that this set was dropped, and empty the queue."""
+    was_told = node.store.notices.has(f"{EVENT} dropped {node.share(built).session_id}")
+    node.store.database.execute("DELETE FROM notices")
+    return was_told
+
+
+def test_a_holder_is_told_only_at_the_moment_when_its_share_is_dropped(node):
+    node.hold(REFRESHED)
+    node.add(ROOT, SIGNING, REFRESHED, RESHARED, settlement := keep(ROOT, ROOT, RESHARED))
+    assert was_told_of_drop(node, REFRESHED)
+    for later, state in ((SPARE, ABANDONED), (keep(settlement, ROOT, REFRESHED), FINAL)):
+        node.add(later)
+        assert (was_told_of_drop(node, REFRESHED), node.share(REFRESHED).state) == (False, state)
+
+
+def test_a_holder_is_not_told_to_keep_a_dropped_share_that_is_already_erased(node):
+    node.hold(REFRESHED)
+    node.store.shares.erase(node.share(REFRESHED).session_id)
+    node.add(ROOT, SIGNING, REFRESHED, RESHARED, keep(ROOT, ROOT, RESHARED))
+    assert not was_told_of_drop(node, REFRESHED)
+
+
+def test_a_switch_cannot_move_the_nodes_own_set_to_another_group(node):
+    node.hold(UNPROVED)
+    sets = (ROOT.entry.created_set, replace(UNPROVED.entry.created_set, group_id="other"))
+    node.add(switch(ROOT, UNPROVED).but(history=HistoryLink(sets=sets)))
+    assert node.is_filed(UNPROVED)
+
+
+def test_r6_an_erased_group_does_not_hide_that_another_group_needs_a_replaced_node(node):
+    needing = reshare(ROOT, ROOT, "ae")
+    node.add(ROOT, SPARE, erase(ROOT, ROOT, SPARE), needing, SIGNING, RESHARED)
+    assert not node.anchors.revoked(VAULT)

@@ -1,4 +1,4 @@
-"""The warnings about former holders, and about an Erase after a promotion or a settlement."""
+"""The warnings about a request's holders, and the record of removed holders behind them."""
 
 from contextlib import closing
 from dataclasses import replace
@@ -8,9 +8,11 @@ import pytest
 
 from signers.checks.approvals import list_replaced_voters, load_exclusions
 from signers.checks.decision_facts import record_acceptance
+from signers.checks.removed_holders import list_removed_since_approval
 from signers.checks.roster_warnings import list_roster_warnings
+from signers.store.tables.requests import OPERATOR, RULE
 from tests.signers.history_node import HistoryNode
-from tests.wire.builders import node_ids
+from tests.wire.builders import card, node_ids
 from tests.wire.history.entry_builders import (
     change_policy,
     erase,
@@ -60,6 +62,8 @@ def test_an_erased_group_has_former_holders_in_any_order_of_entries(node, entrie
         (promote(ROOT, ROOT, SIGNING, original_main="retired"), "abc"),
         (promote(ROOT, ROOT, SIGNING, original_main="signing"), ""),
         (reshare(ROOT, reshare(ROOT, SIGNING), "dex"), ""),
+        (reshare(ROOT, new_group(ROOT, ROOT, "withheld", "dx"), "de"), ""),
+        (change_policy(ROOT, reshare(ROOT, ROOT, "abx")), ""),
     ],
 )
 def test_only_those_who_have_lost_their_share_are_former_holders(node, change, removed):
@@ -119,7 +123,10 @@ def test_a_removal_ends_when_a_settlement_overrules_it(node):
     node.add(ROOT, SPARE, losing)
     node.add(winning)
     assert former_holders(node) == "bc"
-    node.add(change_policy(winning, ROOT).settling(losing))
+    settlement = change_policy(winning, ROOT).settling(losing)
+    node.checks.history.follow_settlement(node.anchor, settlement.intent)
+    assert former_holders(node) == "bc"
+    node.add(settlement)
     assert former_holders(node) == ""
 
 
@@ -144,3 +151,59 @@ def test_r6_an_acceptance_lets_a_replaced_node_vote_only_on_a_repair(node, built
     record_acceptance(node.store, intent.digest().hex())
     assert load_exclusions(node.store, intent).revoked == {"outsider", *(() if counts else replaced)}
     assert list_replaced_voters(node.store, replace(intent, history=None)) == []
+
+
+def repairing(built, names):
+    return built.but(history=replace(built.intent.history, repairs=node_ids(*names)))
+
+
+@pytest.mark.parametrize(
+    ("built", "expected"),
+    [
+        pytest.param(reshare(ROOT, ROOT), [], id="proves its share"),
+        pytest.param(
+            repairing(reshare(ROOT, ROOT), "b"), ["HOLDER WITHOUT A SHARE", "FORMER HOLDER"], id="repair"
+        ),
+        pytest.param(promote(ROOT, ROOT, new_group(ROOT, ROOT, "new", "bx")), [], id="no new shares"),
+        pytest.param(recover(ROOT, SPARE, ROOT, "bx"), [], id="Recovery in place"),
+        pytest.param(
+            recover(ROOT, SPARE, ROOT, "bx", into="new"),
+            ["FORMER HOLDER", "CHECK THE NEW HOLDERS"],
+            id="Recovery into a new group",
+        ),
+        pytest.param(recover(None, SPARE, ROOT, "bx", into="new"), [], id="unproved request"),
+    ],
+)
+def test_a_holder_who_left_another_group_causes_warnings_only_as_a_receiver_without_proof(
+    node, built, expected
+):
+    node.add(ROOT, desk := new_group(ROOT, ROOT, "desk", "bde"), reshare(ROOT, desk, "de"))
+    assert warnings(node, built) == expected
+
+
+def test_a_warning_names_a_node_by_its_label_or_else_by_its_id(node):
+    built = repairing(reshare(ROOT, ROOT), "ab")
+    (warning,) = list_roster_warnings(node.store, built.intent, built.manifest)
+    assert f": your node, {card('b').node_id} would get" in warning
+
+
+@pytest.mark.parametrize(
+    ("origin", "delay", "removed"), [(OPERATOR, 1, "c"), (OPERATOR, 0, ""), (RULE, 1, ""), (None, 1, "")]
+)
+def test_r38_a_removal_voids_only_an_earlier_approval_by_a_person(node, origin, delay, removed):
+    built = new_group(ROOT, ROOT, "new", "cx")
+    if origin:
+        node.store.requests.add_decision(built.vote("a"), origin)
+    node.now += delay
+    node.add(ROOT, reshare(ROOT, ROOT, "ab"))
+    assert list_removed_since_approval(node.store, built.intent, built.manifest) == [*node_ids(*removed)]
+
+
+def test_an_old_refresh_that_arrives_late_does_not_make_a_known_removal_new(node):
+    refresh, built = reshare(ROOT, ROOT), new_group(ROOT, ROOT, "new", "cx")
+    node.add(ROOT, SPARE, recover(ROOT, SPARE, reshare(ROOT, refresh), "ab"))
+    assert former_holders(node) == "c"
+    node.store.requests.add_decision(built.vote("a"), OPERATOR)
+    node.now += 1
+    node.add(refresh)
+    assert list_removed_since_approval(node.store, built.intent, built.manifest) == []

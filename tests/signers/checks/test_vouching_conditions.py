@@ -2,12 +2,14 @@
 
 from contextlib import closing
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
-from signers.checks.vouching import Vouching, record_erased_group, was_erased
+from signers.checks.vouching import Vouching, may_replace, record_erased_group, retire_replaced, was_erased
 from signers.errors import RefusalError
 from signers.store.tables.sessions import FINISHED, RUNNING
+from signers.store.tables.shares import FINAL, PREPARED
 from tests.signers.history_node import HistoryNode
 from tests.wire.builders import VAULT, card
 from tests.wire.history.entry_builders import (
@@ -191,3 +193,48 @@ def test_a_recovery_replaces_the_main_set_and_not_the_recovery_set(node):
 def test_a_recovery_set_that_was_replaced_after_a_recovery_cannot_recover_again(node):
     node.file(recover(None, BACKUP, FIRST, "xy"), reshare(None, BACKUP, "eh"))
     assert not is_vouched(node, take_over(BACKUP, "fg"))
+
+
+def test_a_set_that_a_current_set_has_dealt_needs_no_search_through_the_other_groups(node):
+    node.file(SECOND, SIGNING)
+    node.anchors.groups = list_groups = Mock(wraps=node.anchors.groups)
+    assert is_vouched(node, deal(SECOND, "xy"))
+    list_groups.assert_not_called()
+
+
+SAME_ID = reshare(None, new_group(None, FIRST, "spare", "xy"))
+
+
+@pytest.mark.parametrize(
+    ("held", "state", "by", "expected"),
+    [
+        pytest.param(SPARE, FINAL, reshare(None, NEXT_SPARE), True, id="descendant"),
+        pytest.param(SPARE, FINAL, SAME_ID, False, id="another line"),
+        pytest.param(SPARE, FINAL, reshare(None, deal(SPARE, "xy")), False, id="through another group"),
+        pytest.param(SPARE, FINAL, RECOVERED, False, id="through a Recovery"),
+        pytest.param(SPARE, PREPARED, SAME_ID, True, id="uncertified share"),
+        pytest.param(FIRST, FINAL, RECOVERED, True, id="Main share"),
+    ],
+)
+def test_a_certified_recovery_share_is_replaced_only_by_its_own_line(node, held, state, by, expected):
+    node.hold(held, state=state)
+    node.know(by)
+    assert may_replace(node.store, node.data_key, by.certificate, node.share(held)) == expected
+
+
+@pytest.mark.parametrize(("by", "erase_at"), [(NEXT_SPARE, 7), (SAME_ID, 0)])
+def test_a_set_retires_only_the_earlier_shares_of_its_group_that_it_may_replace(node, by, erase_at):
+    node.hold(*(held := (SPARE, NEXT_SPARE, SIGNING)))
+    retire_replaced(node.store, node.data_key, VAULT, *SPARE.retired, by.certificate, 7)
+    assert [node.share(each).erase_at for each in held] == [erase_at, 0, 0]
+
+
+@pytest.mark.parametrize(("is_retired", "vouchers"), [(False, "eh"), (True, "xy")])
+def test_a_recovery_set_outside_its_groups_line_needs_that_groups_holders_or_else_mains(
+    node, is_retired, vouchers
+):
+    other_line = reshare(None, new_group(None, FIRST, "spare", "eh", "recovery"))
+    node.file(SPARE, RECOVERED, other_line)
+    if is_retired:
+        node.anchors.retire_group(VAULT, "spare")
+    assert [names for names in ("fg", "eh", "xy") if is_vouched(node, take_over(SPARE, names))] == [vouchers]
