@@ -4,6 +4,7 @@ import pytest
 
 from quorate.payments import addresses
 from tests.quorate.dashboard.conftest import recently_logged_in
+from tests.quorate.deposits.rows import Rows
 from tests.quorate.payments.conftest import pipeline
 from tests.tss.request_helpers import create_member
 
@@ -20,3 +21,8 @@ def vault(pipeline):
 def ada(pipeline):
     create_member(pipeline.coordinator, "ada", "admin")
     return recently_logged_in("ada")
+
+
+@pytest.fixture
+def rows(db):
+    return Rows()
