@@ -13,7 +13,7 @@ from embit.transaction import Transaction
 from benchmarks.sign_throughput import verify
 from mpc.curves import SECP256K1
 from mpc.errors import FaultyParticipant
-from mpc.signing import SigningStep, Tweak
+from mpc.signing import SIGN_ECDSA, SigningStep, Tweak
 from mpc.xpub import ExtendedPublicKey
 from signers.errors import NodeError
 from signers.store.store import HIGH_WATER
@@ -24,7 +24,7 @@ from signers.workflow.signing_sessions import SigningSessions, _SigningSession
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
 from tests.signers.node_records import code_after_sync
-from tests.signers.sign_requests import ECDSA, ITEMS, TEXT, sign, sync_until_ended
+from tests.signers.sign_requests import ECDSA, ITEMS, TEXT, request_payment, sign, sync_until_ended
 from tests.signers.world import World, now_ms
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 from wire.intents.intent import Intent
@@ -194,6 +194,42 @@ def test_a_signing_start_with_a_wrong_session_id_is_refused(keyed: World) -> Non
     sync_until_ended(keyed, request, limit=3)
     assert {code for code, _ in request.refusals.values()} == {"session_id_mismatch"}
     assert not request.ceremony.slots
+
+
+def test_a_round_that_lacks_a_signer_gets_no_signature_share(keyed: World) -> None:
+    def drop(node_id: str, answer: dict[str, Any]) -> None:
+        for messages in answer["messages"]:
+            messages["envelopes"].clear()
+
+    request = keyed.ask.sign(TEXT)
+    keyed.mailbox.tamper = drop
+    sign(keyed, request, "a", "b")
+    assert (request.ceremony.state, request.ceremony.reason) == (FAILED, "incomplete_round")
+    assert not any(request.ceremony.spoke(index, 1) for index in (1, 2))
+
+
+def test_only_an_ecdsa_session_shows_that_a_peer_has_the_new_ecdsa_protocol(keyed: World) -> None:
+    for batch, peer in ((TEXT, "c"), (ECDSA, "b")):
+        sign(keyed, request := keyed.ask.sign(batch), "a", peer)
+        assert request.state == SUCCEEDED
+    assert keyed.store("a").peer_protocols.nodes_that_ran(SIGN_ECDSA) == {*map(keyed.node_id, "ab")}
+
+
+def test_r35_a_payment_counts_as_spent_only_with_its_signature_share(keyed: World) -> None:
+    request = request_payment(keyed, nonce=0)
+    keyed.approve(request, "a", "b")
+
+    def is_spent_when_sending(round: int) -> bool:
+        for _ in range(5):
+            # Node a sends its answer to a round before b can complete the next round.
+            keyed.sync("a", "a")
+            if request.ceremony.round_for(2, round):
+                return bool(keyed.store("a").payments.last_24_hours(request.intent.vault_id, now_ms(), ""))
+            keyed.sync("b")
+        pytest.fail(f"node a did not send round {round}")
+
+    spent = [is_spent_when_sending(round) for round in range(request.ceremony.rounds)]
+    assert spent == [False, False, True]
 
 
 def test_r18_a_bare_digest_is_refused_without_a_rule_for_it(keyed: World) -> None:

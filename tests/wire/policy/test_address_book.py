@@ -9,7 +9,8 @@ import pytest
 
 from chains.decoders.effects import AllowanceEffect, Asset, PaymentEffect, TextEffect, UnknownEffect
 from chains.decoders.registry import decode_effects
-from mpc.base58 import b58encode_check
+from chains.solana_token_account import TOKEN_ACCOUNT_LABEL, list_token_accounts, name_unstated_token
+from mpc.base58 import b58encode, b58encode_check
 from mpc.bech32 import is_segwit_address, segwit_address
 from tests.chains.decoders.sentences import effect_sentences
 from tests.chains.evm_builders import (
@@ -209,3 +210,35 @@ def test_an_invalid_address_book_names_no_descriptors() -> None:
     assert (
         list_descriptor_hashes(text[:-1]) == list_descriptor_hashes(text.replace("chain 1", "chain 01")) == ()
     )
+
+
+def test_a_recipient_with_a_memo_is_found_only_by_that_memo_alone() -> None:
+    exchange = NamedRecipient("exchange", "Solana", b58encode(b"\x01" * 32), "17")
+    find = partial(AddressBook((exchange,)).find_recipient, "Solana", exchange.address)
+    assert find(memos=("17",)) == exchange
+    assert [find(memos=memos) for memos in ((), ("18",), ("17", "18"))] == [None] * 3
+
+
+def test_a_token_account_names_its_owner_only_for_the_mint_that_is_paid() -> None:
+    owner, sender, mint, other = (b58encode(bytes([n]) * 32) for n in range(1, 5))
+    recipient = NamedRecipient("payroll", "Solana", owner)
+    book = AddressBook((recipient,), (*BOOK.tokens, NamedToken("Solana", mint, "USDC", 6)))
+    find = partial(book.find_recipient, "Solana", list_token_accounts(owner, mint)[0])
+
+    def unstated(token: str) -> str:
+        return name_unstated_token(
+            list_token_accounts(sender, token)[0].removeprefix(TOKEN_ACCOUNT_LABEL), sender
+        )
+
+    assert find(mint) == find(unstated(mint)) == recipient
+    assert [find(token) for token in ("", other, unstated(other))] == [None] * 3
+    assert book.resolve_token("Solana", unstated(other)) == unstated(other)
+    assert book.find_recipient("Solana", list_token_accounts(owner, "")[0]) is None
+
+
+def test_an_nft_or_an_asset_with_other_decimals_does_not_get_a_listed_symbol() -> None:
+    token = partial(Asset, "chain 1", USDC_TEXT)
+    assert BOOK.symbol_and_decimals(token()) == BOOK.symbol_and_decimals(token(decimals=6)) == ("USDC", 6)
+    assert BOOK.symbol_and_decimals(token(decimals=18)) is None
+    assert BOOK.symbol_and_decimals(token(number=1)) is None
+    assert BOOK.symbol_and_decimals(Asset("Bitcoin", symbol="sat")) == ("sat", 0)
