@@ -199,9 +199,8 @@ def test_a_team_gets_from_an_empty_coordinator_to_a_signed_payment(machine):
 def _check_link_is_used(person, link):
     with_link = person.open()
     with_link.page.goto(link)
-    with_link.page.get_by_label("New password").fill("somebody else's password")
-    with_link.page.get_by_role("button", name="Set password").click()
     expect(with_link.page.get_by_role("status")).to_contain_text("already used or expired")
+    expect(with_link.page.get_by_label("New password")).to_be_hidden()
     person.keep("link-used", with_link)
 
 
