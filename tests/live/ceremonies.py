@@ -18,10 +18,19 @@ def ceremony_state(stack: Stack, request_id: str) -> tuple[str, int]:
     return rows[0][0], rows[0][1]
 
 
+def wait_until_asked(stack: Stack, name: str, request_id: str) -> None:
+    """Wait until the node has the request, and has downloaded the earlier entries that it needs (R38)."""
+
+    def is_asked() -> bool:
+        lines = stack.nodes[name].run_command("requests").splitlines()
+        return any(request_id in line and "missing_entries" not in line for line in lines)
+
+    stack.wait_for(is_asked, f"{name} to be asked")
+
+
 def approve(stack: Stack, name: str, request_id: str) -> None:
-    node = stack.nodes[name]
-    stack.wait_for(lambda: request_id in node.run_command("requests"), f"{name} to be asked")
-    node.run_command("approve", request_id, "--yes")
+    wait_until_asked(stack, name, request_id)
+    stack.nodes[name].run_command("approve", request_id, "--yes")
 
 
 def force_start(stack: Stack, request_id: str) -> None:

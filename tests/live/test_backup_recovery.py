@@ -14,7 +14,7 @@ from quickstart.nodes import DemoNodeError
 from quickstart.processes import ROOT
 from tests.live import secret_search
 from tests.live.backups import MAIN, PROGRAMS, back_up, password_of, restore
-from tests.live.ceremonies import root_keys, succeeded, wait_for_epoch
+from tests.live.ceremonies import root_keys, succeeded, wait_for_epoch, wait_until_asked
 from tests.live.secret_search import SecretSearch
 from tests.live.stack import Stack
 
@@ -62,7 +62,7 @@ def test_backups_alone_recover_the_root_key_after_the_installation_is_lost(
         bob = stack.nodes["bob"]
         stack.wait_for(lambda: "rolled_back" in bob.run_command("quarantine", "list"), "bob's quarantine")
         request_id = stack.native(vault_id, "Refresh", main)
-        stack.wait_for(lambda: request_id in bob.run_command("requests"), "bob to hear of the request")
+        wait_until_asked(stack, "bob", request_id)
         bob.run_command("approve", request_id, "--yes")
         succeeded(stack, vault_id, request_id)
         wait_for_epoch(stack, main, MAIN, 3)

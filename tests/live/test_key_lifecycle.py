@@ -15,7 +15,7 @@ from embit import script
 from embit.bip32 import HDKey
 
 from quickstart.processes import ROOT
-from tests.live.ceremonies import root_keys, succeeded, wait_for_epoch
+from tests.live.ceremonies import root_keys, succeeded, wait_for_epoch, wait_until_asked
 from tests.live.recording_proxy import carries_round
 from tests.live.stack import Stack
 
@@ -274,7 +274,7 @@ def test_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_share(s
     assert "rolled_back" in listed
     # By rule it approves nothing any more; its operator may let it receive.
     request_id = stack.native(vault_id, "Refresh", main)
-    stack.wait_for(lambda: request_id in bob.run_command("requests"), "bob to be asked")
+    wait_until_asked(stack, "bob", request_id)
     assert stack.node_ids["bob"] not in stack.request(vault_id, request_id)["approvals"]["by"]
     bob.run_command("approve", request_id, "--yes")
     succeeded(stack, vault_id, request_id)
