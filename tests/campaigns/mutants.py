@@ -66,7 +66,7 @@ def main(arguments: list[str]) -> int:
         metavar="N",
         help="only N mutants, drawn from all groups that are not exhaustive",
     )
-    parser.add_argument("--seed", type=int, default=1, help="which sample to draw (default: 1)")
+    parser.add_argument("--seed", type=int, help="which sample to draw (default: 1)")
     parser.add_argument("--minutes", type=float, default=60.0, help="how long to go on (default: 60)")
     parser.add_argument("--only", default="", metavar="REGEX", help="only changes that it finds")
     parser.add_argument(
@@ -86,7 +86,10 @@ def main(arguments: list[str]) -> int:
         parser.error(f"no such module: {', '.join(sorted(unknown))}; there are {', '.join(MODULES)}")
     if options.sample is not None and options.sample < 1:
         parser.error("--sample must be at least 1")
-    selected = _select(options.modules or list(MODULES), options.sample, options.seed)
+    if options.seed is not None and options.sample is None:
+        parser.error("--seed needs --sample")
+    seed = 1 if options.seed is None else options.seed
+    selected = _select(options.modules or list(MODULES), options.sample, seed)
     if not selected:
         parser.error("the sample has no mutant of these modules")
     if not options.list:

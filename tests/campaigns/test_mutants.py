@@ -181,6 +181,12 @@ def test_a_sample_is_complete_once_its_own_mutants_are_caught(
     assert [campaign.main(["--list", f"--sample={size}"]) for size in (1, 2)] == [0, 3]
 
 
+def test_a_seed_without_a_sample_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        campaign.main(["--list", "--seed=2", "wire/votes/passkey_approval.py"])
+    assert "--seed needs --sample" in capsys.readouterr().err
+
+
 def test_a_new_record_starts_from_the_settled_results(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
