@@ -1,5 +1,7 @@
 """The demo's two example payments: one that a node's rule allows, and one that exceeds the rule's limit."""
 
+from itertools import count
+
 from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.registry import decode_effects
 from client import Quorate
@@ -74,7 +76,10 @@ class ExamplePayments:
         return f"Sign: {payment.removesuffix('.')}"
 
     def submit(self, *, allowed: bool) -> str:
-        """Request a payment, and return the ID of its Sign request."""
+        """Request a payment, and return the ID of its Sign request.
+
+        The idempotency key makes an interrupted demo continue with the same request, unless that has failed.
+        """
         payload = {"as": "evm", "data": _example_transaction(allowed=allowed).hex(), "path": PATH}
         body = {
             "type": "Sign",
@@ -82,7 +87,12 @@ class ExamplePayments:
             "description": "Salaries",
             "sign": {"scheme": "ecdsa", "payloads": [payload]},
         }
-        return str(self._api.post(f"{self._vault_path}/requests", body)["tss_request_id"])
+        path, tries = f"{self._vault_path}/requests", count(1)
+        while True:
+            key = f"quickstart-{self._group_id}-{PAID if allowed else REFUSED}-{next(tries)}"
+            request_id: str = self._api.post(path, body, idempotency_key=key)["tss_request_id"]
+            if not self._api.get(f"/requests/{request_id}")["status"].endswith("Failed"):
+                return request_id
 
     def report(self, request_id: str) -> None:
         """Print the outcome of the allowed payment, whose Sign request has succeeded."""
