@@ -1,8 +1,10 @@
-"""bin/test: lint, types, migrations, the manual, and every test on real Postgres and Redis.
+"""bin/test: lint, types, migrations, the manual, and the tests on real Postgres and Redis.
 
 `bin/test [--quick] [pytest arguments]`. --quick skips tests that are marked slow. With pytest arguments, only
-the selected tests run. `bin/campaign stories` runs this program with --stories: it runs the tests marked
-story, and runs the tests marked embedded again on SQLite. It leaves out the tests marked long_story, which
+the selected tests run, including those marked variation, which are otherwise left out.
+
+`bin/campaign stories` runs this program with --stories: it runs the tests marked story or variation, and runs
+the tests marked embedded again on SQLite. It leaves out the tests marked long_story, which
 `bin/campaign long-stories` runs with --long-stories.
 
 All stages run even if one fails, and the exit code is 0 if all passed. Types, migrations and live tests run
@@ -33,9 +35,11 @@ TEST_SETTINGS, EMBEDDED_SETTINGS = "config.settings.test", "config.settings.embe
 _AT_ONCE = os.cpu_count() or 1
 PYTEST = ["-m", "pytest", f"--numprocesses={_AT_ONCE}", "--no-loadscope-reorder"]
 LIVE = "tests/live"
+# The marker expression of bin/test without arguments.
+EVERY_CHANGE = "not campaign and not story and not variation"
 # The marker expression of each campaign that this program runs.
 STORIES = {
-    "stories": "story and not long_story and not campaign",
+    "stories": "(story or variation) and not long_story and not campaign",
     "long-stories": "long_story and not campaign",
 }
 # The client environments, which only the live tests use.
@@ -103,12 +107,10 @@ def _memory_backed_folder() -> Path | None:
 
 
 def _lanes(env: dict[str, str], quick: bool, chosen: list[str]) -> list[Lane]:
-    tests = (
-        [*PYTEST, "-m", "not slow and not campaign and not story", *chosen] if quick else [*PYTEST, *chosen]
-    )
+    tests = [*PYTEST, "-m", f"not slow and {EVERY_CHANGE}", *chosen] if quick else [*PYTEST, *chosen]
     whole = not quick and not chosen
     if whole:
-        tests.append(f"--ignore={LIVE}")
+        tests += ["-m", EVERY_CHANGE, f"--ignore={LIVE}"]
     main = [
         Stage("ruff check", ["-m", "ruff", "check", "."], env),
         Stage("ruff format", ["-m", "ruff", "format", "--check", "."], env),
@@ -124,7 +126,7 @@ def _lanes(env: dict[str, str], quick: bool, chosen: list[str]) -> list[Lane]:
     ]
     clients = Stage("environments of clients", ["-m", "bin._bootstrap", *CLIENTS], env)
     if whole:
-        beside = [clients, Stage("pytest, live", ["-m", "pytest", LIVE], env)]
+        beside = [clients, Stage("pytest, live", ["-m", "pytest", "-m", EVERY_CHANGE, LIVE], env)]
     else:
         beside = []
         main[:0] = [] if quick else [clients]

@@ -14,6 +14,9 @@ _LONG = (
     "tests/live/chaos",
     "tests/live/wallets",
     "tests/live/differential",
+    "tests/live/browser_wallet",
+    "tests/live/deposits",
+    "tests/live/setup",
     # The shared stack starts here. It keeps polling until the last live test ends.
     "tests/live/auto_approval",
     "tests/live/manual_approval",

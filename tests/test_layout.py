@@ -1,5 +1,6 @@
 """The layout of the test suite: a test file can be found from the source's path, and can be moved freely."""
 
+import ast
 import re
 
 import pytest
@@ -47,3 +48,15 @@ def test_every_test_folder_has_the_path_of_a_source_folder():
 def test_a_failed_assert_in_a_helper_module_shows_its_values():
     with pytest.raises(AssertionError, match="assert 404 == 200"):
         response_text(HttpResponseNotFound())
+
+
+def test_every_file_with_variations_keeps_a_test_in_bin_test():
+    left_out = {f"pytest.mark.{name}" for name in ("variation", "story", "long_story", "campaign")}
+    texts = {path: path.read_text() for path in TESTS.rglob("test_*.py")}
+    with_variations = [path for path, text in texts.items() if "\n@pytest.mark.variation" in text]
+    assert with_variations
+    for path in with_variations:
+        tests = [
+            each for each in ast.parse(texts[path]).body if getattr(each, "name", "").startswith("test_")
+        ]
+        assert any(left_out.isdisjoint(map(ast.unparse, each.decorator_list)) for each in tests), path

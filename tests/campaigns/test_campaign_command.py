@@ -47,6 +47,7 @@ def run_in_checkout(folder, files, command, *arguments):
     )
 
 
+@pytest.mark.variation
 @pytest.mark.many
 @pytest.mark.parametrize("name", FOLDERS)
 @pytest.mark.parametrize("with_file", [False, True])

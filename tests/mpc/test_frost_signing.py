@@ -73,6 +73,7 @@ def large() -> Ceremony:
     return run_keygen(14, 20)
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 @PROTOCOLS
 def test_random_quorums_of_a_large_group_sign(large: Ceremony, protocol: str) -> None:

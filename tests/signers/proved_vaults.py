@@ -1,10 +1,12 @@
 """A proved and an unproved vault on real nodes, and helpers that change it, or withhold its entries."""
 
 from dataclasses import replace
+from functools import cache
 
 import pytest
 
 from signers.checks.proved_history import parse_entry
+from tests import fixture_cache
 from tests.group_ids import numbered_group_id
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
@@ -14,30 +16,31 @@ from wire.intents.intent import HistoryLink, NamedSet
 SIGNING, SPARE, NEW, FRESH, OTHER, INVENTED, TWIN = (numbered_group_id(number) for number in range(7))
 
 
-@pytest.fixture(scope="module")
-def templates(tmp_path_factory) -> dict[bool, World]:
-    """Return a proved and an unproved vault: Main is 2 of a to d, Signing is s, t, and Recovery is f, g."""
-    made = {}
-    for is_proved in (True, False):
-        world = made[is_proved] = World(tmp_path_factory.mktemp("history") / "world", "abcdstfgxy")
-        world.keygen("abcd", history=HistoryLink() if is_proved else None)
-        world.run(world.ask.share_to(SIGNING, "st"))
-        world.run(world.ask.share_to(SPARE, "fg", role="recovery"))
-        world.announce()
-        world.close()
+@cache
+def _template(folders, is_proved, is_paired) -> World:
+    """Return a vault with three groups: Main is 2 of a to d, Signing is s, t, and Recovery is f, g.
+
+    `is_paired` only keeps the vaults of tests that are marked `paired` apart in the cache.
+    """
+    made = World(folders.mktemp("history") / "world", "abcdstfgxy")
+    made.keygen("abcd", history=HistoryLink() if is_proved else None)
+    made.run(made.ask.share_to(SIGNING, "st"))
+    made.run(made.ask.share_to(SPARE, "fg", role="recovery"))
+    made.announce()
+    made.close()
     return made
 
 
 @pytest.fixture
-def world(templates, tmp_path):
-    made = templates[True].copied(tmp_path / "proved")
+def world(tmp_path_factory, tmp_path):
+    made = _template(tmp_path_factory, True, fixture_cache.PAIRED).copied(tmp_path / "proved")
     yield made
     made.close()
 
 
 @pytest.fixture
-def unproved(templates, tmp_path):
-    made = templates[False].copied(tmp_path / "unproved")
+def unproved(tmp_path_factory, tmp_path):
+    made = _template(tmp_path_factory, False, fixture_cache.PAIRED).copied(tmp_path / "unproved")
     yield made
     made.close()
 

@@ -77,6 +77,7 @@ def test_during_an_upgrade_a_policy_change_lifts_freezes_without_listing_them(co
     assert Freeze.objects.get().lifted_at is not None
 
 
+@pytest.mark.variation
 @pytest.mark.usefixtures("unproved")
 def test_with_an_older_node_the_change_lifts_freezes_by_their_age(
     coordinator: CoordinatorWithRealNodes,
@@ -90,6 +91,7 @@ def test_with_an_older_node_the_change_lifts_freezes_by_their_age(
     assert intent(coordinator.ask("Refresh", Group.objects.get())).min_software == "0.1.0"
 
 
+@pytest.mark.variation
 @pytest.mark.usefixtures("either_history")
 def test_a_freeze_that_the_coordinator_never_got_can_be_lifted(
     coordinator: CoordinatorWithRealNodes, settings
@@ -113,6 +115,7 @@ def test_a_policy_that_nobody_could_change_is_refused(coordinator: CoordinatorWi
     assert caught.value.field == "policy.creators.PolicyChange"
 
 
+@pytest.mark.variation
 @pytest.mark.usefixtures("either_history")
 def test_a_node_that_learned_of_new_holders_first_still_gets_the_policy(
     coordinator: CoordinatorWithRealNodes,

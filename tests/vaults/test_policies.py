@@ -160,6 +160,7 @@ def test_r12_a_policy_edit_is_refused_while_a_key_gen_request_is_open(tenant: Te
     assert tenant.client.put(path, {"erase_grace": 0}).status == 200
 
 
+@pytest.mark.variation
 def test_r12_a_key_gen_racing_a_policy_edit_always_names_the_current_policy(tenant: Tenant) -> None:
     """Asking for the key and changing its first policy at once: whoever comes second sees the other."""
     for turn in range(20):
@@ -210,6 +211,7 @@ def test_r17_the_default_request_lifetime_exceeds_the_longest_example_rule_delay
     assert settings.QUORATE["REQUEST_LIFETIME_MS"] >= (longest + 86_400) * 1000
 
 
+@pytest.mark.variation
 def test_an_address_book_of_5000_recipients_is_stored_and_survives_other_edits(
     tenant: Tenant, policy_path: str
 ) -> None:

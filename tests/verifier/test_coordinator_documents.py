@@ -52,6 +52,7 @@ def test_r3_the_coordinators_documents_verify_for_every_request_in_a_vaults_hist
             assert {"share set", "xpub"} <= {thing for thing, _ in report.passed}
 
 
+@pytest.mark.variation
 @pytest.mark.django_db
 def test_r38_an_approval_of_a_policy_change_counts_only_with_its_share_proof() -> None:
     coordinator = SimulatedCoordinator.make()
@@ -79,6 +80,7 @@ def test_r3_a_request_that_waits_for_approvals_is_only_accepted_as_open() -> Non
     assert report.notes[0] == "OPEN: target vote: 0 of 3 holders approved (3 required)"
 
 
+@pytest.mark.variation
 @pytest.mark.django_db
 def test_r12_r16_policy_and_role_changes_and_a_later_refresh_pass_verification() -> None:
     coordinator = SimulatedCoordinator.make()

@@ -80,6 +80,7 @@ def test_every_process_exits_with_a_one_line_error_on_an_invalid_database_url(pr
     assert done.stderr.startswith("DATABASE_URL is not a valid URL. In the username and password, write")
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 @pytest.mark.parametrize("wanted", [True, False])
 def test_the_access_log_follows_the_uvicorn_setting(wanted):
@@ -94,6 +95,7 @@ print(logging.getLogger("uvicorn.access").hasHandlers())
     assert done.stdout == f"{wanted}\n", done.stderr
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_a_command_without_its_database_says_so_in_one_line():
     url = f"postgresql://quorate:secret@127.0.0.1:{free_port()}/quorate"
@@ -260,6 +262,7 @@ def test_a_postgres_password_with_special_characters_works_raw_or_percent_encode
             admin.execute(sql.SQL("DROP ROLE {}").format(sql.Identifier(role)))
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_a_redis_password_with_special_characters_works_raw_or_percent_encoded():
     """Both the coordinator's own Redis client and Celery's client read the URL."""

@@ -188,6 +188,7 @@ def test_metrics_match_the_stored_requests_nodes_and_audit_events(coordinator: S
     assert metric_value("quorate_nodes", kind="API", online="yes") == 1
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_metrics_show_slow_and_stuck_signing(coordinator: SimulatedCoordinator) -> None:
     coordinator.succeeded()

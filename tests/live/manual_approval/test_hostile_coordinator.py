@@ -153,6 +153,7 @@ def test_a_node_refuses_an_approval_that_was_given_for_a_different_roster(stack:
         stack.proxies["carol"].rewrite = None
 
 
+@pytest.mark.variation
 def test_r1_two_service_members_of_three_are_refused_by_the_nodes(stack: Stack) -> None:
     second = DemoNode("service2", stack.folder / "nodes" / "service2")
     code = stack.manage("create_enrolment_code", "--service", "--name", "service2")["code"]

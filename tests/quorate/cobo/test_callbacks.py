@@ -125,6 +125,7 @@ def test_the_backends_key_cannot_avoid_the_callback(backend, pipeline, capsys):
     assert pipeline.api.post("/transactions/transfer", backend.body()).json["status"] == "PendingSignature"
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("is_snapshot", [False, True])
 def test_a_restored_order_is_neither_failed_nor_paid(backend, receiver, monkeypatch, is_snapshot):
     old, recent = backend.create(), backend.create()
@@ -145,6 +146,7 @@ def test_a_restored_order_is_neither_failed_nor_paid(backend, receiver, monkeypa
     assert succeeded(backend.api.post(f"/transactions/{old}/cancel"))["status"] == "Failed"
 
 
+@pytest.mark.variation
 def test_replacements_have_a_fee_limit_that_they_cannot_raise(backend):
     id = backend.create(fee=fee(10, 1))
     backend.work()

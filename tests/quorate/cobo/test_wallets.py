@@ -61,6 +61,7 @@ def test_two_wallets_share_no_address_and_no_balance(backend):
             adopt(wallet, index, index)
 
 
+@pytest.mark.variation
 def test_a_sweep_between_adopted_addresses_is_listed_and_its_gas_is_marked(backend, pipeline):
     addresses.watch_next_addresses()
     customers = Customers(pipeline)
@@ -124,6 +125,7 @@ def test_a_wallet_waits_for_the_upgrade_and_then_prevents_a_rollback(pipeline):
         upgrades.reopen(SYSTEM, "0.4.0")
 
 
+@pytest.mark.variation
 def test_every_route_with_every_role_and_another_organisation(backend, pipeline):
     id, stranger = backend.broadcast(request_id="a"), make_tenant("other").client
     wallet, transaction = f"/wallets/{backend.wallet}", f"/transactions/{id}"

@@ -68,6 +68,7 @@ def test_one_call_funds_and_empties_each_address_once_with_two_requests(customer
         assert found["is_gas"] == shown["is_gas"] == (not transfer.token)
 
 
+@pytest.mark.variation
 @pytest.mark.embedded
 def test_a_minimum_selects_the_customers_highest_balances(customers, pipeline, vault, monkeypatch):
     deposit(pipeline.sender, 10**12)
@@ -83,6 +84,7 @@ def test_a_minimum_selects_the_customers_highest_balances(customers, pipeline, v
     assert (limited["has_more"], len(limited["senders"])) == (True, 1)
 
 
+@pytest.mark.variation
 def test_a_crash_or_a_lost_lease_in_either_step_doubles_nothing(customers, monkeypatch):
     def crash(*_):
         raise SystemExit
@@ -107,6 +109,7 @@ def test_a_crash_or_a_lost_lease_in_either_step_doubles_nothing(customers, monke
     assert (Transfer.objects.count(), sign_requests().count()) == (5, 2)
 
 
+@pytest.mark.variation
 def test_the_maximum_of_gas_holds_over_all_batches(customers, monkeypatch):
     monkeypatch.setattr(worker, "MAX_ROWS", 2)
     sweep = customers.finish(customers.post(max_gas="0.0015"))
@@ -114,6 +117,7 @@ def test_the_maximum_of_gas_holds_over_all_batches(customers, monkeypatch):
     assert "maximum of gas" in sweep["senders"][2]["state_reason"]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("reason", ["did not arrive", "insufficient funds", "no gas to an index"])
 def test_senders_that_get_no_gas_stop_no_other(customers, pipeline, monkeypatch, reason):
     if reason == "insufficient funds":
@@ -129,6 +133,7 @@ def test_senders_that_get_no_gas_stop_no_other(customers, pipeline, monkeypatch,
     assert reason in sweep["senders"][2]["state_reason"]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(("base_fee", "state"), [(3 * GWEI, "Confirmed"), (4 * GWEI, "Skipped")])
 def test_one_top_up_covers_a_base_fee_that_has_tripled(customers, pipeline, base_fee, state):
     started = customers.post(senders=customers.addresses[2:], min_amount=None)
@@ -137,6 +142,7 @@ def test_one_top_up_covers_a_base_fee_that_has_tripled(customers, pipeline, base
     assert states(customers.finish(started)) == [state]
 
 
+@pytest.mark.variation
 def test_a_failing_or_lagging_provider_only_delays_a_sweep(customers, pipeline):
     started, chain = customers.post(), pipeline.chain
     chain.intercept = lambda *_: httpx2.Response(502)
@@ -150,6 +156,7 @@ def test_a_failing_or_lagging_provider_only_delays_a_sweep(customers, pipeline):
     assert states(customers.finish(started)) == ["Confirmed"] * 3
 
 
+@pytest.mark.variation
 @pytest.mark.embedded
 @pytest.mark.parametrize("ended", ["gas", "transfers"])
 def test_a_request_that_ends_unsigned_stops_the_later_batches(customers, pipeline, monkeypatch, ended):
@@ -164,6 +171,7 @@ def test_a_request_that_ends_unsigned_stops_the_later_batches(customers, pipelin
     assert f"request {request.pk} ended unsigned" in sweep["senders"][1]["state_reason"]
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("cause", ["unmined gas", "failed signing", "no provider"])
 def test_a_sweep_that_is_stuck_for_a_day_releases_its_addresses(customers, pipeline, monkeypatch, cause):
     def wait(hours):
@@ -184,6 +192,7 @@ def test_a_sweep_that_is_stuck_for_a_day_releases_its_addresses(customers, pipel
     assert states(customers.post(external_id="next").json) == ["Pending"] * 3
 
 
+@pytest.mark.variation
 def test_a_fee_bump_of_all_top_ups_keeps_their_mark_and_its_rejection_stops_nothing(
     customers, pipeline, monkeypatch
 ):
@@ -204,6 +213,7 @@ def test_a_coin_is_swept_with_one_request(customers, pipeline):
     assert pipeline.chain.eth_getBalance(customers.addresses[0], "latest") == "0x0"
 
 
+@pytest.mark.variation
 def test_fee_bumps_keep_the_mark_as_gas_and_each_transfers_own_account(customers, pipeline):
     customers.post()
     advance()
@@ -224,6 +234,7 @@ def test_fee_bumps_keep_the_mark_as_gas_and_each_transfers_own_account(customers
     ]
 
 
+@pytest.mark.variation
 def test_an_old_node_gets_top_ups_as_ordinary_payments(customers, pipeline):
     Node.objects.filter(pk=pipeline.coordinator.signers[0].node_id).update(software="0.4.0")
     customers.post()
@@ -232,6 +243,7 @@ def test_an_old_node_gets_top_ups_as_ordinary_payments(customers, pipeline):
     assert parse_intent(sign_requests().get().intent).min_software < "0.5.0"
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("change", ["revoked_at", "expires_at", "token"])
 def test_a_sweep_requests_nothing_once_its_key_or_its_token_is_gone(customers, monkeypatch, change):
     customers.post()
@@ -271,6 +283,7 @@ def test_an_invalid_sweep_is_refused_at_once(customers, pipeline, monkeypatch):
     assert not Sweep.objects.exists()
 
 
+@pytest.mark.variation
 def test_a_sweep_waits_for_the_upgrade_and_then_prevents_a_rollback(customers):
     Vault.objects.update(history_tip="")
     upgrades.reopen(SYSTEM, "0.4.0")
@@ -283,6 +296,7 @@ def test_a_sweep_waits_for_the_upgrade_and_then_prevents_a_rollback(customers):
         advance()
 
 
+@pytest.mark.variation
 @pytest.mark.embedded
 def test_a_minimum_selects_a_full_sweep_of_equal_balances(customers, vault):
     rows = WatchedAddress.objects.bulk_create(
@@ -294,6 +308,7 @@ def test_a_minimum_selects_a_full_sweep_of_equal_balances(customers, vault):
     assert (len(sweep["senders"]), sweep["has_more"]) == (1024, True)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("lags", ["sender", "gas address"])
 def test_a_lagging_nonce_only_delays_a_sweep(customers, pipeline, monkeypatch, lags):
     chain, address = pipeline.chain, customers.addresses[0] if lags == "sender" else customers.gas_from

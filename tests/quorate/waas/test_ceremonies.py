@@ -52,6 +52,7 @@ def test_R24_concurrent_refresh_requests_create_one_pending_share_set(
     assert share_set_states(wallet_id) == ["active", "pending"]
 
 
+@pytest.mark.variation
 def test_concurrent_activations_activate_a_share_set_once(wallet_env: WalletTestEnvironment) -> None:
     wallet_id = wallet_env.wallet()
     room = wallet_env.opened(f"{wallet_id}/refresh")
@@ -63,6 +64,7 @@ def test_concurrent_activations_activate_a_share_set_once(wallet_env: WalletTest
     assert OutboxEvent.objects.filter(type="quorate.wallet.share_set_activated").count() == 2
 
 
+@pytest.mark.variation
 def test_an_activation_is_sent_to_the_signer_until_it_acknowledges_it(
     wallet_env: WalletTestEnvironment,
 ) -> None:
@@ -80,6 +82,7 @@ def test_an_activation_is_sent_to_the_signer_until_it_acknowledges_it(
     assert not ShareSet.objects.exclude(activation_token="").exists()
 
 
+@pytest.mark.variation
 def test_ceremonies_above_the_limit_per_wallet_or_environment_get_429(
     wallet_env: WalletTestEnvironment, settings: Any
 ) -> None:
@@ -107,6 +110,7 @@ def test_a_finished_ceremony_shows_its_certificate(wallet_env: WalletTestEnviron
     assert Certificate.parse(b64decode(shown["certificate"])).hash().hex() == shown["certificateHash"]
 
 
+@pytest.mark.variation
 def test_a_reshare_is_refused_while_a_refresh_is_pending(wallet_env: WalletTestEnvironment) -> None:
     other, wallet_id = wallet_env.wallet(), wallet_env.wallet()
     room = wallet_env.opened(f"{wallet_id}/refresh")
@@ -123,6 +127,7 @@ def test_a_reshare_is_refused_while_a_refresh_is_pending(wallet_env: WalletTestE
     )
 
 
+@pytest.mark.variation
 def test_unfinished_and_unactivated_share_sets_are_abandoned_when_they_expire(
     wallet_env: WalletTestEnvironment,
 ) -> None:
@@ -175,6 +180,7 @@ def test_an_idempotency_key_does_not_return_a_signature_of_another_format(
     assert status_and_code(reply) == (422, "idempotency_mismatch")
 
 
+@pytest.mark.variation
 def test_a_precreated_room_is_usable_once_and_only_if_it_fits_the_ceremony(
     wallet_env: WalletTestEnvironment,
 ) -> None:
@@ -204,6 +210,7 @@ def test_a_precreated_room_is_usable_once_and_only_if_it_fits_the_ceremony(
     assert status_and_code(wallet_env.call(path, body, X_Idempotency_Key="two")) == (422, "room_unusable")
 
 
+@pytest.mark.variation
 def test_a_signer_report_with_a_malformed_or_foreign_certificate_is_refused(
     wallet_env: WalletTestEnvironment,
 ) -> None:
@@ -321,6 +328,7 @@ def test_an_encrypted_backup_can_be_recovered_until_its_share_set_is_replaced(
     )
 
 
+@pytest.mark.variation
 def test_a_user_cannot_recover_the_encrypted_backups_of_another_user(
     wallet_env: WalletTestEnvironment,
 ) -> None:

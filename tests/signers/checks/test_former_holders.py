@@ -97,6 +97,7 @@ def test_r40_certificates_of_a_vault_that_claims_the_same_keys_prove_nothing(wor
     assert code_after_sync(world, world.ask.recovery_into("new", "xy", "recovery")) == "source_not_certified"
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("way", ["certificate", "governance change", "download"])
 def test_r40_an_invented_recovery_erases_no_share(world, way):
     invent_group(world, "recovery")
@@ -151,6 +152,7 @@ def test_r40_the_node_ids_of_current_holders_do_not_vouch_without_their_keys(wor
     assert active_groups(world, "a") == [GROUP]
 
 
+@pytest.mark.variation
 def test_r40_a_group_that_a_node_was_shown_before_it_joined_has_no_authority(make_world):
     world = make_world(*"abcdexy")
     world.keygen("abc")
@@ -164,6 +166,7 @@ def test_r40_a_group_that_a_node_was_shown_before_it_joined_has_no_authority(mak
     assert late.store.anchors.group_of(invented.hash()) == ""
 
 
+@pytest.mark.variation
 def test_r40_a_true_recovery_from_a_group_that_a_former_holder_dealt_still_works(world):
     recovery = world.ask.recovery_into("new", "dx", "spare")
     world.sync("a", "e")
@@ -179,6 +182,7 @@ def test_r40_a_true_recovery_from_a_group_that_a_former_holder_dealt_still_works
     assert code_after_sync(world, world.ask.sign(TEXT, "new"), "d") == ""
 
 
+@pytest.mark.variation
 def test_r40_a_node_that_learned_of_a_recovery_group_in_time_follows_it_without_its_holder(make_world):
     world = make_world(*"abcdfgx")
     world.keygen("abc")
@@ -204,6 +208,7 @@ def test_r40_the_holders_of_an_erased_recovery_group_are_former_holders(world):
     assert main_groups(world, "a") == {GROUP}
 
 
+@pytest.mark.variation
 def test_r16_a_signing_group_cannot_stand_in_for_a_recovery_group(world):
     world.run(world.ask.share_to("signing", "xy"))
     recovery = world.ask.recovery_into("new", "xy", "signing")

@@ -123,6 +123,7 @@ def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, or
     assert stored_record(world, sharing).code == "pending_change"
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_r16_a_group_that_is_retired_during_a_signature_sends_no_share(make_world) -> None:
     world = make_world(*"abcde")
@@ -228,6 +229,7 @@ def test_r12_a_change_is_in_force_when_no_signing_quorum_can_avoid_it(with_signi
     assert "the change is in force" in world.command("a", "requests", "--all").output
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_r12_a_group_that_only_other_nodes_know_is_reported_as_an_enforcement_gap(make_world) -> None:
     world = make_world(*"abcde")
@@ -241,6 +243,7 @@ def test_r12_a_group_that_only_other_nodes_know_is_reported_as_an_enforcement_ga
     assert "has not shown all holders of group signing" in world.command("a", "changes", "list").output
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_r16_a_role_change_is_in_force_when_the_old_main_group_has_stopped(with_signing_group: World) -> None:
     world = with_signing_group
@@ -287,6 +290,7 @@ def run_without_last_round(world: World, request: Request, names: str) -> None:
     assert request.state == SUCCEEDED
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_r12_a_change_is_not_in_force_until_a_group_hidden_from_its_dealers_confirms_it(make_world) -> None:
     world = make_world(*"abde")
@@ -301,6 +305,7 @@ def test_r12_a_change_is_not_in_force_until_a_group_hidden_from_its_dealers_conf
     assert "in force" in world.command("a", "changes", "list").output
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_r12_a_change_is_not_in_force_until_former_holders_know_that_they_were_replaced(make_world) -> None:
     world = make_world(*"abxy")
@@ -320,6 +325,7 @@ def test_r12_a_change_is_not_in_force_until_former_holders_know_that_they_were_r
     assert "in force" in world.command("x", "changes", "list").output
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 @pytest.mark.parametrize(("abandoned_by", "is_open"), [("s", True), ("d", False)])
 def test_r1_a_service_signer_cannot_close_a_ceremony_for_its_dealers(

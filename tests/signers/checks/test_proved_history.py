@@ -24,7 +24,6 @@ from tests.signers.proved_vaults import (
     main_group,
     policies,
     status,
-    templates,
     with_intent,
     world,
 )
@@ -33,7 +32,7 @@ from tests.signers.world import DAY, GROUP, VAULT
 from wire.holders.manifest import derive_group_id
 from wire.intents.intent import HistoryLink, LiftedFreeze, RetiredSets
 
-__all__ = ["templates", "world"]
+__all__ = ["world"]
 
 pytestmark = pytest.mark.slow
 
@@ -70,6 +69,7 @@ def test_r38_a_proof_counts_only_for_its_own_request(world):
     assert code_after_sync(world, world.ask.sign(TEXT, SIGNING), "s") == "bad_decree"
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("link", ["with a link", "without a link"])
 def test_r38_a_node_that_slept_is_not_deceived_by_former_holders(world, link):
     first, world.names = world.mailbox.groups[GROUP], list("abcdxy")
@@ -90,6 +90,7 @@ def test_r38_a_node_that_slept_is_not_deceived_by_former_holders(world, link):
     assert INVENTED not in world.store("s").anchors.groups(VAULT)
 
 
+@pytest.mark.variation
 def test_r38_a_node_that_joins_forgets_the_groups_that_it_was_shown_before(world):
     box = world.mailbox
     with Withholding(world, "x"):
@@ -143,6 +144,7 @@ def test_r38_a_request_must_follow_the_latest_change(world):
     assert code_after_sync(world, unknown, "s") == "unknown_history"
 
 
+@pytest.mark.variation
 def test_r13_a_change_that_needs_a_withdrawn_approval_waits_for_the_holder_or_a_later_change(world):
     change = change_policy(world, erase_grace=1)
     with Withholding(world, "ab") as withheld:
@@ -180,6 +182,7 @@ def test_a_stored_entry_that_somebody_edited_does_not_count(world):
 # Recovery and erasure
 
 
+@pytest.mark.variation
 def test_r39_the_date_of_a_recovery_does_not_matter(world):
     dated = world.nodes["a"].anchor(VAULT).main_since - 1
     world.run(world.ask.recovery_into(NEW, "xy", SPARE, not_before=dated, expires=dated + DAY))
@@ -198,6 +201,7 @@ def test_r38_a_recovery_takes_no_holders_from_an_invented_set_of_the_main_group(
     assert code_after_sync(world, world.ask.recovery({"x": "y"}, SPARE), "f") == "target_not_certified"
 
 
+@pytest.mark.variation
 def test_r39_a_recovery_cannot_have_the_live_set_of_another_group_erased(world):
     with Withholding(world, "st") as withheld:
         world.run(world.ask.refresh(SIGNING))
@@ -209,6 +213,7 @@ def test_r39_a_recovery_cannot_have_the_live_set_of_another_group_erased(world):
     assert active_groups(world, "s") == [SIGNING]
 
 
+@pytest.mark.variation
 def test_r39_a_node_that_has_activated_a_set_refuses_another_attempt_of_the_request(make_world):
     world = make_world(*"abc")
     world.keygen("abc", history=HistoryLink())

@@ -284,6 +284,7 @@ FILES_OF_VERSION_3 = [
 ]
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "files", "book"),

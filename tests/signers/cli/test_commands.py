@@ -423,6 +423,7 @@ def test_run_serves_until_stopped_and_only_once_per_folder(folder: Path, number:
         assert body.decode() not in log
 
 
+@pytest.mark.variation
 def test_run_without_enrolment_fails_with_not_enrolled(folder: Path) -> None:
     process = subprocess.run(
         command(folder, "run"), cwd=ROOT, capture_output=True, text=True, timeout=30, check=False

@@ -167,6 +167,7 @@ def rename_backup(backup: Path) -> Path:
     return backup.rename(backup.with_name("T0".join(backup.name.rsplit("T", 1))))
 
 
+@pytest.mark.variation
 def test_a_backup_is_made_when_the_shares_have_changed(world: World, tmp_path: Path, password: Path) -> None:
     state, kept = as_key_file(world, "a"), tmp_path / "kept"
 

@@ -77,6 +77,7 @@ def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
     assert [what for what in expected if not search.counts[what]] == [], str(search)
 
 
+@pytest.mark.variation
 def test_r35_no_changed_or_repeated_withdrawal_of_cobos_api_is_signed(standing: StandingVault) -> None:
     for rules, shares in (("cobo", 2), ("client", 0)):
         with closing(Scene(standing, RULES_FILES[rules], Counter(), "")) as scene:

@@ -215,6 +215,7 @@ def test_an_import_of_an_invalid_private_key_fails_and_creates_no_key(
     assert key_states(group, keys) == {"new"}
 
 
+@pytest.mark.variation
 def test_parties_on_ecdsa_versions_1_and_2_can_sign_together(tmp_path: Path, relay: HttpRelay) -> None:
     """Software 0.1 begins the first version of the protocol at once, and knows no other."""
     group, item = holders(tmp_path, 3), SigningItem(bytes(range(32)))
@@ -230,6 +231,7 @@ def test_parties_on_ecdsa_versions_1_and_2_can_sign_together(tmp_path: Path, rel
     assert len(first) == 1
 
 
+@pytest.mark.variation
 def test_r31_a_party_that_fails_an_ecdsa_check_is_banned_until_a_refresh(
     tmp_path: Path, relay: HttpRelay
 ) -> None:

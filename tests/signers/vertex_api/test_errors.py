@@ -308,6 +308,7 @@ def _under(node: ApiNode, party: Party, server: RuleServer) -> None:
     node.admin.post("/admin/policies/attach-policy-to-key", key_id=party.key_id, policy_id=made)
 
 
+@pytest.mark.variation
 def test_an_import_validates_the_private_key_and_reports_duplicates(node: ApiNode) -> None:
     client = node.new_user(rights=["import"])
 

@@ -175,6 +175,7 @@ victims = pytest.mark.parametrize(
 )
 
 
+@pytest.mark.variation
 @pytest.mark.many
 @moments
 @victims

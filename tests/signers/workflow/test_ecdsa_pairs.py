@@ -80,6 +80,7 @@ def is_pending(world: World, name: str) -> bool:
     return pending
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_r25_pending_pair_setup_is_finished_once_after_a_restart_when_the_node_is_idle(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
@@ -95,6 +96,7 @@ def test_r25_pending_pair_setup_is_finished_once_after_a_restart_when_the_node_i
     assert not node.sync_once(0)
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_an_open_refused_request_does_not_delay_pair_setup(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
@@ -107,6 +109,7 @@ def test_an_open_refused_request_does_not_delay_pair_setup(
     assert not is_pending(world_with_pending_setup, "a")
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_signing_finishes_the_pending_pair_setup_of_its_signers_on_demand(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
@@ -120,6 +123,7 @@ def test_signing_finishes_the_pending_pair_setup_of_its_signers_on_demand(
     ] == ["b"]
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_pairwise_secrets_are_opened_only_for_ecdsa(
     world_with_pending_setup: World, monkeypatch: pytest.MonkeyPatch
@@ -214,6 +218,7 @@ def test_r31_a_failed_check_raises_a_node_error_instead_of_an_abort_if_its_ban_c
         bans.receive(session.context, session.machines[1], {2: body})
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["sqlite", "postgres"])
 def test_r31_after_one_failed_check_all_processes_of_a_node_refuse_the_peer(

@@ -73,6 +73,7 @@ def test_an_altered_header_field_aborts_the_session(world: World, fields: dict[s
     assert abort_code(world) == code
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("round", EVERY_ROUND)
 def test_a_truncated_envelope_is_refused_in_every_round(world: World, round: int) -> None:
     request = approved_keygen(world)
@@ -311,6 +312,7 @@ def test_a_huge_envelope_within_the_response_limit_aborts_the_session(world: Wor
     assert abort_code(world) == "bad_envelope"
 
 
+@pytest.mark.variation
 @settings(
     max_examples=8,
     database=None,

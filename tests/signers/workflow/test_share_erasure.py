@@ -72,6 +72,7 @@ def test_r26_the_coordinator_cannot_cause_an_erasure_by_reporting_success(keyed:
     assert all(record.erase_at == 0 for name in "abc" for record in keyed.store(name).shares.all())
 
 
+@pytest.mark.variation
 def test_r26_the_certificate_of_another_vault_erases_nothing(world: World, make_world: Any) -> None:
     elsewhere = make_world("a", "b", "c")
     elsewhere.keygen()
@@ -119,6 +120,7 @@ def test_r28_a_removed_node_that_never_saw_the_request_keeps_its_share(make_worl
     assert states(world, "c", epoch=1) == [FINAL]
 
 
+@pytest.mark.variation
 def test_r26_the_certificate_of_a_request_that_the_node_refused_erases_nothing(make_world: Any) -> None:
     """Two signing holders make a set of their own, in a request that says that it retires the Main group."""
     world: World = make_world("a", "b", "c", "x", "y")
@@ -141,6 +143,7 @@ def test_r26_the_certificate_of_a_request_that_the_node_refused_erases_nothing(m
     assert states(world, "a", epoch=1) == [FINAL]
 
 
+@pytest.mark.variation
 def test_r26_another_groups_certificate_with_an_accepted_requests_digest_erases_nothing(
     make_world: Any,
 ) -> None:
@@ -181,6 +184,7 @@ def run_without_checks(world: World, request: Request, **changes: Any) -> Certif
         bodies = {index: step.outgoing[0].body for index, step in steps.items()}
 
 
+@pytest.mark.variation
 def test_a_removed_node_that_missed_three_changes_logs_that_it_needs_a_recovery(make_world: Any) -> None:
     world: World = make_world("a", "b", "c")
     world.keygen()
@@ -276,6 +280,7 @@ def test_r26_an_erased_share_is_nowhere_in_the_nodes_files(keyed: World) -> None
         assert [at for at in range(256, len(sealed) - 32, 16) if sealed[at : at + 32] in files] == []
 
 
+@pytest.mark.variation
 @pytest.mark.paired
 def test_r28_an_erased_share_is_nowhere_in_the_nodes_memory(world: World) -> None:
     """Whoever breaks into the running node afterwards finds none: it had signed with the share before."""

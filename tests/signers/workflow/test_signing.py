@@ -404,6 +404,7 @@ def corrupting_forger(world: World, name: str, number: int) -> Any:
     return forge
 
 
+@pytest.mark.variation
 def test_an_intent_with_a_batch_of_the_largest_size_reaches_the_nodes(keyed: World) -> None:
     big = SignBatch(
         "ed25519", "none", tuple(BatchItem(bytes(MAX_MESSAGE_BYTES // 64), (number,)) for number in range(64))

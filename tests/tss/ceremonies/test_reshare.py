@@ -132,6 +132,7 @@ def test_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: SimulatedCoo
     assert active_share_set(group).previous_hash == active_share_set(source).certificate_hash
 
 
+@pytest.mark.variation
 @pytest.mark.usefixtures("either_history")
 def test_recovery_into_another_main_group_retires_the_old_one(keyed: SimulatedCoordinator) -> None:
     """n - t + 1 Main nodes are lost for good: nobody of the old Main group takes part."""
@@ -215,6 +216,7 @@ def test_r22_dealer_who_breaks_the_protocol_is_named(keyed: SimulatedCoordinator
     assert stored.reason.startswith(f"{bad.name} violated the protocol: ")
 
 
+@pytest.mark.variation
 def test_chain_of_certificates_leads_from_key_gen_to_the_sets_of_a_request(
     keyed: SimulatedCoordinator,
 ) -> None:

@@ -79,6 +79,7 @@ def test_a_policy_may_ask_for_more_approvals_than_signers(keyed: SimulatedCoordi
     assert len(keyed.start(reload_request(request)).dealers) == 2
 
 
+@pytest.mark.variation
 def test_the_signing_group_signs_where_there_is_one(
     keyed: SimulatedCoordinator, signing_group: Group
 ) -> None:
@@ -122,6 +123,7 @@ def test_r14_a_requester_who_owns_two_of_the_three_holders_is_refused(keyed: Sim
     assert request_error(keyed, **sign_params(actor=Actor.of_member(ann))).code == ErrorCode.FORBIDDEN
 
 
+@pytest.mark.variation
 def test_r24_signing_ceremonies_run_concurrently_with_each_other_and_a_refresh(
     keyed: SimulatedCoordinator,
 ) -> None:
@@ -168,6 +170,7 @@ def test_an_approval_is_kept_if_starting_the_ceremony_fails(
     assert keyed.sign(keyed.start(request)).state == "Succeeded"
 
 
+@pytest.mark.variation
 def test_r27_a_set_that_was_superseded_signs_nothing(keyed: SimulatedCoordinator) -> None:
     waiting, retried = keyed.request(**sign_params()), keyed.started(**sign_params())
     supervisor.fail_ceremony(retried, actor=keyed.actor, reason="once more", blamed=[])

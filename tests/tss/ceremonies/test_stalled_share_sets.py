@@ -164,6 +164,7 @@ def test_abort_after_all_have_prepared_stalls_the_ceremony_until_the_holder_retu
     assert reload_request(request).state == "Succeeded"
 
 
+@pytest.mark.variation
 def test_ceremony_that_fails_before_all_have_prepared_is_retried_as_a_new_attempt(db: None) -> None:
     """A round is served when it is complete: so nobody can have activated what is called failed here."""
     coordinator = cached_setup(SimulatedCoordinator.with_key)
@@ -206,6 +207,7 @@ def recovery_group(coordinator: SimulatedCoordinator, ceremony: Ceremony) -> Gro
     return group
 
 
+@pytest.mark.variation
 def test_stalled_ceremony_cannot_complete_after_another_share_set_became_active(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, recovery_group: Group
 ) -> None:
@@ -221,6 +223,7 @@ def test_stalled_ceremony_cannot_complete_after_another_share_set_became_active(
     assert ShareSet.objects.get(group=coordinator.group, active=True).ceremony.request_id == other.id
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("type", ["PolicyChange", "Recovery"])
 def test_late_message_completes_a_stalled_ceremony_despite_another_open_request(
     coordinator: SimulatedCoordinator, ceremony: Ceremony, recovery_group: Group, type: str
@@ -253,6 +256,7 @@ def test_refresh_and_reshare_are_refused_while_the_group_has_a_stalled_ceremony(
     assert coordinator.request(type=type, **wish[type]).state == "AwaitingApproval"
 
 
+@pytest.mark.variation
 def test_stalled_ceremony_with_a_superseded_source_does_not_block_a_new_request(db: None) -> None:
     """A retry could not complete them, so a new request has to be possible."""
     coordinator = cached_setup(SimulatedCoordinator.with_key)

@@ -2,6 +2,7 @@
 
 from base64 import b64decode
 
+import pytest
 from django.db import transaction
 
 from foundation.audit import throttle
@@ -53,6 +54,7 @@ def test_removed_holder_receives_the_certificate_that_retired_its_share(keyed: S
     assert certificates_sent(carol, {}) == []
 
 
+@pytest.mark.variation
 def test_old_main_group_holder_receives_the_certificate_of_the_new_main_group(
     keyed: SimulatedCoordinator,
 ) -> None:
@@ -70,6 +72,7 @@ def test_old_main_group_holder_receives_the_certificate_of_the_new_main_group(
     assert SetStatement.objects.count() == 1
 
 
+@pytest.mark.variation
 def test_node_that_names_a_group_of_another_organisation_receives_no_certificate(
     keyed: SimulatedCoordinator,
 ) -> None:
@@ -150,6 +153,7 @@ def test_woken_sync_returns_ceremony_data_first_and_new_requests_in_the_next_syn
     assert sync_response.build_sync_response(coordinator.signers[0].row, running, again=True).requests
 
 
+@pytest.mark.variation
 def test_no_ceremony_starts_while_the_database_is_behind_the_nodes(keyed: SimulatedCoordinator) -> None:
     """It is restored from a dump made before the last Refresh: epoch 2 is not made a second time."""
     alice, group_id = keyed.signers[0], str(keyed.group.id)

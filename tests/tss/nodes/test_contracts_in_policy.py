@@ -87,6 +87,7 @@ def test_a_node_fetches_a_descriptor_once_and_a_plain_transfer_touches_none(coor
     assert read == {str(((alice.store.attachments.parse_policy(record.policy).book.hash.hex(),),))}
 
 
+@pytest.mark.variation
 def test_r10_a_node_shows_a_new_descriptor_and_then_the_calls_that_it_describes(coordinator):
     request = coordinator.ask("PolicyChange", policy=change(ROUTER | {"descriptor": HOSTILE}))
     alice, record = coordinator.nodes["Alice"], record_on(coordinator, "Alice", request)
@@ -131,6 +132,7 @@ def test_r12_a_node_approves_no_change_while_the_coordinator_swaps_a_descriptor(
     assert record_on(coordinator, "Alice", request).verdict == "auto"
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("fault", ["another address", "recursive", "too large"])
 def test_r12_a_node_refuses_a_descriptor_that_a_compromised_coordinator_lets_through(
     coordinator, monkeypatch, fault

@@ -512,6 +512,7 @@ def test_node_gets_no_start_order_above_its_ceremony_limit(
     assert [start["session_id"] for start in sync(alice)["starts"]] == [second.session_id]
 
 
+@pytest.mark.variation
 def test_a_change_of_shares_does_not_wait_behind_signatures(keyed: SimulatedCoordinator, monkeypatch) -> None:
     monkeypatch.setattr(sync_response, "MAX_CEREMONIES", 1)
     signs = keyed.approve(keyed.request(**sign_params())).ceremonies.get()

@@ -75,6 +75,7 @@ def abandon_later_refreshes(coordinator, patch):
             node.sync_once(0)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("trick", [omit_own_approvals, withhold_last_round, abandon_later_refreshes])
 def test_nodes_can_prove_every_refresh_that_they_have_adopted(any_vault, monkeypatch, trick):
     dump = transaction.savepoint()
@@ -120,6 +121,7 @@ def test_odd_ids_dates_descriptions_and_requesters_are_restored(any_vault, monke
     assert_vault_works(any_vault)
 
 
+@pytest.mark.variation
 def test_requests_are_restored_after_their_policy_and_source_set_have_changed(any_vault):
     dump = transaction.savepoint()
     dealt = deal_group(any_vault, "Alice", "Bob")
@@ -135,6 +137,7 @@ def test_requests_are_restored_after_their_policy_and_source_set_have_changed(an
     assert_vault_works(any_vault)
 
 
+@pytest.mark.variation
 def test_a_recovery_into_a_new_group_is_restored(any_vault):
     add_nodes(any_vault, "Dave", "Erin")
     old_main, dump = current_main_group(any_vault), transaction.savepoint()

@@ -103,6 +103,7 @@ def test_nodes_restore_a_policy_change_that_the_dump_lacks(coordinator: Coordina
     assert coordinator.run(sync_with_sign(coordinator)).approvals.count() == 3
 
 
+@pytest.mark.variation
 def test_policy_change_that_no_node_has_verified_is_lost(
     coordinator: CoordinatorWithRealNodes, monkeypatch
 ) -> None:
@@ -150,6 +151,7 @@ def test_nodes_restore_a_first_key_only_if_its_group_is_in_the_dump(
     assert set(upload_history(coordinator)) == {"unknown_group"}
 
 
+@pytest.mark.variation
 def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
     coordinator: CoordinatorWithRealNodes,
 ) -> None:
@@ -176,6 +178,7 @@ def test_ceremony_that_was_open_in_the_dump_is_completed_from_node_history(
     assert alice.store.sessions.not_closed() == []
 
 
+@pytest.mark.variation
 def test_a_cancelled_request_stays_cancelled(any_vault: CoordinatorWithRealNodes) -> None:
     """R13: a holder submits its late approval as part of a past request."""
     coordinator = any_vault

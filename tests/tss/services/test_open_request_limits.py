@@ -78,6 +78,7 @@ def test_each_request_type_is_admitted_up_to_its_count_and_size_limit(type, of_v
     assert count < MAX_KNOWN_REQUESTS
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_another_vault_gets_a_key_and_signs_while_one_vault_fills_the_nodes(push_network, small_limits):
     coordinator = push_network.coordinator
@@ -109,6 +110,7 @@ def test_another_vault_gets_a_key_and_signs_while_one_vault_fills_the_nodes(push
     assert full_nodes(others[2]) == set()
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_a_full_node_fetches_the_oldest_request_instead_of_taking_a_pushed_one(
     push_network, small_limits, django_capture_on_commit_callbacks

@@ -198,6 +198,7 @@ def test_signing_cost_stays_flat_and_nodes_can_join_after_2000_refreshes(
     assert old.calls < 1.05 * young.calls
 
 
+@pytest.mark.variation
 def test_a_sign_reads_no_entries_and_no_erased_sets(vault: CoordinatorWithRealNodes) -> None:
     refresh_quickly(vault)
     vault.succeed("PolicyChange", policy={"erase_grace": 1000})

@@ -176,6 +176,7 @@ def test_a_sync_lists_only_the_groups_that_another_process_has_changed(real_coor
     assert copied_epochs(alice) == alice.store.shares.epochs()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("arrives", [False, True])
 def test_the_coordinators_copy_of_node_epochs_is_repaired_after_a_failed_sync(
     real_coordinator, monkeypatch, arrives
@@ -244,6 +245,7 @@ def test_a_restarted_node_does_not_resend_its_epochs(real_coordinator, monkeypat
     assert [body["epochs"] for body in bodies] == [{}, {}]
 
 
+@pytest.mark.variation
 def test_a_node_that_was_left_out_gets_the_certificate_with_its_next_sync(real_coordinator):
     settle(*real_coordinator.nodes.values())
     carol = real_coordinator.nodes.pop("Carol")

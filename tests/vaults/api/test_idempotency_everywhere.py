@@ -183,6 +183,7 @@ def test_every_post_route_is_tested_for_idempotency_or_listed_as_an_exception() 
     assert set(POSTS) <= mapped
 
 
+@pytest.mark.many
 @pytest.mark.parametrize("number", AT_ONCE)
 def test_concurrent_requests_with_one_key_take_effect_once(
     repeatable_post: RepeatablePost, number: int
@@ -202,6 +203,7 @@ def test_concurrent_requests_with_one_key_take_effect_once(
     assert audit_events() == after
 
 
+@pytest.mark.variation
 @pytest.mark.many
 def test_the_same_key_with_another_body_returns_422(repeatable_post: RepeatablePost) -> None:
     first = repeatable_post.client.send(repeatable_post.call())

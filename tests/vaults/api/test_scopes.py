@@ -172,6 +172,7 @@ def test_every_endpoint_needs_its_scope_and_no_other(tenant: Tenant) -> None:
     assert current_rows().filter(act="api.denied", detail__contains="have the scope").count() == refused
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("role", ["approver", "auditor"])
 def test_keys_of_approvers_and_auditors_are_refused_on_every_write_endpoint(
     tenant: Tenant, role: str
@@ -190,6 +191,7 @@ def test_keys_of_approvers_and_auditors_are_refused_on_every_write_endpoint(
                 assert call.startswith("GET "), f"{call} changes something, and readers may make it"
 
 
+@pytest.mark.variation
 def test_every_non_public_endpoint_refuses_an_unsigned_request(tenant: Tenant) -> None:
     for scope, calls in CALLS.items():
         for call in calls:

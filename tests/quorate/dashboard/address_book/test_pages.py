@@ -74,6 +74,7 @@ def test_several_edits_go_to_one_vote_and_submitting_twice_makes_one_request(pag
     assert "Your draft" not in pages.text
 
 
+@pytest.mark.variation
 def test_a_draft_keeps_what_somebody_else_changed_meanwhile(pages):
     pages.add("Acme", 3)
     pages.add("Globex", 7)
@@ -90,6 +91,7 @@ def test_a_draft_keeps_what_somebody_else_changed_meanwhile(pages):
     )
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(("choice", "expected"), [("drop", payee("payroll", 5)), ("keep", payee("wages", 1))])
 def test_the_member_decides_when_somebody_else_changed_the_same_entry(pages, choice, expected):
     pages.edit("payroll", "wages", 1)
@@ -110,6 +112,7 @@ def test_an_edit_from_an_outdated_page_is_not_applied(pages):
     assert "Your draft" not in pages.text
 
 
+@pytest.mark.variation
 def test_edits_can_be_undone_discarded_and_restored_after_a_cancellation(pages):
     pages.remove("rent")
     pages.add("Acme", 3)
@@ -123,6 +126,7 @@ def test_edits_can_be_undone_discarded_and_restored_after_a_cancellation(pages):
     assert "Globex" not in pages.visit("book_draft", {"discard": pages.version()})
 
 
+@pytest.mark.variation
 def test_requesting_an_old_change_again_does_not_undo_a_later_change(pages):
     pages.add("Acme", 3)
     pages.submit()
@@ -132,6 +136,7 @@ def test_requesting_an_old_change_again_does_not_undo_a_later_change(pages):
     assert "would undo that change" in response.content.decode()
 
 
+@pytest.mark.variation
 def test_a_refused_entry_names_its_field(pages):
     other = {"chain": "other", "other_chain": "moon"}
     for change, message in (

@@ -108,6 +108,7 @@ def test_a_policy_without_shared_nodes_limits_the_choices(keyed, recovery_group,
     assert "A group needs at least 2 nodes. Available now: 1." in page
 
 
+@pytest.mark.variation
 def test_a_replaced_node_is_never_offered_again_in_its_vault(keyed, recovery_group, olga):
     (dora,), (a, b, lost) = keyed.join("Dora"), keyed.signers
     replace_holder(keyed, lost, dora)
@@ -129,6 +130,7 @@ def test_a_replaced_node_is_never_offered_again_in_its_vault(keyed, recovery_gro
     assert url("replace", lost.node_id) in page
 
 
+@pytest.mark.variation
 def test_the_replace_page_offers_a_new_group_if_too_few_holders_are_left(keyed, signing_group, olga):
     keyed.join("Erin")
     page = read(olga, "replace", Node.objects.get(name="Dora").pk)
@@ -243,6 +245,7 @@ def test_an_error_does_not_show_the_internal_name_of_its_field(error, shown):
     assert [message for messages in form.errors.values() for message in messages] == [shown]
 
 
+@pytest.mark.variation
 def test_the_flows_make_the_same_queries_with_more_nodes_and_vaults(keyed, olga):
     keyed.join("Dora")
     pages = [("replace", keyed.signers[0].node_id)]

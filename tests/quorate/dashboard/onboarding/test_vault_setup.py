@@ -98,6 +98,7 @@ def test_one_form_leads_to_the_group_and_then_to_the_request(coordinator, ada, s
     assert request.id in text_of(ada, "setup")
 
 
+@pytest.mark.variation
 @pytest.mark.many
 @pytest.mark.parametrize(
     ("changes", "message"),
@@ -196,6 +197,7 @@ def test_changing_the_invited_holders_replaces_the_planned_group(coordinator, ad
     assert b"an open request for its key" in ada.post(page, form).content
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("problem", ["is disabled", "become an auditor", "no longer an administrator"])
 def test_a_vault_setup_stops_when_its_creator_or_a_holder_loses_their_rights(coordinator, ada, problem):
     pair([join(link) for link in shown_links(submit(ada, coordinator))])
@@ -227,6 +229,7 @@ def test_a_holder_can_start_again_on_another_computer(coordinator, ada):
     assert TssRequest.objects.get(target_group=groups().get()).voters.filter(node=second.node_id).exists()
 
 
+@pytest.mark.variation
 def test_a_node_that_joined_with_a_misdirected_invitation_can_be_left_out(coordinator, ada):
     stranger, *_ = [join(link) for link in shown_links(submit(ada, coordinator))]
     tasks.sweep()
@@ -276,6 +279,7 @@ def test_an_administrator_must_request_the_key_if_a_node_is_outdated(coordinator
     assert (groups().get(), KeyPlan.objects.count()) == (request.target_group, 0)
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 @pytest.mark.django_db(transaction=True)
 def test_concurrent_workers_create_one_group_and_one_request():

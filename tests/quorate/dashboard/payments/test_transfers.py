@@ -102,6 +102,7 @@ def test_a_token_contract_as_recipient_is_refused_or_pointed_out(pipeline, olga)
     assert "is the contract of" not in words(pay(pipeline, olga))
 
 
+@pytest.mark.variation
 def test_a_transfer_says_whose_node_it_waits_for(pipeline, olga):
     transfer, (first, second, *_) = pipeline.create(), pipeline.coordinator.signers
     request = transfer.attempts.get().request
@@ -113,6 +114,7 @@ def test_a_transfer_says_whose_node_it_waits_for(pipeline, olga):
         assert words(page(olga, name, id)).count("must come online: Holder A.") == 1
 
 
+@pytest.mark.variation
 def test_a_request_shows_the_state_of_its_transfer(pipeline, olga):
     transfer = pipeline.create()
     request = pipeline.sign()
@@ -130,6 +132,7 @@ def test_a_request_shows_the_state_of_its_transfer(pipeline, olga):
     assert "Speed up" not in shown
 
 
+@pytest.mark.variation
 def test_without_a_provider_a_transfer_is_signed_but_not_broadcast(pipeline, olga):
     pay(pipeline, olga, asset="POL chain 137", nonce=7, gas_price=90, priority_fee=30, act="send")
     request = pipeline.sign()
@@ -144,6 +147,7 @@ def test_without_a_provider_a_transfer_is_signed_but_not_broadcast(pipeline, olg
     assert file.content.decode() == f"0x{attempt.signed}"
 
 
+@pytest.mark.variation
 def test_approvers_are_told_that_later_transfers_wait(pipeline, olga):
     first, second = pipeline.create(), pipeline.create()
     pipeline.sign(second)
@@ -180,6 +184,7 @@ def test_a_transfer_is_sped_up_and_cancelled_and_exported_once(pipeline, olga):
     assert {(row["transfer"], row["external id"]) for row in rows} == {(str(transfer.pk), "'00123")}
 
 
+@pytest.mark.variation
 def test_a_sped_up_transfer_has_its_amount_hash_and_fee_in_one_row(pipeline, olga):
     transfer = pipeline.broadcast(amount="7")
     preview_and_submit(olga, "replace_transfer", transfer.pk, instead="same", rise=100)
@@ -220,6 +225,7 @@ def test_a_nonce_gap_can_be_filled_from_the_transfer_queue_page(pipeline, olga):
     assert [filler[name] for name in ("nonce", "amount", "fee")] == ["0", "", "0.000042"]
 
 
+@pytest.mark.variation
 def test_the_history_is_filtered_and_paged(pipeline, olga, monkeypatch):
     paid = pipeline.broadcast(description="Rent of May")
     pipeline.settle()
@@ -271,6 +277,7 @@ def test_a_batch_has_one_approval_and_pays_once(pipeline, olga):
     assert "1 confirmed, 1 reverted" in words(page(olga, "request", request.id))
 
 
+@pytest.mark.variation
 def test_a_search_finds_only_the_matching_transfer_of_a_batch(pipeline, olga):
     upload(pipeline, olga, PAYOUT, act="send")
     for text, nonces in {"20 usdc": [1], "1,5": [0], "rent": [0], "ent": [0], "20 eth": []}.items():

@@ -278,6 +278,7 @@ def test_the_state_diagram_matches_the_transition_table(
     assert 'aria-label="Request states. Current state: Awaiting approval"' in current
 
 
+@pytest.mark.variation
 @pytest.mark.slow
 def test_the_overview_shows_webhook_health_and_the_last_checkpoint_once_they_exist(
     coordinator: SimulatedCoordinator, ann: Browser, root: Browser
@@ -297,6 +298,7 @@ def test_the_overview_shows_webhook_health_and_the_last_checkpoint_once_they_exi
     assert health_tiles(ann)["Webhooks"] == ("bad", "0 of 1 endpoint is working")
 
 
+@pytest.mark.variation
 def test_a_request_is_found_by_its_digest_as_pages_show_it(keyed: SimulatedCoordinator, ann: Browser) -> None:
     other = TssRequest.objects.get(type="KeyGen")
     request = keyed.request(type="Refresh", description="Agreed in Dec 2026")

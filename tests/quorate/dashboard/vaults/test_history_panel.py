@@ -1,5 +1,6 @@
 """The history panel of a vault's overview, and its two forms."""
 
+import pytest
 from django.urls import reverse
 from django.utils import timezone
 
@@ -47,6 +48,7 @@ def test_a_vault_without_a_key_has_no_history(coordinator, ann):
     assert "Vault history" not in overview(ann, coordinator)
 
 
+@pytest.mark.variation
 def test_the_panel_says_what_is_missing_for_the_switch(keyed, unproved, ann, olga):
     assert "ask an operator or an administrator" in overview(ann, keyed)
     upgrades.reopen(SYSTEM, "0.4.0")
@@ -90,6 +92,7 @@ def test_the_panel_lists_the_sides_and_replaces_the_banner(keyed, ann):
     assert 'data-live="vault_health" hidden' in response.text
 
 
+@pytest.mark.variation
 def test_the_panel_lists_rival_share_sets(keyed, ann):
     with lost_changes() as lost:
         keyed.succeeded(type="Refresh")
@@ -100,6 +103,7 @@ def test_the_panel_lists_rival_share_sets(keyed, ann):
     assert [each.hash for each in sides if not each.is_followed] == [lost[0].certificate.hash().hex()]
 
 
+@pytest.mark.variation
 def test_a_vault_with_a_conflict_is_not_ready_to_sign_and_is_counted(keyed, ann):
     def read():
         Node.objects.update(last_seen_at=timezone.now())
@@ -111,6 +115,7 @@ def test_a_vault_with_a_conflict_is_not_ready_to_sign_and_is_counted(keyed, ann)
     assert read() == ("0 of 1", 1)
 
 
+@pytest.mark.variation
 def test_a_freeze_is_lifted_only_after_the_settlement(keyed, olga):
     fork_policy(keyed)
     signer = keyed.signers[0]

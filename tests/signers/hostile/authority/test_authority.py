@@ -114,6 +114,7 @@ def test_a_vault_continues_once_the_operator_accepts_a_main_group_whose_id_was_r
         assert scene.counts["vaults continued by the real coordinator"] == 1
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("name", ["c", "i"], ids=["older share", "no share"])
 def test_r30_a_refresh_ends_a_quarantine_after_the_group_has_changed_its_role(
     scene: Scene, name: str
@@ -159,6 +160,7 @@ def test_a_node_that_waits_for_an_entry_does_not_download_a_forgery_without_paus
         assert not scene.world.nodes["e"].policy_sync.has_more
 
 
+@pytest.mark.variation
 def test_r39_a_node_reports_a_rival_change_whose_approver_it_has_revoked(scene: Scene) -> None:
     steps.change_policy(scene, 0, "now", Conduct(told=""))
     steps.go_back(scene, 1)
@@ -183,6 +185,7 @@ def test_a_short_search_finds_no_violation(make_search) -> None:
     assert [what for what in expected if not search.counts[what]] == [], str(search)
 
 
+@pytest.mark.variation
 def test_a_short_search_finds_a_forgery_without_vote_proofs(make_search, monkeypatch) -> None:
     patches, kind = FIXES["vote proofs"]
     monkeypatch.setattr(*patches[0])
