@@ -24,7 +24,7 @@ from quickstart.errors import DemoFailed
 from quickstart.local_chain import CHAIN_ID, LocalChain
 from quickstart.nodes import DemoNode, DemoNodeError, in_parallel
 from quickstart.output import DemoOutput
-from quickstart.processes import ProcessSupervisor, python_command, run_python
+from quickstart.processes import ProcessDied, ProcessSupervisor, python_command, run_python
 from quickstart.scenario import DemoScenario
 from quickstart.site_setup import NODES
 from quickstart.state_file import DemoStateFile
@@ -178,13 +178,16 @@ class Demo:
         if not self._wants_chain():
             return None
         try:
-            program = installer.wait(self.output)
-        except DemoFailed as error:
+            chain = LocalChain(
+                installer.wait(self.output), self._options.state / "anvil.json", self.processes
+            )
+            self.output.show(f"Starting a local EVM chain with the id {CHAIN_ID} (anvil)")
+            self.processes.wait_for(chain.is_ready, "anvil to respond", 120)
+        except (DemoFailed, ProcessDied, OSError) as error:
+            if "anvil" in self.processes.children:
+                self.processes.kill("anvil")
             self.output.show(f"The demo runs without a chain, so payments are only signed. {error}")
             return None
-        chain = LocalChain(program, self._options.state / "anvil.json", self.processes)
-        self.output.show(f"Starting a local EVM chain with the id {CHAIN_ID} (anvil)")
-        self.processes.wait_for(chain.is_ready, "anvil to respond", 120)
         self._environment |= chain.coordinator_settings()
         self.record.update(chain_id=CHAIN_ID, chain_url=chain.url)
         return chain

@@ -61,14 +61,27 @@ class DemoScenario(VaultSteps):
         self._pay_by_rule()
 
     def check_keys(self) -> None:
-        """Check that every holder of every group has the root keys that the coordinator reports."""
-        groups = (("main_group_id", (*MAIN, SPARE)), ("signing_group_id", SIGNING))
-        for group, holders in (*groups, ("recovery_group_id", RECOVERY)):
-            self._check_group(group, tuple(name for name in holders if name != LOST))
+        """Check that the holders of the three groups have the root keys that the coordinator reports."""
+        for group in ("main_group_id", "signing_group_id", "recovery_group_id"):
+            if holders := self._current_holders(group):
+                self._check_group(group, holders)
+                self._output.detail(f"Checked the root keys on the nodes of {', '.join(holders)}.")
         self._output.detail("All holders' nodes have stored the same root public keys:")
         for curve, key in sorted(self._coordinator_root_keys().items()):
             self._output.detail(f"  {curve:9} {key}")
         self._show_addresses()
+
+    def _current_holders(self, group: str) -> tuple[str, ...]:
+        """Return the demo's nodes that have shares of a group, which the user may have changed or deleted."""
+        path = f"/wallets/mpc/vaults/{self._record.data['vault_id']}/key_share_holder_groups"
+        ids = {
+            holder["tss_node_id"]
+            for listed in self._api.get(path, limit="50")["data"]
+            if (listed["key_share_holder_group_id"], listed["status"]) == (self._record.data[group], "Valid")
+            for holder in listed["key_share_holders"]
+            if holder["status"] == "Valid"
+        }
+        return tuple(name for name in self._nodes if self._ids[name] in ids)
 
     def _show_addresses(self) -> None:
         """Print the vault's first addresses, after checking them against the verified root keys (R3)."""

@@ -8,6 +8,7 @@ import json
 import os
 import secrets
 import sys
+from functools import partial
 
 import django
 from django.apps import apps
@@ -18,6 +19,8 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 NODES = ("alice", "bob", "carol", "dave", "erin")
+# An interrupted demo enrols its remaining nodes whenever it is continued.
+CODE_LIFETIME_S = 10 * 365 * 24 * 3600
 
 
 def prepare_database() -> None:
@@ -67,18 +70,12 @@ def main() -> None:
         owners[name] = services.add_member(
             actor=actor, organisation=organisation, user=user, role="approver", name=name
         )
+    create_code = partial(services.create_enrolment_code, actor=actor, lifetime_s=CODE_LIFETIME_S)
     codes = {
-        name: services.create_enrolment_code(
-            actor=actor, organisation=organisation, name=name, owner=owners.get(name), service=False
-        )
-        for name in NODES
+        name: create_code(organisation=organisation, name=name, owner=owners.get(name)) for name in NODES
     }
-    codes["service"] = services.create_enrolment_code(
-        actor=actor, organisation=None, name="service", service=True
-    )
-    codes["wallets"] = services.create_enrolment_code(
-        actor=actor, organisation=organisation, name="wallet signer", service=False
-    )
+    codes["service"] = create_code(organisation=None, name="service", service=True)
+    codes["wallets"] = create_code(organisation=organisation, name="wallet signer")
     json.dump(
         {
             "organisation_id": str(organisation.id),

@@ -13,6 +13,7 @@ from django.conf import settings
 from django.contrib.auth import get_user_model
 from django.http import HttpRequest
 
+from quickstart.site_setup import CODE_LIFETIME_S
 from quickstart.tour.nodes import EVALUATOR, LOST
 
 
@@ -30,7 +31,7 @@ def _enrol(organisation_id: str) -> str:
         ).member
     codes = {
         name: services.create_enrolment_code(
-            actor=actor, organisation=organisation, name=name, owner=owner, service=False
+            actor=actor, organisation=organisation, name=name, owner=owner, lifetime_s=CODE_LIFETIME_S
         )
         for name, owner in ((EVALUATOR, member), (LOST, None))
     }

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from quickstart.anvil import installer
 from quickstart.demo import Demo, DemoOptions
 from quickstart.processes import ROOT
@@ -30,3 +32,24 @@ def test_a_failed_installation_is_reported_and_leaves_the_demo_without_a_chain(t
     assert lines[-1].startswith("The demo runs without a chain")
     assert "anvil could not be installed: pip failed" in lines[-1]
     assert (demo.record.data, list((tmp_path / "cache").iterdir())) == ({"chain_url": None}, [])
+
+
+@pytest.mark.parametrize(
+    ("program", "reason"),
+    [
+        ("#!/bin/sh\necho unknown option; exit 2", "unknown option"),
+        ("for another system", "Exec format error"),
+    ],
+)
+def test_an_anvil_that_does_not_start_leaves_the_demo_without_a_chain(tmp_path, monkeypatch, program, reason):
+    (tmp_path / "anvil").write_text(program)
+    (tmp_path / "anvil").chmod(0o700)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.delenv("ETHEREUM_NODES", raising=False)
+    lines = []
+    demo = Demo(DemoOptions(tmp_path / "state", 0, None), lines.append)
+    with installer.AnvilInstaller(is_wanted=True) as found:
+        assert demo._start_chain(found) is None
+    assert lines[-1].startswith("The demo runs without a chain")
+    assert reason in lines[-1]
+    assert (demo.record.data, demo.processes.children) == ({"chain_url": None}, {})

@@ -4,10 +4,12 @@ import json
 import re
 import shlex
 import signal
+import sqlite3
 import stat
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -16,6 +18,7 @@ import psutil
 import pytest
 from embit.bip32 import HDKey
 
+from client import Quorate
 from quickstart.nodes import DemoNode
 from quickstart.processes import ROOT
 from quickstart.recovery import reveal_command
@@ -174,7 +177,6 @@ def test_the_output_announces_the_demo_policy(finished_demo: tuple[Path, str]) -
     assert "DEMO POLICY" in finished_demo[1]
 
 
-@pytest.mark.long_story
 def test_a_second_run_repeats_no_step_and_keeps_the_state(
     finished_demo: tuple[Path, str], second_run: SecondRun
 ) -> None:
@@ -197,7 +199,6 @@ def test_the_printed_admin_login_works(finished_demo: tuple[Path, str], second_r
     assert data["results"][0]["tss_request_id"] in requests
 
 
-@pytest.mark.long_story
 def test_the_tour_works_without_a_chain_and_repeats_a_rejected_request(finished_demo, second_run) -> None:
     state = finished_demo[0]
     node = DemoNode("evaluator", state / "nodes" / "evaluator")
@@ -216,7 +217,13 @@ def test_the_tour_works_without_a_chain_and_repeats_a_rejected_request(finished_
     assert [reject_and_then_approve(name) for name in ("payment", "recovery")] == ["Success", "Success"]
 
 
-@pytest.mark.long_story
+def test_an_interrupted_demo_could_still_use_its_enrolment_codes_after_a_year(finished_demo, second_run):
+    with closing(sqlite3.connect(finished_demo[0] / "site" / "coordinator.sqlite3")) as database:
+        query = "SELECT name FROM vaults_enrolmentcode WHERE expires_at > datetime('now', '+1 year')"
+        names = {name for (name,) in database.execute(query)}
+    assert names >= {"alice", "service", "wallet signer", "evaluator"}
+
+
 def test_the_readme_example_gets_a_signature(finished_demo: tuple[Path, str], second_run: SecondRun) -> None:
     page = (ROOT / "README.md").read_text().replace("var/quickstart", str(finished_demo[0]))
     (example,) = re.findall(r"^```python\n(.*?)^```", page, re.M | re.S)
@@ -290,3 +297,24 @@ def test_kill_9_leaves_no_child(finished_demo: tuple[Path, str]) -> None:
         process.kill()
         _gone, alive = psutil.wait_procs(children, timeout=10)
         assert not alive
+
+
+@pytest.mark.long_story
+def test_the_demo_starts_after_its_user_has_changed_the_groups(finished_demo):
+    state = finished_demo[0]
+    with running_demo(state) as process:
+        read_until(process, "Running until Ctrl-C")
+        data = read_state_file(state)
+        api = Quorate(data["base_url"], data["api_secret"], data["response_public_key"])
+        vault, main = f"/vaults/{data['vault_id']}", data["main_group_id"]
+        holders = api.get(f"/wallets/mpc{vault}/key_share_holder_groups/{main}")["key_share_holders"]
+        kept = [{key: each[key] for key in ("name", "tss_node_id")} for each in holders[:2]]
+        body = {"type": "Reshare", "target_group_id": main, "threshold": 2, "holders": kept}
+        api.request(api.post(f"{vault}/requests", body)["tss_request_id"]).wait()
+        api.post(f"/wallets/mpc{vault}/key_share_holder_groups/{data['signing_group_id']}/delete")
+        process.terminate()
+        assert process.wait(30) == 0
+    done = run(state, "--verbose")
+    assert done.returncode == 0, done.stdout + done.stderr
+    checked = re.findall(r"Checked the root keys on the nodes of (.*)\.", done.stdout)
+    assert [len(names.split(", ")) for names in checked] == [2, 3]
