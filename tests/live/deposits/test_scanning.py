@@ -210,7 +210,6 @@ def test_a_mined_deposit_in_a_skipped_block_is_confirmed_or_held(exchange, is_pr
     assert exchange.deposits("state") == [("Confirmed",)]
 
 
-@pytest.mark.variation
 def test_a_reorg_of_a_final_block_stops_the_scan_until_the_operator_moves_the_cursor(exchange):
     exchange.confirm()
     exchange.roll_back(3)

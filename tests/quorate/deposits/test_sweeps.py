@@ -84,7 +84,6 @@ def test_a_minimum_selects_the_customers_highest_balances(customers, pipeline, v
     assert (limited["has_more"], len(limited["senders"])) == (True, 1)
 
 
-@pytest.mark.variation
 def test_a_crash_or_a_lost_lease_in_either_step_doubles_nothing(customers, monkeypatch):
     def crash(*_):
         raise SystemExit
@@ -109,7 +108,6 @@ def test_a_crash_or_a_lost_lease_in_either_step_doubles_nothing(customers, monke
     assert (Transfer.objects.count(), sign_requests().count()) == (5, 2)
 
 
-@pytest.mark.variation
 def test_the_maximum_of_gas_holds_over_all_batches(customers, monkeypatch):
     monkeypatch.setattr(worker, "MAX_ROWS", 2)
     sweep = customers.finish(customers.post(max_gas="0.0015"))

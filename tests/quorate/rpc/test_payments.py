@@ -164,7 +164,6 @@ def test_equal_payments_that_are_sent_at_once_with_two_nonces_are_not_merged(sen
     assert sorted(Transfer.objects.values_list("nonce", flat=True)) == [0, 1]
 
 
-@pytest.mark.variation
 def test_a_provider_that_accepts_and_times_out_does_not_cause_a_second_payment(pipeline, send):
     def accept_and_time_out(method, parameters):
         if method == "eth_sendRawTransaction":

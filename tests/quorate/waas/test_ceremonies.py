@@ -328,7 +328,6 @@ def test_an_encrypted_backup_can_be_recovered_until_its_share_set_is_replaced(
     )
 
 
-@pytest.mark.variation
 def test_a_user_cannot_recover_the_encrypted_backups_of_another_user(
     wallet_env: WalletTestEnvironment,
 ) -> None:

@@ -280,7 +280,6 @@ def test_r26_an_erased_share_is_nowhere_in_the_nodes_files(keyed: World) -> None
         assert [at for at in range(256, len(sealed) - 32, 16) if sealed[at : at + 32] in files] == []
 
 
-@pytest.mark.variation
 @pytest.mark.paired
 def test_r28_an_erased_share_is_nowhere_in_the_nodes_memory(world: World) -> None:
     """Whoever breaks into the running node afterwards finds none: it had signed with the share before."""

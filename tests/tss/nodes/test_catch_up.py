@@ -153,7 +153,6 @@ def test_woken_sync_returns_ceremony_data_first_and_new_requests_in_the_next_syn
     assert sync_response.build_sync_response(coordinator.signers[0].row, running, again=True).requests
 
 
-@pytest.mark.variation
 def test_no_ceremony_starts_while_the_database_is_behind_the_nodes(keyed: SimulatedCoordinator) -> None:
     """It is restored from a dump made before the last Refresh: epoch 2 is not made a second time."""
     alice, group_id = keyed.signers[0], str(keyed.group.id)

@@ -52,7 +52,6 @@ def conflicts(coordinator):
     }
 
 
-@pytest.mark.story
 @pytest.mark.parametrize("type", ["Refresh", pytest.param("Recovery", marks=pytest.mark.story)])
 def test_all_nodes_see_the_two_sets_as_a_conflict_that_the_holders_can_settle(coordinator, type):
     def complete():

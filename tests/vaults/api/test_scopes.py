@@ -191,7 +191,6 @@ def test_keys_of_approvers_and_auditors_are_refused_on_every_write_endpoint(
                 assert call.startswith("GET "), f"{call} changes something, and readers may make it"
 
 
-@pytest.mark.variation
 def test_every_non_public_endpoint_refuses_an_unsigned_request(tenant: Tenant) -> None:
     for scope, calls in CALLS.items():
         for call in calls:

@@ -74,7 +74,7 @@ def test_an_id_of_another_tenant_in_any_path_returns_the_same_404_as_an_unknown_
     assert snapshot() == before
 
 
-@pytest.mark.variation
+@pytest.mark.many
 @pytest.mark.parametrize("path", LISTS)
 def test_lists_show_own_objects_only(tenant: Tenant, other_tenant: Tenant, path: str) -> None:
     mine, theirs = ids_of(tenant), ids_of(other_tenant)
@@ -254,7 +254,6 @@ def test_the_tenant_isolation_test_lists_every_id_in_queries_and_bodies() -> Non
     assert found == set(NAMED) | OTHERWISE
 
 
-@pytest.mark.variation
 def test_ids_of_another_tenant_in_queries_and_bodies_are_treated_as_unknown(
     tenant: Tenant, other_tenant: Tenant
 ) -> None:

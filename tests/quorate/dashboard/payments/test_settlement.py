@@ -91,7 +91,6 @@ def test_only_an_administrator_with_a_recent_login_settles(pipeline, ada, transf
     assert pipeline.state(transfer) == "Mined"
 
 
-@pytest.mark.variation
 def test_a_transfer_cannot_be_settled_before_its_block_is_final(pipeline, ada, transfer):
     pipeline.chain.finalized = 0
     assert "is not final yet" in settle(ada, transfer).text
@@ -105,7 +104,6 @@ def test_a_fresh_receipt_overrules_the_administrator(pipeline, ada, transfer):
     assert (pipeline.state(transfer), transfer.settled_by) == ("Confirmed", None)
 
 
-@pytest.mark.variation
 def test_nothing_is_settled_without_a_fresh_receipt(pipeline, ada, transfer):
     pipeline.chain.intercept = lambda method, _: httpx2.Response(502) if "Receipt" in method else None
     assert "is unavailable" in settle(ada, transfer).text

@@ -84,7 +84,6 @@ def test_a_replaced_holder_is_not_asked_for_a_policy_change(team):
     assert team.run(request) == "AwaitingApproval"
 
 
-@pytest.mark.variation
 def test_a_restored_node_declines_before_it_approves_and_the_payment_waits(team):
     team.restore("Carol")
     team.offline = {"Bob"}

@@ -56,7 +56,6 @@ UNKNOWN_OUTCOMES = {
 }
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("accepted", [True, False])
 def test_a_broadcast_with_an_unknown_outcome_leaves_the_transfer_signed(pipeline, accepted):
     transfer, chain = pipeline.create(), pipeline.chain

@@ -185,7 +185,6 @@ def test_a_short_search_finds_no_violation(make_search) -> None:
     assert [what for what in expected if not search.counts[what]] == [], str(search)
 
 
-@pytest.mark.variation
 def test_a_short_search_finds_a_forgery_without_vote_proofs(make_search, monkeypatch) -> None:
     patches, kind = FIXES["vote proofs"]
     monkeypatch.setattr(*patches[0])
