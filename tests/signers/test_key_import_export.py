@@ -15,11 +15,12 @@ import pytest
 from mpc.export import ExportContext, seal_shares
 from mpc.signing import EXPORT
 from signers import key_import_export
+from signers.coordinator.responses import ClosedRequest, NodeSyncResponse
 from signers.errors import NodeError, RefusalError
 from signers.private_key_formats import ParsedPrivateKey
 from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import proposal_refusal
-from tests.signers.vault_history import MAIN, SIGNING, VAULT, HeldSet, Proposal, VaultHistory
+from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, HeldSet, Proposal, VaultHistory
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 from wire.intents.intent import RetiredSets
 
@@ -169,6 +170,35 @@ def test_a_tampered_export_package_is_refused(vault: VaultHistory) -> None:
         assert caught.value.code == expected.get(code, code)
 
 
+def test_an_export_package_with_missing_fields_is_refused(vault: VaultHistory) -> None:
+    open_package = partial(key_import_export.open_export_package, vault.node("x"), b"{}")
+    assert refusal_code(NodeError, open_package) == "bad_package"
+
+
+def test_r6_an_export_package_with_the_keys_of_another_vault_is_refused(vault: VaultHistory) -> None:
+    node, other_id = vault.node("x"), "another-vault"
+    anchor = node.anchor(VAULT)
+    keys = tuple(replace(each, chain_code=bytes(32)) for each in anchor.root_keys)
+    node.pin_anchor(
+        replace(anchor, vault_id=other_id, root_keys=keys), checked_how="call", pinned_by="tester"
+    )
+    package = export_package(vault, vault.export("x").but(vault_id=other_id), vault.sets[MAIN], "a", "b")
+    with pytest.raises(NodeError, match="different root keys than this node's trust anchor"):
+        key_import_export.open_export_package(node, package)
+
+
+@pytest.mark.parametrize(("state", "is_exported"), [("Succeeded", True), ("Rejected", False)])
+def test_r19_a_holder_who_took_no_part_remembers_a_successful_export(
+    vault: VaultHistory, state: str, is_exported: bool
+) -> None:
+    node, documents = vault.node("c"), vault.documents(vault.export("x"))
+    node.decisions.handle_presented(documents, RULES)
+    node.updates.handle_sync_response(
+        NodeSyncResponse(closed=(ClosedRequest(documents.digest, state),)), RULES
+    )
+    assert (VAULT in node.store.anchors.exported()) == is_exported
+
+
 # who brings one
 
 
@@ -212,3 +242,10 @@ def test_a_key_loaded_for_import_is_encrypted_at_rest(keyless_vault: VaultHistor
     assert "05" * 32 not in repr(waiting)
     with pytest.raises(NodeError):
         waiting.open(keyless_vault.id("b"), keyless_vault.members["a"].data_key)
+
+
+def test_a_pending_import_counts_as_a_use_of_its_own_keys_only(keyless_vault: VaultHistory) -> None:
+    node, keys = keyless_vault.node("a"), keys_to_import()
+    key_import_export.load_keys_for_import(node, VAULT, keys)
+    assert len(key_import_export.find_key_uses(node, keys[0])) == 1
+    assert key_import_export.find_key_uses(node, ParsedPrivateKey("secp256k1", "", b"\x07" * 32)) == []

@@ -184,3 +184,11 @@ def test_a_restored_kit_counts_only_when_its_holder_says_where_it_is(keyed, tmp_
         assert visitor.post("/backup/confirm", place="bank").status == 303
         assert backup_records.load_backup_status(node.store)["backup"] == reported(keyed)["backup"]
         assert "no confirmed copy" not in visitor.get("/").text
+
+
+def test_the_offline_mode_says_why_a_kit_does_not_count(keyed):
+    holder, password = start_app(keyed)
+    visitor = Visitor(WelcomePage(pytest.fail, pytest.fail, None))
+    for _ in range(2):
+        visitor.upload("/recover", holder.download(password), password=password, offline="on")
+    assert "holds the same share as Kit 1" in visitor.get("/recover").text

@@ -205,3 +205,7 @@ def test_the_app_leaves_a_node_alone_that_another_process_runs(world, tmp_path, 
     assert world.store("a").database.lock()
     assert "already_running" in world.command("a", "app").output
     assert not AutomaticBackups(world.nodes["a"]).has_password
+
+
+def test_the_wizard_skips_the_passkey_step_on_a_node_that_has_a_share(keyed):
+    assert Visitor(start_page(keyed.nodes["a"])).destination() == "/messages"

@@ -88,3 +88,9 @@ def test_each_repair_needs_its_tick_and_ends_its_state(keyed, troubled, holder):
     for changes, accepts in (({"shown": ""}, False), ({}, True)):
         holder.post("/repairs", **hidden_fields(page) | changes, confirmed="change")
         assert is_accepted(keyed.store("a"), troubled.intent) == accepts
+
+
+def test_the_clock_repair_is_offered_only_while_the_clock_is_behind(keyed, holder):
+    assert "Trust this clock" not in holder.get("/repairs")[1]
+    keyed.store("a").set_setting(HIGH_WATER, str(now_ms() + DAY))
+    assert "Trust this clock" in holder.get("/repairs")[1]

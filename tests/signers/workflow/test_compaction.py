@@ -417,3 +417,11 @@ def test_r35_compaction_does_not_hide_that_a_running_total_is_stale(store):
         store.database.execute("DELETE FROM payments WHERE digest = 'deleted'")
         log.forget("compacted", "v")
     assert [each.paid for each in log.sum_last_24_hours("v", 2 * DAY + 1, "", ())] == [((ether, 3),)]
+
+
+def test_compacting_a_request_again_keeps_the_state_in_which_it_was_closed(keyed):
+    request, store = approved_then_closed(keyed, "Failed"), keyed.store("a")
+    compact_batch(store, now_ms() + 40 * DAY, 30)
+    record = stored_record(keyed, request)
+    assert (record.is_compacted, record.state) == (True, "Failed")
+    assert store.request_ids.hand_over(record) == record

@@ -137,3 +137,14 @@ def test_a_sync_always_carries_one_message_and_adds_evidence_only_if_it_fits(
     assert carried(1) == ({"messages": 1}, True)
     assert carried(4 * size - 1) == ({"messages": 2}, False)
     assert carried(4 * size) == ({"messages": 2, "evidence": 1}, False)
+
+
+def test_r31_a_round_is_processed_outside_the_shared_transaction(world: World, monkeypatch) -> None:
+    """A rollback of the shared transaction would otherwise undo a ban."""
+    node, in_transaction = listening_node(world, "a"), []
+    monkeypatch.setattr(
+        node.signing, "receive", lambda _: in_transaction.append(connection_of(node).in_transaction)
+    )
+    request = StreamEvent(requests=(PresentedRequest(world.mailbox.shown(world.open_request())),))
+    node.handle_events([request, StreamEvent(messages=(RoundMessages("ab" * 32, 0, ()),))])
+    assert in_transaction == [False]

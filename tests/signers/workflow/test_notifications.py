@@ -6,7 +6,12 @@ import pytest
 
 from chains.addresses import evm_checksum_address
 from signers.errors import NodeError
-from signers.workflow import notification_transport, request_description, request_status
+from signers.workflow import (
+    approval_notification,
+    notification_transport,
+    request_description,
+    request_status,
+)
 from signers.workflow.approval_notification import MAX_NOTIFICATION_BYTES
 from tests.chains.evm_builders import USDC, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
@@ -19,6 +24,8 @@ from tests.signers.world import ASK_POLICY, VAULT, World
 from wire.intents import intent as intent_module
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedRecipient
+from wire.summaries.documents import ChangeRow
+from wire.summaries.policy_changes import LOOKALIKE
 
 
 @pytest.mark.slow
@@ -140,3 +147,12 @@ def test_a_malformed_notification_url_is_refused(address: str) -> None:
     with pytest.raises(NodeError) as caught:
         notification_transport.make_sender(address)
     assert caught.value.code == "bad_channel"
+
+
+def test_a_shortened_notification_leaves_room_for_the_advice_and_the_link() -> None:
+    entries = [ChangeRow("Recipient", "none", LOOKALIKE, alarm=True, in_book=True)] * 200
+    warnings = [f"Warning {number}: {'x' * 500}" for number in range(10)]
+    text = approval_notification._abridge("x" * 1000, warnings, entries)
+    assert len(text.encode()) <= approval_notification._MAX_BYTES
+    assert text.count("Warning") == 10
+    assert "200 more new or changed entries in the address book, of which 200 look like" in text

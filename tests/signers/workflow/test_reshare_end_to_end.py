@@ -7,6 +7,7 @@ from itertools import combinations
 import pytest
 
 from mpc.curves import curve_named
+from mpc.dealing_messages import ROUND_PREPARED, parse_prepared
 from mpc.polynomial import lagrange_coefficient
 from signers.store.tables.held_keys import open_share
 from signers.store.tables.share_set_rules import ERASED, FINAL
@@ -143,3 +144,9 @@ def test_a_sequence_of_all_reshare_types_keeps_the_root_keys(world_with_newcomer
     assert world_with_newcomers.epochs("signing-1") == {"c": 1, "y": 1}
     for name in ("a", "z", "x", "y", "c"):
         assert world_with_newcomers.roots(name) == before
+
+
+def test_dealers_send_no_share_proof_in_a_vault_without_proved_history(keyed):
+    ceremony = keyed.run(keyed.ask.refresh()).ceremony
+    bodies = ceremony.transcript()[ROUND_PREPARED]
+    assert [parse_prepared(ceremony.dealing, *each).proof for each in bodies.items()] == [b""] * 3

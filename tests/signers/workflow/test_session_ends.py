@@ -11,8 +11,15 @@ from typing import Any
 import pytest
 
 from mpc.dealing_messages import parse_hello
+from signers.coordinator.responses import RoundMessages
+from signers.errors import RefusalError
+from signers.store import store as store_module
+from signers.workflow.ceremony_runner import DEADLINE_MS
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED
+from tests.signers.interruptions import approved_refresh, session_states, states
+from tests.signers.node_records import logged_codes
 from tests.signers.tampering import (
+    BOUND,
     LAST,
     Answers,
     abort_code,
@@ -194,3 +201,42 @@ def test_a_foreign_certificate_is_not_adopted(world: World, make_world: Any) -> 
     world.sync("a")
     assert world.store("a").shares.final() == []
     assert "bad_certificate" in [entry.code for entry in world.store("a").log_entries()]
+
+
+def test_r15_a_ceremony_may_take_exactly_ten_minutes(world: World, monkeypatch) -> None:
+    approved_keygen(world)
+    world.sync("a")
+    (session,) = world.store("a").sessions.active()
+    for age, state in ((DEADLINE_MS, "running"), (DEADLINE_MS + 1, "aborted")):
+        monkeypatch.setattr(store_module, "clock", lambda age=age: session.started_at + age)
+        world.nodes["a"].runner.enforce_deadlines()
+        assert session_states(world, "a") == [state]
+
+
+def test_r26_a_fault_that_a_bound_node_ignores_does_not_count_as_progress(world: World) -> None:
+    request = approved_keygen(world)
+    sync_until_round(world, "a", BOUND)
+    assert not world.nodes["a"].runner.receive(RoundMessages(request.ceremony.session_id, BOUND, (b"junk",)))
+    assert session_states(world, "a") == ["running"]
+    assert "bad_envelope" in logged_codes(world)
+
+
+def test_a_refusal_during_a_ceremony_is_sent_as_an_abort_with_its_code_and_message(world: World) -> None:
+    node, request = world.nodes["a"], approved_keygen(world)
+    world.sync("a")
+    node.policy_path.write_text("version = 1")
+    with pytest.raises(RefusalError) as caught:
+        node.check(node.store.requests.get(request.digest))
+    sync_until_ceremony_ends(world, request)
+    assert request.ceremony.said() == Abort(caught.value.code, caught.value.message, 0)
+
+
+def test_r3_a_share_of_another_key_than_the_request_expects_is_not_stored(keyed: World) -> None:
+    node, request = keyed.nodes["a"], approved_refresh(keyed)
+    sync_until_round(keyed, "a", 1)
+    # Earlier checks refuse such a request, so the test changes it in the node's memory.
+    ceremony = node.runner._ceremonies.load(*node.store.sessions.active())
+    expected = tuple(replace(each, chain_code=bytes(32)) for each in request.intent.expected)
+    ceremony.intent = replace(ceremony.intent, expected=expected)
+    sync_until_ceremony_ends(keyed, request)
+    assert (request.ceremony.reason, states(keyed, "a")) == ("key_mismatch", [])

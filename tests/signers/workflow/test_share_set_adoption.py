@@ -13,8 +13,10 @@ from signers.store.tables.sessions import FINISHED, WAITING
 from signers.store.tables.share_set_rules import ABANDONED, ACTIVATED, FINAL, PREPARED
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED
 from tests.signers.interruptions import approved_refresh, session_states, states, withhold
-from tests.signers.tampering import Answers, sync_until_round
-from tests.signers.world import GROUP, World
+from tests.signers.node_records import logged_codes
+from tests.signers.tampering import LAST, Answers, sync_until_round
+from tests.signers.world import GROUP, VAULT, World
+from wire.intents.intent import HistoryLink
 
 pytestmark = pytest.mark.slow
 
@@ -251,3 +253,36 @@ def test_a_node_reports_the_epoch_of_its_final_share_set_to_the_coordinator(worl
         world.node_id("c"): {GROUP: 2},
     }
     assert PREPARED not in states(world, "a")
+
+
+def test_r39_a_proved_set_is_not_adopted_after_a_later_set_of_its_group(make_world) -> None:
+    world = make_world("a", "b")
+    world.keygen(history=HistoryLink())
+    shares = world.store("a").shares
+    (old,) = shares.final()
+    approved_refresh(world)
+    sync_until_round(world, "a", LAST)
+    shares.add(replace(old, session_id="ab" * 32, epoch=3))
+    world.sync("b", "b", "a")
+    assert states(world, "a") == [ACTIVATED]
+    assert "set_superseded" in logged_codes(world)
+
+
+def test_r38_a_proved_set_becomes_final_with_the_proofs_of_its_last_round(make_world) -> None:
+    world = make_world("a", "b")
+    world.keygen(history=HistoryLink())
+    world.mailbox.tamper_policies = lambda _, news: news.pop("history")
+    world.run(world.ask.refresh())
+    assert world.epochs() == {"a": 2, "b": 2}
+
+
+def test_a_certificate_is_ignored_if_the_anchor_has_its_root_key_with_another_chain_code(
+    world: World, make_world
+) -> None:
+    anchor, other = world.nodes["a"].anchor(VAULT), make_world("x")
+    keys = tuple(replace(each, chain_code=bytes(32)) for each in anchor.root_keys)
+    node = other.nodes["x"]
+    node.pin_anchor(replace(anchor, root_keys=keys), checked_how="telephone", pinned_by="tester")
+    assert not node.runner.lifecycle.handle_certificates(world.mailbox.certificates)
+    assert logged_codes(other, "x") == []
+    assert not node.store.anchors.certified_sets(VAULT)

@@ -149,3 +149,9 @@ def test_the_setup_report_waits_until_it_delays_no_ceremony(world, monkeypatch, 
     with pytest.raises(StopIteration):
         node.run(lambda _: None)
     assert bool(reports) == may_block
+
+
+def test_a_node_that_has_received_nothing_has_nothing_more_to_fetch(world):
+    node = listening_node(world, "a")
+    assert not node.handle_events([])
+    assert not node.has_more

@@ -1,0 +1,93 @@
+"""Tests of start orders that pass the checks: early sessions, capacity, and changes just before the start."""
+
+import pytest
+
+from mpc.signing import EARLY
+from signers.coordinator.responses import PresentedRequest, StartOrder, StreamEvent
+from signers.errors import RefusalError
+from signers.store.tables.share_set_rules import FINAL
+from signers.store.tables.shares import ShareRecord
+from signers.workflow import admission
+from tests.refusals import refusal_code
+from tests.signers.holder_actions import write_policies
+from tests.signers.interruptions import approved_refresh
+from tests.signers.node_records import stored_decision, stored_record
+from tests.signers.sign_requests import TEXT
+from tests.signers.tampering import approved_keygen
+from tests.signers.world import DEMO_POLICY, GROUP, VAULT
+
+
+def start_order(world, request):
+    ceremony = request.ceremony
+    return StartOrder(
+        ceremony.session_id, ceremony.context.attempt, ceremony.dealers, world.mailbox.shown(request)
+    )
+
+
+def check_start(world, request):
+    """Let node a check the start order, and return a function that starts the ceremony."""
+    node, start = world.nodes["a"], start_order(world, request)
+    checked = node.checks.check_start(stored_record(world, request), start, node.policy())
+    return lambda: node.runner.start(start, checked)
+
+
+def approve_by_rule(world):
+    """Return a Sign request that node a got as a pushed event, and node b in a sync response."""
+    write_policies(world, DEMO_POLICY)
+    node, request = world.nodes["a"], world.ask.sign(TEXT)
+    event = StreamEvent(requests=(PresentedRequest(world.mailbox.shown(request)),))
+    node.updates.handle_events([event], node.policy())
+    world.sync("b")
+    request.decisions = {world.node_id(name): stored_decision(world, request, name) for name in "ab"}
+    assert request.won
+    return request
+
+
+def test_only_a_node_with_an_event_stream_prepares_early_sessions(keyed):
+    digest = approve_by_rule(keyed).digest
+    # Node a may sign with b or with c.
+    assert [len(keyed.nodes[name].signing.prepared_messages(digest)) for name in "ab"] == [2, 0]
+
+
+@pytest.mark.parametrize("was_full", [False, True])
+def test_an_early_start_in_a_sync_response_needs_another_sync_only_if_the_node_was_full(
+    keyed, monkeypatch, was_full
+):
+    node, request = keyed.nodes["a"], approve_by_rule(keyed)
+    keyed.mailbox.attempt(request, EARLY)
+    start = start_order(keyed, request)
+    if was_full:
+        with monkeypatch.context() as patch:
+            patch.setattr(admission, "_MAX_STARTS_BY_EVENT", 0)
+            assert not node.admission.handle_start(start, node.policy(), from_sync=False)
+    assert node.admission.needs_sync == was_full
+    node.admission.before_sync()
+    assert node.admission.handle_start(start, node.policy(), from_sync=True)
+    assert node.admission.needs_sync == was_full
+
+
+def test_a_start_order_waits_while_the_node_has_too_many_stored_sessions(keyed, monkeypatch):
+    node, request = keyed.nodes["a"], keyed.ask.sign(TEXT)
+    approved_refresh(keyed)
+    keyed.approve(request, "a", "b")
+    assert len(node.store.sessions.not_closed()) == 1
+    for limit, starts in ((1, False), (2, True)):
+        monkeypatch.setattr(admission, "MAX_SESSIONS", limit)
+        assert (
+            node.admission.handle_start(start_order(keyed, request), node.policy(), from_sync=True) == starts
+        )
+        assert stored_record(keyed, request).code == ""
+
+
+def test_r20_a_ceremony_does_not_start_if_its_attempt_was_entered_after_the_checks(world):
+    start = check_start(world, request := approved_keygen(world))
+    assert world.store("a").requests.enter_attempt(request.digest, 1)
+    assert refusal_code(RefusalError, start) == "stale_attempt"
+    assert world.store("a").sessions.not_closed() == []
+
+
+def test_r26_a_keygen_does_not_start_if_its_group_got_a_key_after_the_checks(world):
+    start = check_start(world, request := approved_keygen(world))
+    world.store("a").shares.add(ShareRecord.for_ceremony(request.ceremony.context, VAULT, GROUP, FINAL))
+    assert refusal_code(RefusalError, start) == "group_has_key"
+    assert world.store("a").sessions.not_closed() == []

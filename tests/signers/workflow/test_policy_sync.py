@@ -1,0 +1,37 @@
+"""Tests of when a node exchanges its policy statement and downloads the history of a vault."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from signers.checks.proved_history import MISSING_ENTRIES
+from signers.workflow import history_sync
+from tests.signers.node_records import code_after_sync, logged_codes
+from wire.intents.intent import HistoryLink
+
+
+def test_a_download_continues_although_the_policy_statement_has_not_changed(keyed, monkeypatch):
+    monkeypatch.setattr(history_sync, "MAX_HISTORIC_REQUESTS", 1)
+    monkeypatch.setattr(history_sync, "_CALLS_PER_TURN", 1)
+    listed, fetch = ["ab" * 32, "cd" * 32], Mock(return_value=[])
+    monkeypatch.setattr(keyed.nodes["a"].transport, "fetch_entries", fetch)
+    keyed.mailbox.tamper_policies = lambda _, news: news.update(history=listed)
+    keyed.announce("a")
+    assert [call.args[1] for call in fetch.call_args_list] == [[each] for each in listed]
+
+
+def test_an_idle_vault_costs_no_policy_statement_in_later_syncs(keyed, monkeypatch):
+    keyed.announce("a")
+    policy_sync = keyed.nodes["a"].policy_sync
+    monkeypatch.setattr(policy_sync, "_sign_statement", sign := Mock(wraps=policy_sync._sign_statement))
+    keyed.sync("a")
+    sign.assert_not_called()
+
+
+@pytest.mark.slow
+def test_r38_a_joining_node_accepts_a_request_in_the_sync_that_downloads_its_entries(make_world):
+    world = make_world(*"abx")
+    world.keygen("ab", history=HistoryLink())
+    world.run(world.ask.refresh())
+    assert code_after_sync(world, world.ask.reshare("abx"), "x") == ""
+    assert MISSING_ENTRIES in logged_codes(world, "x")
