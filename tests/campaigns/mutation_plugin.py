@@ -282,7 +282,8 @@ def _clear_caches(modules: list[Module], now: set[tuple[str, int]]) -> None:
     The caches of a module that is mutated alone stay, and so do cached fixtures that are built without the
     mutated modules. `now` is the set in which the probes record what is reached.
     """
-    kept = [each for each in gc.get_objects() if isinstance(each, functools._lru_cache_wrapper)]
+    # `isinstance` would evaluate Django's lazy objects, which may query the database.
+    kept = [each for each in gc.get_objects() if type(each) is functools._lru_cache_wrapper]
     if len(modules) == 1:
         modules[0].answers = [each for each in kept if _place(each) == modules[0].place]
     answers = modules[0].answers
