@@ -11,7 +11,7 @@ from quorate.deposits import metrics, tasks, worker
 from quorate.deposits.matching import deposit_id
 from quorate.deposits.models import ChainCursor, Deposit, VaultScan
 from quorate.deposits.reading.blocks import Movement
-from quorate.payments import addresses
+from quorate.payments import accounts, addresses
 from tests.quorate.deposits.recorded import SENDER, allocate, create_twin, deposit, imitate, record_block
 from tests.quorate.payments.conftest import BOOK, RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
@@ -165,3 +165,8 @@ def test_the_funded_addresses_follow_a_token_that_is_renamed_or_removed(pipeline
     assert (funded("asset=usdc"), funded("asset=old")) == ([], [("OLD", "0.01")])
     overwrite_policy(pipeline.coordinator, book=BOOK | {"tokens": [successor]})
     assert funded() == []
+
+
+def test_the_mark_on_a_sender_reveals_no_address_of_another_vault(pipeline, vault):
+    accounts.as_watched(create_twin(vault), accounts.Sender(RECIPIENT, (500,))).save()
+    assert deposit(pipeline.sender, sender=imitate(RECIPIENT)).resembles == ""

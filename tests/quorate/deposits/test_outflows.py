@@ -9,9 +9,15 @@ from chains.addresses import evm_account
 from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
+from quorate.deposits.matching import Matcher
+from quorate.deposits.reading.blocks import BlockContents, Movement
+from quorate.deposits.reading.networks import get_rules
 from quorate.deposits.reading.signatures import verify_terms
-from quorate.payments.receipts import parse_receipt
+from quorate.payments.models import WatchedAddress
+from quorate.payments.queue import COIN
+from quorate.payments.receipts import Receipt, parse_receipt
 from tests.chains.evm_builders import abi_call
+from tests.quorate.deposits.rows import block_hash, header
 
 KEY, ACCOUNT, WORD = PrivateKey(b"\1" * 32), b"\2" * 20, b"\3" * 32
 ADDRESS, HASH = f"0x{ACCOUNT.hex()}", f"0x{WORD.hex()}"
@@ -73,3 +79,23 @@ def test_a_fee_includes_the_operator_fee_of_isthmus_or_jovian(fields, scaled):
         "transactionHash": HASH,
     }
     assert parse_receipt(HASH, receipt | fields).fee == 30_750 + scaled
+
+
+def test_only_a_signed_outflow_needs_a_proof_and_only_an_internal_call_needs_a_trace(rows):
+    fields = sign()
+    sender, own = fields["from"], fields["hash"]
+    WatchedAddress.objects.create(vault=rows.vault, index=101, address=sender)
+    block = BlockContents(
+        header(5),
+        0,
+        [Movement(own, COIN, sender, ADDRESS, 0, is_transaction_value=True)],
+        receipts={own: Receipt(own, 5, block_hash(5), succeeded=True, fee=30, events=(), gas_used=3)},
+        inner=[Movement(own, COIN, rows.address.address, ADDRESS, 7)],
+        fields={own: fields},
+        rules=get_rules(1),
+    )
+    found = {
+        each.address.address: (each.amount, each.signed_amount, each.traced_amount, each.lacks_proof)
+        for each in Matcher(1, [block], None).list_outflows()
+    }
+    assert found == {sender: (30, 30, 0, True), rows.address.address: (7, 0, 7, False)}

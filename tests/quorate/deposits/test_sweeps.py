@@ -1,16 +1,18 @@
 """Sweeps through the API. tests/live/clients/test_sweeps.py has real nodes and a real chain."""
 
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 import httpx2
 import pytest
+from django.db import connection, transaction
 from django.db.models import F, QuerySet
 from django.utils import timezone
 
 from quorate.deposits import sweep_senders
 from quorate.deposits.models import AddressBalance
 from quorate.deposits.reading.blocks import Movement
-from quorate.payments.models import Attempt, Sweep, Transfer, WatchedAddress
+from quorate.payments.models import AddressCounter, Attempt, Sweep, Transfer, WatchedAddress
 from quorate.payments.sweeps import batches, creation, planning, worker
 from tests.quorate.deposits.recorded import allocate, deposit, record_block
 from tests.quorate.deposits.sweeping import Customers, advance
@@ -326,3 +328,30 @@ def test_a_step_asks_for_nothing_twice_about_one_sender(customers, pipeline):
     pipeline.chain.eth_getBalance = lambda *parameters: asked.append(parameters) or balance(*parameters)
     advance()
     assert (Transfer.objects.count(), len(asked)) == (1, 1)
+
+
+def test_a_sweep_on_another_chain_keeps_no_address_busy(customers):
+    customers.post()
+    Sweep.objects.update(chain_id=5)
+    assert states(customers.post(external_id="next").json) == ["Pending"] * 3
+
+
+def test_a_sweep_takes_its_addresses_under_a_lock_that_the_next_sweep_needs(customers, monkeypatch):
+    def is_locked():
+        try:
+            with transaction.atomic():
+                return not AddressCounter.objects.select_for_update(skip_locked=True)
+        finally:
+            connection.close()
+
+    def observe(sweep, **options):
+        with ThreadPoolExecutor(1) as other:
+            observed.append(other.submit(is_locked).result())
+        save(sweep, **options)
+
+    if connection.vendor != "postgresql":
+        pytest.skip("SQLite has only one writer, and no row locks")
+    observed, save = [], Sweep.save
+    monkeypatch.setattr(Sweep, "save", observe)
+    customers.post()
+    assert observed == [True]

@@ -6,8 +6,9 @@ import httpx2
 import pytest
 from django.db import connection
 
-from quorate.payments import queue
+from quorate.payments import queue, replacement
 from quorate.payments.models import Transfer
+from quorate.payments.tracking import gaps, signing
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI
 from tss.models import TssRequest
@@ -184,3 +185,35 @@ def test_a_named_nonce_replaces_a_transfer_only_with_higher_fees(pipeline):
 def test_a_nonce_more_than_256_ahead_is_refused(pipeline):
     assert "too high" in pipeline.post(nonce=257).json["error_message"]
     assert pipeline.create(nonce=256).nonce == 256
+
+
+def test_fillers_that_expire_are_requested_only_up_to_the_limit(pipeline, monkeypatch):
+    monkeypatch.setattr(gaps, "MAX_FILLERS", 2)
+    behind = strand(pipeline)
+    for _ in range(2):
+        TssRequest.objects.filter(state="AwaitingApproval").update(state="Expired")
+        pipeline.track()
+    assert [each.state for each in Transfer.objects.filter(fills_gap=True)] == ["Cancelled"] * 2
+    assert "was not approved" in pipeline.get(behind)["waits_for"]["reason"]
+
+
+def test_only_a_filler_that_awaits_approval_gives_way(pipeline):
+    account = pipeline.create().account
+    assert not queue.QueueSnapshot(account, 0).has_unapproved_filler()
+    replacement.fill_gap(replacement.prepare_gap_filler(account, 1))
+    assert queue.QueueSnapshot(account, 0).has_unapproved_filler()
+
+
+def test_a_final_transfer_leaves_the_queue(pipeline):
+    account = pipeline.broadcast().account
+    assert queue.live_attempts(account, 0).count() == 1
+    pipeline.settle()
+    assert not queue.live_attempts(account, 0).exists()
+
+
+def test_the_cancellation_of_a_transfer_that_failed_during_signing_reserves_only_its_fee(pipeline):
+    transfer = pipeline.create(amount="90")
+    pipeline.fail(final=True)
+    signing.follow_requests(transfer.account)
+    assert pipeline.api.post(f"/transfers/{transfer.pk}/cancel").status == 201
+    assert queue.QueueSnapshot(transfer.account, 0).reserved_funds() == {queue.COIN: 21_000 * 5 * GWEI}

@@ -234,3 +234,7 @@ def test_a_long_file_is_refused_without_reading_all_of_it(monkeypatch, header):
     monkeypatch.setattr(csv_reader, "_clean_cell", lambda cell: read.append(cell) or cell)
     assert ("more rows" if header else "no header") in file_error(header + "a\n" * 100_000)
     assert len(read) < 1000
+
+
+def test_only_text_that_a_spreadsheet_would_change_gets_an_apostrophe():
+    assert [csv_reader.mark_as_text(each) for each in ("=1+1", "0041", "Acme")] == ["'=1+1", "'0041", "Acme"]

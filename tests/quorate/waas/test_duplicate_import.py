@@ -37,3 +37,10 @@ def test_a_second_import_names_only_the_users_own_wallets(wallet_env):
     assert same_key_as(second) == [str(original.pk), first["walletId"]]
     ShareSet.objects.filter(wallet=first["walletId"]).update(state="abandoned", until=None)
     assert same_key_as(second) == [str(original.pk)]
+
+
+def test_an_import_that_has_no_key_yet_names_no_wallet(wallet_env):
+    body = {"chain": "EVM", "clientKeygenIds": wallet_env.client_ids()}
+    room = wallet_env.opened("privateKey/import", body, X_Idempotency_Key="first")
+    shown = wallet_env.call(f"ceremonies/{room['roomId']}", method="GET")
+    assert (shown.status, "sameKeyAs" in shown.json) == (200, False)

@@ -230,3 +230,17 @@ def test_a_token_that_would_return_false_is_refused_before_anybody_approves(pipe
 def test_an_oversized_body_gets_an_error_of_the_api(pipeline):
     reply = pipeline.post(description="x" * (settings.DATA_UPLOAD_MAX_MEMORY_SIZE + 1))
     assert (reply.status // 100, "error_code" in reply.json) == (4, True)
+
+
+def test_a_block_without_rewards_does_not_discard_the_fee_history(pipeline):
+    history = {"baseFeePerGas": [hex(GWEI), hex(2 * GWEI)], "reward": [[], [hex(GWEI)]]}
+    pipeline.chain.eth_feeHistory = lambda *_: history
+    assert pipeline.create().attempts.get().transaction.gas_price == 3 * 2 * GWEI + GWEI
+
+
+def test_the_arguments_of_a_custom_error_are_not_shown_as_the_reason_of_a_revert(pipeline):
+    def revert(_):
+        raise RpcFailure("execution reverted", 3, f"0x12345678{32:064x}{32:064x}{'41' * 32}")
+
+    pipeline.chain.eth_estimateGas = revert
+    assert pipeline.post().json["error_message"] == "The transaction would fail: execution reverted."

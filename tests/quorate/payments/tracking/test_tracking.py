@@ -5,13 +5,17 @@ from datetime import timedelta
 import httpx2
 import pytest
 from django.conf import settings
+from django.db import transaction
 from django.utils import timezone
 
-from quorate.payments import lifecycle
+from foundation.events.models import OutboxEvent
+from quorate.payments import accounts, lifecycle
 from quorate.payments.models import Account, Attempt, Transfer
-from quorate.payments.tracking import signing
+from quorate.payments.orders import OrderedTransfers
+from quorate.payments.preparation import TransferOrder
+from quorate.payments.tracking import broadcast, signing
 from tests.quorate.payments.conftest import RECIPIENT, read_gauge
-from tests.quorate.payments.fake_chain import ETHER, GWEI, RpcFailure, SentTransaction
+from tests.quorate.payments.fake_chain import ETHER, GWEI, FakeBlock, RpcFailure, SentTransaction
 from tss.errors import StaleRowError
 from tss.services import can_resubmit, replace_request, retry_request
 from wire.signing.transfer_request import EvmCall
@@ -290,6 +294,7 @@ def test_a_refused_transfer_can_be_cancelled_and_only_then_counts_as_refused(pip
     pipeline.api.post(f"/transfers/{transfer.pk}/cancel")
     pipeline.sign()
     pipeline.settle()
+    assert ("updated", "Broadcast") not in pipeline.events(transfer), "only the cancellation was broadcast"
     assert (pipeline.state(transfer), pipeline.payment_events()) == (
         "Cancelled",
         ["sent", "mined", "refused"],
@@ -402,3 +407,64 @@ def test_an_error_for_the_receipt_of_a_replaced_transaction_holds_up_nothing(pip
     chain.intercept = refuse
     pipeline.settle()
     assert (pipeline.state(first), pipeline.state(second)) == ("Replaced", "Confirmed")
+
+
+def test_a_failing_receipt_is_reported_as_an_outage_if_the_block_does_not_help(pipeline):
+    transfer = pipeline.broadcast()
+    pipeline.chain.mine()
+    pipeline.chain.intercept = lambda method, parameters: (
+        httpx2.Response(502) if "Receipt" in method or parameters == ["0x1", True] else None
+    )
+    pipeline.track()
+    assert (pipeline.state(transfer), transfer.outcome) == ("Broadcast", "")
+    assert "HTTP status 502" in Account.objects.get().provider_error
+
+
+def test_no_webhook_event_carries_the_signed_transaction(pipeline):
+    signed = pipeline.broadcast().attempts.get().signed
+    events = OutboxEvent.objects.filter(type__startswith="quorate.transfer.")
+    assert [signed in str(each.data) for each in events] == [False] * 3
+
+
+def test_two_workers_report_an_accepted_transaction_once(pipeline):
+    pipeline.create()
+    first, stale = Attempt.objects.get(), Attempt.objects.get()
+    for attempt in (first, stale):
+        with transaction.atomic():
+            broadcast.record_accepted(attempt)
+    assert (Attempt.objects.get().broadcast_at, pipeline.payment_events()) == (first.broadcast_at, ["sent"])
+
+
+def test_an_unsigned_transfer_can_be_cancelled_while_the_provider_is_down(pipeline):
+    transfer = pipeline.create()
+    pipeline.chain.intercept = lambda *_: httpx2.Response(502)
+    assert pipeline.api.post(f"/transfers/{transfer.pk}/cancel").status == 201
+    assert pipeline.state(transfer) == "Cancelled"
+
+
+def test_a_transaction_that_a_reorg_moves_to_the_same_height_is_judged_again(pipeline):
+    transfer, chain = pipeline.broadcast(), pipeline.chain
+    chain.mine()
+    pipeline.track()
+    chain.blocks[1] = FakeBlock(chain.mined(), reverted=True)
+    pipeline.track()
+    assert pipeline.events(transfer)[-2:] == [("reorged", "Broadcast"), ("updated", "Mined")]
+    assert (pipeline.state(transfer), transfer.outcome) == ("Mined", "Reverted")
+
+
+def test_a_migrated_attempt_gets_its_bytes_and_keeps_the_time_of_its_signature(pipeline):
+    attempts = pipeline.broadcast().attempts
+    before = attempts.values("signed", "signed_at").get()
+    attempts.update(signed="")
+    pipeline.track()
+    assert attempts.values("signed", "signed_at").get() == before
+
+
+def test_a_call_is_broadcast_while_the_deployment_of_its_contract_is_in_the_mempool(pipeline):
+    vault, contract = pipeline.coordinator.vault, accounts.contract_address(pipeline.sender, 0)
+    orders = [TransferOrder(EvmCall(b"", 0, b"\x60\0")), TransferOrder(EvmCall(contract, 1, b""))]
+    ordered = OrderedTransfers(vault, 1, accounts.find_sender(vault, None), orders)
+    transfers = ordered.create(ordered.plan(), pipeline.coordinator.actor)
+    pipeline.sign()
+    pipeline.track()
+    assert [pipeline.state(each) for each in transfers] == ["Broadcast"] * 2

@@ -1,0 +1,108 @@
+"""Single steps of a pass, on a chain of empty blocks. tests/live/deposits runs whole passes on anvil."""
+
+from dataclasses import replace
+from datetime import timedelta
+from unittest.mock import Mock
+
+import pytest
+from django.conf import settings
+from django.utils import timezone
+
+from foundation.runtime.leases import Lease
+from quorate.deposits import balance_check, delegations, scanner, search
+from quorate.deposits.leased_chain import LeasedChain
+from quorate.deposits.models import BalanceReading, ChainCursor, TraceGap, VaultScan
+from quorate.deposits.reading.blocks import BlockContents
+from quorate.deposits.retries import add_gap
+from quorate.payments.errors import ProviderUnavailable, RateLimited
+from quorate.payments.models import WatchedAddress
+from quorate.payments.provider import RpcProvider
+from tests.quorate.deposits.rows import CHAIN, ORPHANED, OTHER_CHAIN, block_hash, header, stored
+from tests.quorate.payments.fake_chain import TOKEN
+
+DAY = timedelta(days=1)
+
+
+@pytest.fixture
+def chain(rows, monkeypatch):
+    """Return a chain that is scanned selectively up to block 20. Every balance is 100."""
+    monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {CHAIN: "https://ten.example"})
+    monkeypatch.setattr(scanner, "read_transactions", lambda _, number: BlockContents(header(number), 0, []))
+    leased = LeasedChain(Lease.claim(ChainCursor.objects.filter(chain_id=CHAIN), seconds=3600))
+    leased.provider = Mock(RpcProvider, chain_id=CHAIN, block=header, read_optional=Mock(return_value=100))
+    leased.is_selective, leased.batch_size, leased.map = True, 0, map
+    leased.update_cursor(final_hash=block_hash(20))
+    return leased
+
+
+def test_a_block_that_differs_from_the_finalized_block_does_not_become_final(chain):
+    chain.provider.finalized_block.return_value = replace(header(21), hash=ORPHANED)
+    with pytest.raises(ProviderUnavailable, match="disagree about block 21"):
+        scanner.Scanner(chain, header(30)).scan_final_blocks()
+    assert stored(chain.cursor, "final_number") == 20
+
+
+def test_a_step_that_ends_before_the_finalized_block_stores_the_hash_of_its_own_last_block(chain):
+    chain.update_cursor(recent=[[22, block_hash(22)]])
+    chain.provider.finalized_block.return_value = header(25)
+    assert scanner.Scanner(chain, header(30)).scan_final_blocks()
+    assert stored(chain.cursor, "final_number", "final_hash") == (22, block_hash(22))
+
+
+@pytest.mark.parametrize(("days", "next_block"), [(-1, 7), (1, 5)])
+def test_a_rescan_waits_until_it_is_due(chain, rows, days, next_block):
+    scan = VaultScan.objects.create(
+        vault=rows.vault, chain_id=CHAIN, rescan_next=5, rescan_last=6, rescan_at=timezone.now() + days * DAY
+    )
+    scanner.Scanner(chain, header(30)).rescan()
+    assert stored(scan, "rescan_next") == next_block
+
+
+def test_a_chain_without_traces_drops_only_its_own_gaps(chain, monkeypatch):
+    monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_TRACES", (CHAIN,))
+    for chain_id in (CHAIN, OTHER_CHAIN):
+        add_gap(chain_id, range(3, 5))
+    scanner.Scanner(chain, header(30)).retry()
+    assert [each.chain_id for each in TraceGap.objects.all()] == [OTHER_CHAIN]
+
+
+def test_the_comparison_stores_only_the_balances_that_differ_or_are_due(chain, rows):
+    for index, balance, is_due in ((1, 100, False), (2, 100, True), (3, 99, False)):
+        rows.address = WatchedAddress.objects.create(vault=rows.vault, index=index, address=f"0x{index:040x}")
+        rows.balance(balance=balance, is_due=is_due)
+    chain.note_uncompared(20)
+    balance_check.compare_coins(chain)
+    # The ledger has no balance for the address with the index 100.
+    assert sorted(BalanceReading.objects.values_list("address__index", flat=True)) == [2, 3, 100]
+
+
+def test_the_comparison_waits_until_its_first_block_is_scanned(chain):
+    chain.note_uncompared(21)
+    balance_check.compare_coins(chain)
+    assert (stored(chain.cursor, "uncompared_from"), BalanceReading.objects.count()) == (21, 0)
+
+
+def test_the_full_reading_traces_the_uncompared_blocks_instead_of_reading_all_balances(chain):
+    chain.is_selective = False
+    chain.note_uncompared(18)
+    balance_check.compare_coins(chain)
+    assert TraceGap.objects.values_list("first", "last").get() == (18, 20)
+    chain.provider.read_optional.assert_not_called()
+
+
+def test_a_rebasing_token_does_not_shorten_the_search_of_another_token(chain, rows, monkeypatch):
+    monkeypatch.setattr(search, "_REBASING_DIFFERENCES", 1)
+    monkeypatch.setattr(search, "search_transfers", lambda *_: [])
+    rows.reading(3, 7, token=f"0x{'22' * 20}", difference=7, searches=2)
+    rows.token, read_again = TOKEN, []
+    rows.reading(4, 0)
+    rows.reading(5, 100, difference=100, search_at=timezone.now() - DAY)
+    search.search_differences(chain, read_again.append)
+    assert {each.first for each in read_again} == {5}
+
+
+def test_a_rate_limit_is_not_taken_for_a_delegation(chain, rows, monkeypatch):
+    monkeypatch.setattr(delegations, "list_authorities", lambda *_: [(rows.address.address, 0)])
+    chain.provider.read_optional.side_effect = RateLimited(CHAIN, "too many requests")
+    with pytest.raises(RateLimited):
+        delegations.may_change_delegation(chain, [BlockContents(header(21), 0, [], fields={"0xaa": {}})])
