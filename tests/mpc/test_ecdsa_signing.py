@@ -12,7 +12,7 @@ from embit import bip32
 
 from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1, Signature, SigningItem, is_low
 from tests.mpc.ceremony import Ceremony, run_ecdsa_keygen, run_keygen
-from tests.mpc.signing import dealt_pairs, sign
+from tests.mpc.signing import SigningSession, dealt_pairs, sign, signing_context
 
 pytestmark = pytest.mark.slow
 
@@ -86,3 +86,12 @@ def test_signing_the_same_message_repeatedly_never_reuses_a_nonce_point(two_of_t
     items = [SigningItem(bytes(31) + b"\x01")] * 4
     signatures = [each for _ in range(3) for each in sign(two_of_three, SIGN_ECDSA, (1, 2), *items)]
     assert len({signature.signature[:32] for signature in signatures}) == len(signatures) == 12
+
+
+def test_a_signer_has_finished_only_once_it_has_the_signatures(two_of_three: Ceremony) -> None:
+    context = signing_context(two_of_three, SIGN_ECDSA, (1, 2), [SigningItem(digest())])
+    session = SigningSession(context, two_of_three.shares, pairs=two_of_three.pairs).start()
+    while not session.signatures:
+        for index, machine in session.machines.items():
+            session.deliver(index, machine.round)
+            assert machine.finished == (index in session.signatures)

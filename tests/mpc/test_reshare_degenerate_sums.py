@@ -8,6 +8,7 @@ import pytest
 
 from mpc import dealing
 from mpc.curves import curve_named
+from mpc.dealing_checks import check_distinct
 from mpc.dealing_messages import parse_deal
 from mpc.dealing_secrets import Coefficients, draw_coefficients
 from mpc.errors import UnknownFault
@@ -108,3 +109,10 @@ def assert_cancels(ceremony: Ceremony, position: int, victim: int, keys: Sequenc
         for at, (dealer, key) in enumerate(zip((4, 5), keys, strict=True), start=1)
     )
     assert first == curve.scalar_multiply(second, curve.encode_int(-1))
+
+
+def test_equal_constant_terms_are_not_blamed_on_the_dealers_of_a_reshare() -> None:
+    """The constant terms are the dealers' certified shares, which they cannot choose."""
+    ceremony = reshare(BASE, 2, (1, 2, 3)).run_until(1)
+    deal = parse_deal(ceremony.context, 1, ceremony.sent[1][1])
+    check_distinct(ceremony.context, {1: deal, 2: deal})

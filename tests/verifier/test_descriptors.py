@@ -39,6 +39,9 @@ def test_a_receipt_has_only_the_descriptor_that_was_used_and_no_other_can_replac
     for argument in (f"token: {USDC_TEXT}", "amount: 1500000", f"receiver: {THIEF}", "deadline: 1900000000"):
         assert f"    {argument}\n" in text
     assert "Beneficiary" not in text
+    passed = dict(report.passed)
+    assert passed["descriptors"].startswith("1, ")
+    assert f"receiver: {THIEF}" in passed["call in message 1"]
 
     swapped = descriptors.encode().decode().replace("receiver", "referrer")
     report, fault = verify(json.dumps(receipt | {"attachments": [book, swapped]}), anchor)

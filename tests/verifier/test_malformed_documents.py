@@ -20,6 +20,7 @@ from verifier.quorate_verify import (
     check_intent,
     check_result,
     check_sets_before,
+    conditions_shape,
     parse_certificate,
     verify,
 )
@@ -487,3 +488,10 @@ def test_an_intent_with_either_ecdsa_protocol_version_is_accepted() -> None:
         _, digest = check_intent(shown | {"digest": wanted.digest().hex()})
         assert digest == wanted.digest()
     assert len(batch.protocols) == 2
+
+
+def test_the_conditions_of_an_allowed_call_are_texts_or_nested_conditions() -> None:
+    conditions_shape({"amount": "any", "order": {"receiver": "vault"}}, "arguments")
+    with pytest.raises(Fault) as caught:
+        conditions_shape({"order": {"receiver": 7}}, "arguments")
+    assert caught.value.what == "arguments.order.receiver"

@@ -471,3 +471,17 @@ def test_verify_finds_an_address_without_its_key_and_fails_if_it_does_not(offlin
     assert (found.returncode, missed.returncode) == (0, 1)
     assert "m/44/60/0/0/2" in found.stdout
     assert revealed["key to import"] not in found.stdout
+
+
+def test_the_parts_of_a_backup_must_be_in_the_order_of_their_vaults() -> None:
+    def two_parts(first_vault: str, second_vault: str) -> bytes:
+        share = {"certificate_hash": "00" * 32, "group_id": "group", "role": "main"}
+        numbers = {"epoch": 1, "threshold": 2, "participants": 3, "index": 1}
+        first = {"v": 2, "sets": [{**share, **numbers, "vault_id": first_vault}]}
+        second = {"part": 1, "last": True, "sets": [{**share, **numbers, "vault_id": second_vault}]}
+        return backup(first, b"quorate-backup/2") + backup(second, b"quorate-backup/2")
+
+    for vault_id in ("b", "c"):
+        assert len(list(BackupFile(two_parts("b", vault_id), "file").parts())) == 2
+    with pytest.raises(quorate_verify.Fault, match="a part is missing or misplaced"):
+        BackupFile(two_parts("b", "a"), "file")

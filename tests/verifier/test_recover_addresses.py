@@ -49,3 +49,8 @@ def test_another_wallet_imports_the_bitcoin_descriptors_and_keys():
 def test_an_unusable_option_is_refused_before_any_file_is_read(options):
     with pytest.raises(SystemExit, match="2"):
         recover.main(["reveal", "missing", *options])
+
+
+def test_only_the_addresses_of_customers_are_labelled_as_such():
+    headings = [heading for heading, _ in recover.list_address_keys(ROOTS, 1, 1) if "Ethereum" in heading]
+    assert headings == ["Ethereum m/44/60/0/0/0", f"Ethereum (customer) m/44/60/0/0/{FIRST_CUSTOMER_INDEX}"]

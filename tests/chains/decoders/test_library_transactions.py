@@ -7,6 +7,7 @@ import pytest
 
 from chains.decoders.effects import ContractCallEffect
 from chains.decoders.registry import decode_effects
+from chains.decoders.solana import SolanaMessage
 from chains.decoders.solana_message import Instruction, SolanaMessageFormat
 from mpc.base58 import b58decode
 from signers.checks.rule_input import RuleInput
@@ -304,3 +305,20 @@ def test_the_page_of_a_deposit_shows_its_memo_without_a_warning():
 def test_every_transaction_has_an_approval_page(book):
     for name in MESSAGES:
         assert "Maximum fee" in [row[0] for row in rows(summarize(library_batch(name), book))], name
+
+
+def test_r35_no_rule_funds_one_stake_account_and_initializes_another():
+    """Anybody could initialize the funded account, and then withdraw from it."""
+    batch, message = library_batch("solana: stake"), SolanaMessage.parse(MESSAGES["solana: stake"])
+    create, initialize, *_ = message.instructions
+    other = message.accounts.index(b58decode(SOLANA["validator"]))
+    for account, expected in ((initialize.accounts[0], "auto"), (other, "no_rule")):
+        second = replace(initialize, accounts=bytes([account]) + initialize.accounts[1:])
+        item = replace(batch.items[0], message=replace(message, instructions=(create, second)).encode())
+        assert verdict(replace(batch, items=(item,)), RULE, book=BOOK).startswith(expected)
+
+
+def test_without_the_signing_key_only_the_sole_signer_is_an_own_stake_authority():
+    stake, *_ = decode_effects("ed25519", "none", MESSAGES["solana: stake that a stranger withdraws"])
+    owned = {party.address: party.own for party in stake.parties}
+    assert owned == {SOLANA["vault"]: True, SOLANA["stranger"]: False}

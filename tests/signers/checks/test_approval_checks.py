@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from signers.checks.local_policy import LocalPolicy, parse_policy
+from signers.checks.vote_counting import list_approvals
 from signers.coordinator.responses import StartOrder
 from signers.errors import RefusalError
 from signers.store.tables.requests import ASK, CODE, PASSKEY, RULE, RequestRecord
@@ -13,6 +14,7 @@ from tests.quorate.accounts.authenticator import Authenticator
 from tests.refusals import refusal_code
 from tests.signers.builders import now_ms
 from tests.signers.vault_history import MAIN, SIGNING, VAULT, Proposal, VaultHistory
+from tests.wire.builders import approval
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
 from wire.votes.approval import APPROVE, WITHDRAW
 
@@ -168,3 +170,10 @@ def test_r25_a_target_set_may_be_newer_than_the_known_set_but_not_a_rival(vault:
         refusal_code(RefusalError, lambda: vault.judge("d", vault.change_role(SIGNING)))
         == "target_superseded"
     )
+
+
+def test_the_listed_approvals_include_the_own_approval_only_if_there_is_one() -> None:
+    own, other = (approval(name, bytes(32)) for name in ("alice", "bob"))
+    presented = [other.to_json(), approval("carol", bytes(32), WITHDRAW).to_json()]
+    assert list_approvals(own, presented) == (other.to_json(), own.to_json())
+    assert list_approvals(None, presented) == (other.to_json(),)

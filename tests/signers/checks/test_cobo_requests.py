@@ -151,6 +151,8 @@ def test_r35_a_message_and_its_signer_are_compared(cobo):
     assert check(replace(item, path=(0, 2))) == "from"
     assert check(item, then=[cobo.rbf("drop")]) == "path"
     assert check(item, destination=typed(chain_id=10)) == "chain_id"
+    assert check(item, destination=TEXT | {"message": "not Base64"}) == "destination.message"
+    assert check(item, destination=typed() | {"structured_data": {}}) == "destination.structured_data"
 
 
 @pytest.mark.paired

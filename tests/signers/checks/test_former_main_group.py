@@ -9,9 +9,11 @@ import pytest
 
 from signers.backups import tables
 from signers.errors import RefusalError
+from signers.store.tables.history import HistoryStatus
 from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import as_left_by_0_2_0, promote
-from tests.signers.vault_history import MAIN, SIGNING, SPARE
+from tests.signers.checks.verdict_inputs import pin_anchor
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT
 
 pytestmark = pytest.mark.slow
 
@@ -75,3 +77,14 @@ def test_r16_without_history_a_retired_main_group_does_not_sign(vault):
         == "source_not_main"
     )
     assert refusal_code(RefusalError, lambda: vault.judge("a", vault.sign(MAIN))) == "source_retired"
+
+
+@pytest.mark.parametrize("is_proved", [False, True])
+def test_r16_unproved_role_changes_are_replayed_only_in_vaults_without_a_proved_history(vault, is_proved):
+    promote(vault, "signing")
+    # The node reads the vaults in the order of their ids, so the other vault comes first.
+    node, other = vault.members["a"], "0"
+    pin_anchor(node, replace(vault.anchor("a"), vault_id=other))
+    node.store.history.set_status(HistoryStatus(VAULT if is_proved else other, "00" * 32, "", "", ""))
+    as_left_by_0_2_0(vault, "a", history=True)
+    assert node.store.anchors.was_kept_for_signing(VAULT, MAIN) != is_proved

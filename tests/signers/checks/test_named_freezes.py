@@ -9,8 +9,10 @@ from tests.signers.backup_files import back_up, restore_from
 from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import renderings, stored_record
 from tests.signers.world import DAY, VAULT, World, now_ms
+from tests.wire.builders import card, intent
 from wire.codec.fields import WireError
 from wire.intents.intent import NAMED_FREEZES_SINCE, Intent
+from wire.votes.freeze import SignedFreeze
 
 
 def frozen_by(world: World, name: str):
@@ -98,3 +100,10 @@ def test_the_lifts_field_is_valid_only_in_a_new_format_policy_change_dated_after
     ):
         with pytest.raises(WireError, match="lifts"):
             Intent.parse(wrong.encode())
+
+
+def test_lifting_a_freeze_also_lifts_earlier_freezes_of_that_holder_only() -> None:
+    named = SignedFreeze(VAULT, card("bob"), 5, "", bytes(64))
+    change = intent("PolicyChange", min_software=NAMED_FREEZES_SINCE, lifts=(named.reference(),))
+    assert [replace(named, time=time).is_lifted_by(change) for time in (4, 5, 6)] == [True, True, False]
+    assert not replace(named, card=card("carol"), time=4).is_lifted_by(change)

@@ -249,3 +249,10 @@ def test_with_an_older_coordinator_the_rule_asks(vault):
 def test_entries_that_would_not_work_are_errors(entries):
     with pytest.raises(NodeError, match=r"rule\[0\].not_frozen_"):
         LocalPolicy.from_toml(f'version = 4\n[[rule]]\nvaults = ["*"]\naction = "ask"\n{entries}', "rules")
+
+
+def test_a_request_has_no_freeze_warning_if_no_statement_is_missing(vault):
+    write_policies(vault.world, RULES.replace('"auto"', '"ask"'), "a")
+    request = vault.ask()
+    assert vault.action(request) == "ask"
+    assert "POSSIBLY FROZEN" not in description_after_sync(vault.world, request)

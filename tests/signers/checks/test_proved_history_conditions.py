@@ -18,6 +18,7 @@ from signers.checks.proved_history import (
     check_link,
     verify_for_vault,
 )
+from signers.checks.source_and_target import check_new_group_id
 from signers.checks.vouching import record_erased_group
 from signers.errors import RefusalError
 from signers.store.tables.anchors import first_anchor
@@ -40,6 +41,7 @@ from tests.wire.history.entry_builders import (
     roster,
     switch,
 )
+from wire.holders.manifest import derive_group_id
 from wire.intents.intent import HistoryLink
 
 ROOT = first_key(history=HistoryLink())
@@ -416,3 +418,11 @@ def test_a_set_without_an_entry_is_never_promoted_and_deals_only_if_named_or_acc
     assert refusal(*check) == code
     record_acceptance(node.store, built.digest.hex())
     assert refusal(*check) == ("" if code == DISPUTED_SOURCE else code)
+
+
+@pytest.mark.parametrize(
+    ("salt", "code"), [("abc", ""), ("ABC", "target_mismatch"), ("xyz", "target_mismatch")]
+)
+def test_r36_a_derived_group_id_must_be_a_uuid_in_lower_case(store, salt, code):
+    built = new_group(ROOT, ROOT, derive_group_id(VAULT, "signing", SIGNING.manifest.node_ids, salt), "de")
+    assert refusal(check_new_group_id, store, built.intent, built.manifest) == code

@@ -35,11 +35,13 @@ from tests.signers.checks.verdict_inputs import (
     rules,
     save,
 )
+from tests.signers.history_node import documents
 from tests.signers.vault_history import DAY, MAIN, SIGNING, VaultHistory
 from tests.wire.batch_builders import evm_batch
 from tests.wire.builders import VAULT, anchor, card, intent
+from tests.wire.history.entry_builders import change_policy, first_key, new_group, promote, switch
 from wire.codec.fields import WireError
-from wire.intents.intent import NAMED_FREEZES_SINCE, Intent
+from wire.intents.intent import NAMED_FREEZES_SINCE, HistoryLink, Intent
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedContract, NamedRecipient, NamedToken
 from wire.summaries.documents import GroupQuorum, VaultContext
@@ -418,3 +420,17 @@ def test_the_warning_about_a_lifted_freeze_gives_its_reason(store, reason, shown
     store.freezes.add(freeze := SignedFreeze(VAULT, card("bob"), now_ms(), reason, bytes(64)))
     change = intent("PolicyChange", min_software=NAMED_FREEZES_SINCE, lifts=(freeze.reference(),))
     assert warnings(store, change)[0].endswith(shown)
+
+
+def test_only_the_switch_warns_that_the_history_becomes_proved(store) -> None:
+    switching = switch(main := first_key())
+    for built, count in ((switching, 1), (change_policy(switching, main), 0)):
+        assert sum("SWITCHES TO A PROVED HISTORY" in each for each in warnings(store, built.intent)) == count
+
+
+def test_a_settlement_is_compared_with_the_policy_of_an_overruled_promotion(store) -> None:
+    root = first_key(history=HistoryLink())
+    overruled = promote(root, root, new_group(root, root, "signing", "de"))
+    store.history.save(documents(overruled), proved=True)
+    settlement = change_policy(change_policy(root, root, erase_grace=1), root).settling(overruled)
+    assert load_context(store, settlement.intent).earlier_policy == root.policy

@@ -1,5 +1,9 @@
 """A node that could not sign refuses before it approves, and checks the request again when it can."""
 
+from dataclasses import replace
+
+import pytest
+
 from signers.checks.signing_ability import list_groups_to_refresh
 from signers.store.tables.shares import Quarantine
 from tests.signers.node_records import code_after_sync
@@ -21,3 +25,13 @@ def test_a_node_without_the_share_refuses(keyed):
     shares = keyed.store("a").shares
     shares.erase(shares.active()[0].session_id)
     assert code_after_sync(keyed, keyed.ask.sign(BATCH)) == "no_share"
+
+
+@pytest.mark.paired
+def test_r30_a_node_that_has_lost_its_pairwise_secrets_refuses_only_ecdsa(keyed):
+    store = keyed.store("a")
+    assert list_groups_to_refresh(store) == []
+    store.database.execute("DELETE FROM share_pairs")
+    assert list_groups_to_refresh(store) == [GROUP]
+    for scheme, code in (("ecdsa", "refresh_needed"), ("bip340", "")):
+        assert code_after_sync(keyed, keyed.ask.sign(replace(BATCH, scheme=scheme))) == code

@@ -4,6 +4,7 @@
 
 from functools import partial
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -25,6 +26,7 @@ from tests.chains.evm_builders import (
 )
 from tests.wire.contract_builders import SWAP, book_with
 from wire.codec.fields import WireError
+from wire.policy import address_book
 from wire.policy.address_book import (
     EMPTY_ADDRESS_BOOK,
     AddressBook,
@@ -242,3 +244,36 @@ def test_an_nft_or_an_asset_with_other_decimals_does_not_get_a_listed_symbol() -
     assert BOOK.symbol_and_decimals(token(decimals=18)) is None
     assert BOOK.symbol_and_decimals(token(number=1)) is None
     assert BOOK.symbol_and_decimals(Asset("Bitcoin", symbol="sat")) == ("sat", 0)
+
+
+def test_an_attached_address_book_equals_only_an_address_book_with_its_hash() -> None:
+    attached = AttachedAddressBook(BOOK.hash)
+    assert [attached == other for other in (BOOK, EMPTY_ADDRESS_BOOK, None)] == [True, False, False]
+
+
+OWNER, OTHER_OWNER, MINT, UNLISTED_MINT = (b58encode(bytes([number]) * 32) for number in range(1, 5))
+
+
+def solana_book() -> AddressBook:
+    recipients = NamedRecipient("payroll", "Solana", OWNER), NamedRecipient("rent", "Solana", OTHER_OWNER)
+    return AddressBook(recipients, (NamedToken("Solana", MINT, "USDC", 6),))
+
+
+@pytest.mark.parametrize(
+    ("mint", "limit", "is_named"), [(UNLISTED_MINT, 2, True), (UNLISTED_MINT, 1, False), (MINT, 1, True)]
+)
+def test_above_the_limit_of_recipients_only_the_accounts_of_listed_tokens_are_named(
+    monkeypatch: pytest.MonkeyPatch, mint: str, limit: int, is_named: bool
+) -> None:
+    monkeypatch.setattr(address_book, "_MAX_DERIVED_OWNERS", limit)
+    assert bool(solana_book().find_recipient("Solana", list_token_accounts(OWNER, mint)[0], mint)) == is_named
+
+
+@pytest.mark.parametrize("mint", [MINT, UNLISTED_MINT])
+def test_only_the_accounts_of_listed_tokens_are_cached(monkeypatch: pytest.MonkeyPatch, mint: str) -> None:
+    """A requester could otherwise fill the memory by naming ever more tokens."""
+    find = partial(solana_book().find_recipient, "Solana", list_token_accounts(OWNER, mint)[0], mint)
+    assert find()
+    monkeypatch.setattr(address_book, "list_token_accounts", derive := Mock(wraps=list_token_accounts))
+    assert find()
+    assert derive.called == (mint == UNLISTED_MINT)

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from tests.chains.evm_builders import BOOK, PAYEE, USDC, transaction, usdc_transfer
-from tests.wire.builders import intent, node_ids, policy, rosters
+from tests.wire.builders import card, intent, manifest, node_ids, policy, rosters
 from wire.holders.manifest import Manifest
-from wire.intents.intent import REQUEST_TYPES
+from wire.intents.intent import REQUEST_TYPES, HistoryLink
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
 from wire.policy.vault_policy import SpendingTier, VaultPolicy
@@ -123,3 +123,23 @@ def test_each_holder_counts_once_in_a_vote() -> None:
 def test_all_voters_are_listed_once_with_source_holders_first() -> None:
     alice, bob, carol = MAIN
     assert all_voters(votes_of("Reshare")) == (alice, bob, carol, *node_ids("judy", "mallory"))
+
+
+@pytest.mark.parametrize(("is_proved", "threshold", "voters"), [(True, 2, 2), (True, 3, 3), (False, 2, 3)])
+def test_r16_a_service_signer_votes_on_a_proved_promotion_only_if_there_are_too_few_people(
+    is_proved: bool, threshold: int, voters: int
+) -> None:
+    people = manifest("dave", "erin", role="signing", threshold=threshold)
+    target = replace(people, holders=(*people.holders, card("service", kind="service")))
+    promotion = intent("RoleChange", history=HistoryLink(bytes(32)) if is_proved else None)
+    _, vote = required_votes(promotion, target, policy())
+    assert vote == RequiredVote(TARGET, target.node_ids[:voters], threshold)
+
+
+@pytest.mark.parametrize(("history", "needed"), [(HistoryLink(bytes(32)), 3), (None, 4)])
+def test_r12_a_recovery_group_below_the_required_approvals_recovers_only_a_proved_vault(
+    history: HistoryLink | None, needed: int
+) -> None:
+    target, _ = rosters("Recovery")
+    vote, _ = required_votes(intent("Recovery", history=history), target, policy(required_approvals=4))
+    assert vote == RequiredVote(SOURCE, RECOVERY, needed)

@@ -6,7 +6,7 @@ import pytest
 from embit import script
 
 from chains import addresses
-from chains.decoders.effects import UNLIMITED, Asset, PaymentEffect
+from chains.decoders.effects import UNLIMITED, Asset, OperationEffect, Party, PaymentEffect
 from chains.decoders.solana import SolanaMessage
 from chains.lost_payments import pays_own_contract, pays_zero_address
 from chains.solana_token_account import TOKEN_ACCOUNT_LABEL, derive_token_account
@@ -45,6 +45,7 @@ from tests.wire.summaries.summarizing import (
 from wire.intents.intent import REQUEST_TYPES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.summaries.approval_summary import summarize_for_approval
+from wire.summaries.effects import describe_effect, summarize_effects
 from wire.summaries.intent_summary import summarize_intent
 from wire.summaries.policy_changes import policy_changes
 from wire.summaries.sign_facts import sign_sections
@@ -361,3 +362,20 @@ def test_a_changed_policy_field_that_is_no_number_raises_an_alarm():
     moved = policy(book=BOOK, vault_id="another")
     (row,) = policy_changes(replace(documents_of("PolicyChange"), new_policy=moved))
     assert (row.after, row.alarm) == ("another", True)
+
+
+def test_the_sentence_of_an_operation_has_only_the_parts_that_it_states():
+    plain = OperationEffect("Solana", "deactivate stake")
+    assert describe_effect(plain) == "Deactivate stake on Solana."
+    full = replace(plain, account="A", parties=(Party("validator", "B"),), details=(("stake account", "C"),))
+    assert describe_effect(full) == "Deactivate stake on Solana from A, with validator B and stake account C."
+
+
+def test_an_operation_with_a_lookalike_party_is_listed_first():
+    lookalike = f"{PAYEE_TEXT[:5]}{'0' * 34}{PAYEE_TEXT[-3:]}"
+    effects = [
+        OperationEffect("chain 1", "withdraw", parties=(Party("receiver", each),))
+        for each in (STRANGER, lookalike)
+    ]
+    sentence = summarize_effects([effects], BOOK)
+    assert sentence.index(lookalike) < sentence.index(STRANGER)
