@@ -44,7 +44,7 @@ def condition_never(node: NodeOrLeaf) -> Iterator[Change]:
     """
     for condition, guarded in _conditions(node):
         if condition.type != "or_test":
-            yield Change(condition, condition, "False", guarded)
+            yield _constant(condition, False)._replace(seen_in=guarded)
 
 
 def condition_always(node: NodeOrLeaf) -> Iterator[Change]:
@@ -55,7 +55,7 @@ def condition_always(node: NodeOrLeaf) -> Iterator[Change]:
     """
     for condition, guarded in _conditions(node):
         if node.type != "while_stmt" and condition.type != "and_test" and not _ends_with_raise(guarded):
-            yield Change(condition, condition, "True")
+            yield _constant(condition, True)
 
 
 def part_dropped(node: NodeOrLeaf) -> Iterator[Change]:
@@ -217,8 +217,25 @@ def _dropped(node: NodeOrLeaf, can_go: Callable[[NodeOrLeaf], bool]) -> Iterator
     """Yield changes that each remove one element of a list, together with its separator."""
     parts = node.children
     for place in range(0, len(parts), 2):
-        if can_go(parts[place]):
+        if not can_go(parts[place]):
+            continue
+        if node.type != "arglist" and _assigns(parts[place]):
+            yield _constant(parts[place], node.type == "and_test")
+        else:
             yield Change(parts[place - 1], parts[place], "") if place else Change(parts[0], parts[1], "")
+
+
+def _constant(condition: NodeOrLeaf, value: bool) -> Change:
+    """Return the change that gives a condition a constant value.
+
+    An assignment in the condition stays. Otherwise any test would detect the mutant by its NameError.
+    """
+    kept = f"(({condition.get_code(include_prefix=False)}) {'or' if value else 'and'} {value})"
+    return Change(condition, condition, kept if _assigns(condition) else str(value))
+
+
+def _assigns(node: NodeOrLeaf) -> bool:
+    return any(getattr(each, "value", "") == ":=" for each in ast_nodes(node))
 
 
 def _statements(block: NodeOrLeaf) -> list[NodeOrLeaf]:

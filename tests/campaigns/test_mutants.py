@@ -234,3 +234,12 @@ def test_every_module_that_may_check_money_or_approvals_is_a_target_or_has_a_rea
 def test_a_survivor_entry_with_an_ellipsis_matches_as_a_wildcard() -> None:
     assert entry_matches("f: if ... -> if False:", "g: a() -> pass", "f: if a or b: -> if False:")
     assert not entry_matches("f: if ... -> if False:", "f: if a or b: -> if b:", "g: if a: -> if False:")
+
+
+def test_a_mutant_keeps_the_assignment_in_its_condition():
+    code = "def check(x):\n    if (found := x) and x != 2:\n        return 'refused'\n    return found\n"
+    results = set()
+    for mutant in mutants(code):
+        exec(mutant.code, names := {})  # noqa: S102
+        results.add(tuple(map(names["check"], (0, 1, 2))))
+    assert results == {(0, 1, 2), ("refused", "refused", 2), (0, "refused", "refused")}
