@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 from functools import cache
+from pathlib import Path
+from tempfile import mkdtemp
 
 import pytest
 
@@ -17,12 +19,12 @@ SIGNING, SPARE, NEW, FRESH, OTHER, INVENTED, TWIN = (numbered_group_id(number) f
 
 
 @cache
-def _template(folders, is_proved, is_paired) -> World:
+def _template(base_folder, is_proved, is_paired) -> World:
     """Return a vault with three groups: Main is 2 of a to d, Signing is s, t, and Recovery is f, g.
 
     `is_paired` only keeps the vaults of tests that are marked `paired` apart in the cache.
     """
-    made = World(folders.mktemp("history") / "world", "abcdstfgxy")
+    made = World(Path(mkdtemp(prefix="history", dir=base_folder)) / "world", "abcdstfgxy")
     made.keygen("abcd", history=HistoryLink() if is_proved else None)
     made.run(made.ask.share_to(SIGNING, "st"))
     made.run(made.ask.share_to(SPARE, "fg", role="recovery"))
@@ -33,14 +35,16 @@ def _template(folders, is_proved, is_paired) -> World:
 
 @pytest.fixture
 def world(tmp_path_factory, tmp_path):
-    made = _template(tmp_path_factory, True, fixture_cache.PAIRED).copied(tmp_path / "proved")
+    made = _template(tmp_path_factory.getbasetemp(), True, fixture_cache.PAIRED).copied(tmp_path / "proved")
     yield made
     made.close()
 
 
 @pytest.fixture
 def unproved(tmp_path_factory, tmp_path):
-    made = _template(tmp_path_factory, False, fixture_cache.PAIRED).copied(tmp_path / "unproved")
+    made = _template(tmp_path_factory.getbasetemp(), False, fixture_cache.PAIRED).copied(
+        tmp_path / "unproved"
+    )
     yield made
     made.close()
 
