@@ -11,6 +11,7 @@ from dataclasses import replace
 from io import StringIO
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -216,3 +217,13 @@ def test_an_unexpected_error_prints_failed_without_quoting_its_message(
     said = capsys.readouterr().out
     assert "FAILED" in said
     assert "password" not in said
+
+
+def test_the_standalone_decoder_uses_the_running_program(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A second copy of the program would raise a `Fault` that the running program does not catch."""
+    monkeypatch.setattr(quorate_verify, "__package__", "")
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    with patch.dict(sys.modules):
+        assert quorate_verify.load_reader().public is quorate_verify
+    with patch.dict(sys.modules, quorate_read=None):
+        assert quorate_verify.load_reader() is None

@@ -216,3 +216,16 @@ def test_the_connection_goes_to_the_vetted_address(
     (request,) = receiver.received
     assert request.headers["Host"] == f"hooks.localhost:{receiver.port}"
     assert answers == [["10.0.0.5"]]
+
+
+def test_a_host_name_may_have_253_characters() -> None:
+    host = "a." * 123 + "example"
+    assert len(ssrf.parse_target(f"https://{host}/").host) == 253
+    with pytest.raises(ssrf.ForbiddenUrlError, match="valid DNS name"):
+        ssrf.parse_target(f"https://a{host}/")
+
+
+def test_the_unprivileged_ports_begin_at_1024() -> None:
+    assert ssrf.parse_target("https://hooks.example:1024/").port == 1024
+    with pytest.raises(ssrf.ForbiddenUrlError, match="port 1023"):
+        ssrf.parse_target("https://hooks.example:1023/")

@@ -36,3 +36,12 @@ def test_a_staying_holder_keeps_a_share_that_may_be_the_main_groups(
     expected = pytest.raises(RefusalError, match="still waiting") if is_refused else nullcontext()
     with closing(node.store), expected:
         check_erases_own_line(node.store, erase(ROOT, SIGNING, final).intent, verifier)
+
+
+def test_a_holder_that_missed_a_refresh_accepts_the_erase_of_the_later_set(tmp_path):
+    node, later = HistoryNode(tmp_path, "d", ROOT), reshare(ROOT, SIGNING)
+    node.hold(SIGNING)
+    node.know(later)
+    verifier = CertificateVerifier(node.anchors, node.data_key, node.anchor, [])
+    with closing(node.store):
+        check_erases_own_line(node.store, erase(ROOT, ROOT, later).intent, verifier)

@@ -350,3 +350,8 @@ def test_r17_a_replaced_main_holder_accepts_a_recovery_as_a_notice_without_a_vot
 def test_r17_a_removed_holder_votes_on_the_reshare_only_if_it_is_eligible(vault: VaultHistory) -> None:
     assert not vault.judge("c", vault.reshare("abx", 2).but(eligible=vault.ids("ab"))).voter
     assert vault.judge("c", vault.reshare("abx", 2)).voter
+
+
+def test_requiring_the_anchor_of_an_unknown_vault_is_a_refusal(vault: VaultHistory) -> None:
+    member = vault.members["a"]
+    assert refusal_code(RefusalError, member.store.anchors.require, "unknown", member.data_key) == "no_anchor"

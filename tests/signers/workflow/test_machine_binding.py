@@ -86,3 +86,8 @@ def test_a_bound_node_does_not_run_while_its_machine_is_unknown(laptop, monkeypa
     monkeypatch.setattr(desktop, "read_machine_id", fail)
     with pytest.raises(NodeError, match="cannot identify this computer"):
         laptop.nodes["a"].run(pytest.fail)
+
+
+def test_a_server_needs_no_machine_id(keyed, monkeypatch):
+    monkeypatch.setattr(desktop, "read_machine_id", lambda: pytest.fail("the machine id was read"))
+    assert not allow_move(keyed.store("a"))

@@ -165,3 +165,14 @@ def test_a_removal_that_arrives_before_the_approval_is_shown_as_a_warning(world)
     world.run(world.ask.erase(SIGNING))
     announce(world, "a")
     assert "FORMER HOLDER" in description_of(world, "a", waiting)
+
+
+def test_a_node_that_loses_the_replaced_certificate_before_its_hello_refuses(world, monkeypatch):
+    def lose_certificate(hello, ceremony, keys):
+        replaced = ceremony.intent.target.certificate_hash
+        hello._store.database.execute("DELETE FROM certificates WHERE hash = ?", (replaced,))
+        return honest(hello, ceremony, keys)
+
+    honest = HelloRound.build_notes
+    monkeypatch.setattr(HelloRound, "build_notes", lose_certificate)
+    assert attempt(world, world.ask.refresh()) == "target_not_certified"

@@ -1,6 +1,9 @@
 """Failed ceremony attempts: which nodes are excluded next, and what is retried automatically (R20, R21)."""
 
+from datetime import timedelta
+
 import pytest
+from django.utils import timezone
 from pytest_django import Settings
 
 from tests.fixture_cache import cached_setup
@@ -204,9 +207,13 @@ def test_r20_request_cannot_be_retried_after_five_failed_attempts(coordinator: S
     assert len(set(Ceremony.objects.values_list("session_id", flat=True))) == 5
 
 
-def test_expired_request_is_not_retryable(coordinator: SimulatedCoordinator) -> None:
-    ceremony = coordinator.started()
-    TssRequest.objects.update(expires_at=ceremony.started_at)
+@pytest.mark.parametrize("seconds_ago", [0, 1])
+def test_expired_request_is_not_retryable(
+    coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch, seconds_ago: int
+) -> None:
+    ceremony, now = coordinator.started(), timezone.now()
+    TssRequest.objects.update(expires_at=now - timedelta(seconds=seconds_ago))
+    monkeypatch.setattr(timezone, "now", lambda: now)
     coordinator.signers[0].abort(ceremony, 0, code="restarted", message="the node was restarted")
     assert not reload_request(ceremony.request).retryable
 

@@ -22,8 +22,10 @@ from tss.errors import ItemRefused
 from tss.job_queue import JobKind
 from tss.models import Approval, Refusal, RequestEvent, TssRequest
 from tss.representation import milliseconds, serialize_request
-from tss.voting import node_decisions
+from tss.voting import apply_decision, node_decisions
 from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.node_api.node_request_signature import MAX_SKEW_MS
 
 pytestmark = pytest.mark.embedded
 
@@ -254,3 +256,29 @@ def test_refusal_after_the_end_is_ignored(coordinator: SimulatedCoordinator) -> 
     coordinator.signers[0].decide(request, "reject")
     submit_refusal(coordinator.signers[1], request)
     assert not Refusal.objects.exists()
+
+
+def test_an_approval_at_the_moment_of_expiry_is_refused(
+    coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    request, alice, now = coordinator.request(), coordinator.signers[0], timezone.now()
+    TssRequest.objects.update(expires_at=now)
+    monkeypatch.setattr(timezone, "now", lambda: now)
+    # The deadline can also pass during a submission, while the request's state is still open.
+    with pytest.raises(ItemRefused, match="has expired"):
+        apply_decision._check_open(reload_request(request), "approve")
+    with pytest.raises(ItemRefused, match="state: Expired"):
+        alice.decide(request)
+    assert not Approval.objects.exists()
+
+
+def test_a_decision_may_be_dated_wrongly_by_exactly_the_allowed_skew(
+    coordinator: SimulatedCoordinator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    request, now = coordinator.request(), timezone.now()
+    monkeypatch.setattr(timezone, "now", lambda: now)
+    earliest = Intent.parse(request.intent.encode()).not_before - MAX_SKEW_MS
+    alice, bob = coordinator.signers[:2]
+    submit_decision(node=alice.row, value=alice.decision(request, time=milliseconds(now) + MAX_SKEW_MS))
+    submit_decision(node=bob.row, value=bob.decision(request, "reject", time=earliest))
+    assert Approval.objects.count() == 2

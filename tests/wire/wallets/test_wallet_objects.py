@@ -192,3 +192,12 @@ def test_a_room_carries_the_largest_envelope_and_refuses_longer_text_before_deco
     assert len(RoomResponse.from_json(ROOM | {"envelopes": [largest]}).envelopes[0]) == MAX_ENVELOPE
     with pytest.raises(WireError, match=f"at most {MAX_ENVELOPE} bytes each"):
         RoomResponse.from_json(ROOM | {"envelopes": [largest + "!" * 8]})
+
+
+def test_the_limits_of_a_token_are_inclusive() -> None:
+    longest = token().ljust(MAX_TOKEN, "A")
+    assert claimed_environment(longest) == "e"
+    assert refusal_code(TokenError, claimed_environment, longest + "A") == "malformed"
+    assert verify(token(sub="x" * 200), ISSUERS, now=NOW).subject == "x" * 200
+    # This is the first time that counts as milliseconds.
+    assert token_refusal(token(exp=10**11)) == "expired"
