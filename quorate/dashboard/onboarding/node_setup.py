@@ -9,11 +9,12 @@ from collections import defaultdict
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import BooleanField, Exists, ExpressionWrapper, OuterRef, Q, QuerySet
 
 import product
 from quorate.accounts.models import Passkey
-from tss.models import NodeSetup
+from quorate.waas.models import Environment
+from tss.models import NodeSetup, Participant
 from tss.nodes.backup_status import select_holders_with_backups
 from vaults.models import GroupStatus, Node
 from wire.software_version import parse_version
@@ -93,22 +94,35 @@ class _PeerDirectory:
     """The nodes of some organisations with their groups, from which follows who should pin whom."""
 
     def __init__(self, organisation_ids: Collection[uuid.UUID]) -> None:
+        # A replaced node is no longer a holder, and a wallet signer never was one. Neither is about to join.
+        had_other_share = Q(holders=None) & (
+            Exists(Participant.objects.filter(node=OuterRef("pk"), ceremony__share_set__isnull=False))
+            | Exists(Environment.objects.filter(signer=OuterRef("pk")))
+        )
         # Service signers belong to no organisation. They matter only where they are in a group.
-        rows = Node.objects.filter(
-            Q(organisation__in=organisation_ids) | Q(holders__group__vault__organisation__in=organisation_ids)
-        ).values_list(
-            "pk",
-            "name",
-            "organisation",
-            "holders__group",
-            "holders__group__status",
-            "holders__group__retired_at",
+        rows = (
+            Node.objects.filter(
+                Q(organisation__in=organisation_ids)
+                | Q(holders__group__vault__organisation__in=organisation_ids)
+            )
+            .values_list(
+                "pk",
+                "name",
+                "organisation",
+                "holders__group",
+                "holders__group__status",
+                "holders__group__retired_at",
+                ExpressionWrapper(had_other_share, BooleanField()),
+            )
+            .order_by("name", "pk")
         )
         self._nodes: dict[str, tuple[str, uuid.UUID | None]] = {}
         self._current_groups: defaultdict[str, set[uuid.UUID]] = defaultdict(set)
         self._had_share: set[str] = set()
-        for node_id, name, organisation_id, group_id, status, retired_at in rows.order_by("name", "pk"):
+        for node_id, name, organisation_id, group_id, status, retired_at, had_share in rows:
             self._nodes[node_id] = name, organisation_id
+            if had_share:
+                self._had_share.add(node_id)
             # The join yields NULL for a node that is in no group.
             if not status:
                 continue

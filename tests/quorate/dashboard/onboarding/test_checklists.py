@@ -8,6 +8,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils import timezone
 
+from quorate.waas.models import Environment
 from tests.quorate.dashboard.browsing import read_page, text_of
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.dashboard.onboarding.setup_steps import checklist, link_passkey, report
@@ -15,7 +16,7 @@ from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.request_helpers import assign_nodes, create_member
 from tests.tss.simulation import SYSTEM
 from tss.models import Freeze, Refusal, ShareBackup, ShareSet, TssRequest
-from tss.services import freeze_vault
+from tss.services import freeze_vault, guarded_group_changes
 from vaults import services as vaults
 from vaults.models import Member, Node
 from wire.votes.freeze import SignedFreeze
@@ -93,6 +94,18 @@ def test_the_inbox_shows_the_checklist_while_a_step_is_open(keyed, ann):
         "Other holders pinned",
         "Passkey linked",
     ]
+
+
+@pytest.mark.embedded
+def test_nobody_is_asked_to_pair_with_a_replaced_node_or_a_wallet_signer(keyed, recovery_group, ann):
+    own, lost, other = keyed.signers
+    spare, wallet_signer, _newcomer = keyed.join("Spare", "Wallets", "Newcomer")
+    Environment.objects.create(organisation=keyed.organisation, name="App", signer=wallet_signer.row)
+    holder = keyed.group.holders.get(node=lost.node_id)
+    guarded_group_changes.replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=spare.node_id)
+    keyed.succeeded(type="Recovery", source_group_id=str(recovery_group.id))
+    report(own, [other.node_id, spare.node_id, *recovery_group.holders.values_list("node", flat=True)])
+    assert "real nodes: Newcomer." in read_page(ann, "inbox")
 
 
 def test_the_checklist_makes_the_same_queries_for_more_nodes(keyed, ann):
