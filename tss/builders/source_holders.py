@@ -187,6 +187,7 @@ def _check_enough_holders(
     if others < needed:
         raise ServiceError(
             ErrorCode.FORBIDDEN,
-            f"The request {message}. The requester's own nodes do not count, so only {others} can approve.",
+            f"The request {message}. The requester's own nodes do not count, so only {others} can approve."
+            " Ask a member who has no node in that group to submit it.",
             params.names.source_nodes,
         )
