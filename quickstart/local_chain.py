@@ -26,6 +26,7 @@ class LocalChain:
             probe.bind(("127.0.0.1", 0))
             port = probe.getsockname()[1]
         self.url = f"http://127.0.0.1:{port}"
+        self._processes = processes
         network = ("--host", "127.0.0.1", "--port", str(port), "--chain-id", str(CHAIN_ID))
         storage = ("--state", str(state_file), "--state-interval", "10")
         # SIGTERM lets anvil save its state. It also reaches anvil through npm's launcher, unlike SIGKILL.
@@ -49,14 +50,17 @@ class LocalChain:
         except DemoFailed:
             return False
 
-    def set_balance(self, address: str, wei: int) -> None:
-        self._call("anvil_setBalance", address, hex(wei))
-
     def fund(self, address: str, wei: int) -> None:
         """Pay `wei` from one of anvil's own accounts, unless the address already has a balance."""
-        if not int(self._call("eth_getBalance", address, "latest"), 16):
+
+        def has_balance() -> bool:
+            return int(self._call("eth_getBalance", address, "latest"), 16) > 0
+
+        if not has_balance():
             sender = self._call("eth_accounts")[0]
             self._call("eth_sendTransaction", {"from": sender, "to": address, "value": hex(wei)})
+            # anvil may answer before it has mined the transaction.
+            self._processes.wait_for(has_balance, "anvil to mine a block", 60)
 
     def _call(self, method: str, *parameters: object) -> Any:
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}

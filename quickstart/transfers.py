@@ -48,7 +48,7 @@ class ExampleTransfers(payments.ExamplePayments):
         self._sender: str = addresses[0]["address"]
 
     def prepare(self) -> None:
-        self._chain.set_balance(self._sender, _FUNDS * 10**_DECIMALS)
+        self._chain.fund(self._sender, _FUNDS * 10**_DECIMALS)
         self._output.detail(f"The vault's address {self._sender} gets {_FUNDS} ETH on the local chain.")
 
     def describe(self, *, allowed: bool) -> str:

@@ -14,6 +14,7 @@ from tests.live.chains.ethereum import AnvilChain
 from tests.live.quickstart.demo_process import read_state_file, read_until, running_demo
 from tests.quorate.dashboard.health_tiles import parse_health_tiles
 from tests.services.browser import Tab, chromium, tab
+from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -89,6 +90,14 @@ def check_overview(page, url):
     assert "Failed in the last" not in page.content()
 
 
+def request_payment(page, amount):
+    page.get_by_label("Recipient").fill(transfers.RECIPIENT.name)
+    page.get_by_label("Asset").select_option(label="ETH on Local chain")
+    page.get_by_label("Amount").fill(amount)
+    for button in ("Review", "Submit request"):
+        page.get_by_role("button", name=button).click(timeout=120_000)
+
+
 def test_the_tutorial_leads_to_a_confirmed_payment_and_a_recovery(first_run):
     data, lines = first_run
     chain, clicked = AnvilChain(data["chain_url"]), []
@@ -131,4 +140,8 @@ def test_the_tutorial_leads_to_a_confirmed_payment_and_a_recovery(first_run):
         click("Back to the tour")
         expect_status("Recovery", "Success")
         at.keep_all("tour-end")
+        with at.context.expect_page() as opened:
+            page.get_by_role("link", name="Request a payment from Treasury").click()
+        request_payment(opened.value, "0.5")
+        wait_for(lambda: chain.balance(transfers.RECIPIENT.address) - balance_before == 175 * 10**16)
     assert clicked == re.findall(r"\*\*(.+?)\*\*", TUTORIAL)
