@@ -186,7 +186,7 @@ def pytest_runtestloop(session: pytest.Session) -> bool:
     tests = sorted({item.path for item in session.items})
     modules = [Module(name, options, tests) for name in options.mutate]
     modules = [each for each in modules if each.pending]
-    if not modules:
+    if not modules or not session.items:
         return True
     reached = _first_run(session, modules)
     if session.testsfailed:
