@@ -100,6 +100,8 @@ def test_an_invited_approver_is_led_from_the_email_to_the_approve_button(setting
         page.reload()
         ben.keep_all("onboarding-decide")
         node_link = page.get_by_role("link", name="Open my node's page")
+        # The screenshots have changed the viewport, after which the link fades back to its colour.
+        node_link.evaluate("link => link.getAnimations().forEach(transition => transition.finish())")
         main_colour = node_link.evaluate("link => getComputedStyle(link).backgroundColor")
         approve = page.get_by_role("button", name="Approve", exact=True)
         expect(approve).not_to_have_css("background-color", main_colour)
