@@ -1,11 +1,10 @@
 """The demo's two example payments: one that a node's rule allows, and one that exceeds the rule's limit."""
 
-from itertools import count
-
 from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.registry import decode_effects
 from client import Quorate
 from mpc.message_hash import hash_message
+from quickstart.errors import DemoFailed
 from quickstart.output import DemoOutput
 from quickstart.state_file import DemoStateFile
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
@@ -15,6 +14,8 @@ PATH = "m/44/60/0/0/0"
 PAID, REFUSED = 12_500, 25_000
 # A request in one of these states is submitted again, because a user's experiments may have ended it.
 RETRY_STATES = ("Rejected", "Expired", "Cancelled", "Unsatisfiable")
+# Without a limit, a request that always fails at once would be repeated for ever.
+_MAX_TRIES = 100
 _ETHEREUM, _USDC_DECIMALS = "chain 1", 6
 _USDC = bytes.fromhex("a0b86991c6218b36c1d19d4a2e9eb0ce3606eb48")
 # An example address from EIP-55. The demo signs these transactions but never broadcasts them.
@@ -87,12 +88,13 @@ class ExamplePayments:
             "description": "Salaries",
             "sign": {"scheme": "ecdsa", "payloads": [payload]},
         }
-        path, tries = f"{self._vault_path}/requests", count(1)
-        while True:
-            key = f"quickstart-{self._group_id}-{PAID if allowed else REFUSED}-{next(tries)}"
+        path = f"{self._vault_path}/requests"
+        for number in range(_MAX_TRIES):
+            key = f"quickstart-{self._group_id}-{PAID if allowed else REFUSED}-{number}"
             request_id: str = self._api.post(path, body, idempotency_key=key)["tss_request_id"]
             if not self._api.get(f"/requests/{request_id}")["status"].endswith("Failed"):
                 return request_id
+        raise DemoFailed(f"The example payment has failed {_MAX_TRIES} times.")
 
     def report(self, request_id: str) -> None:
         """Print the outcome of the allowed payment, whose Sign request has succeeded."""

@@ -62,10 +62,14 @@ class DemoScenario(VaultSteps):
 
     def check_keys(self) -> None:
         """Check that the holders of the three groups have the root keys that the coordinator reports."""
-        for group in ("main_group_id", "signing_group_id", "recovery_group_id"):
-            if holders := self._current_holders(group):
-                self._check_group(group, holders)
-                self._output.detail(f"Checked the root keys on the nodes of {', '.join(holders)}.")
+        groups = ("main_group_id", "signing_group_id", "recovery_group_id")
+        in_use = {group: holders for group in groups if (holders := self._current_holders(group))}
+        if not in_use:
+            self._output.show("The root keys are not checked, because none of the demo's groups is in use.")
+            return
+        for group, holders in in_use.items():
+            self._check_group(group, holders)
+            self._output.detail(f"Checked the root keys on the nodes of {', '.join(holders)}.")
         self._output.detail("All holders' nodes have stored the same root public keys:")
         for curve, key in sorted(self._coordinator_root_keys().items()):
             self._output.detail(f"  {curve:9} {key}")
