@@ -37,7 +37,8 @@ time.time = lambda: time.time_ns() / 10**9
 COMPACT = LATER + """
 import importlib.util, pathlib, sys
 if importlib.util.find_spec("signers.workflow") and importlib.util.find_spec("signers.workflow.compaction"):
-    from signers.checks.local_policy import LocalPolicy
+    package = "signers.checks.rules" if importlib.util.find_spec("signers.checks.rules") else "signers.checks"
+    LocalPolicy = importlib.import_module(f"{package}.local_policy").LocalPolicy
     from signers.workflow.compaction import compact_batch
     from signers.workflow.node import open_store
     store = open_store(pathlib.Path(sys.argv[1]))

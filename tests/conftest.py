@@ -26,7 +26,7 @@ from foundation.runtime import rate_limiter
 from mpc.session import PairSetup, pair_setup_for
 from product import VERSION
 from signers.backups import file_format
-from signers.checks import source_and_target
+from signers.checks.share_sets import source_and_target
 from signers.store.engine import encryption
 from tests import fixture_cache
 from tests.group_ids import has_derived_or_numbered_id

@@ -33,8 +33,8 @@ from signers.coordinator.transport import HttpTransport, JsonClient, TransportEr
 from signers.rooms.relay_client import HttpRelay
 from signers.store.engine.encryption import UnlockSecret
 from signers.vertex_api.rule_server_client import RuleServerClient
-from signers.workflow import notification_transport
 from signers.workflow.node import create_node, open_store
+from signers.workflow.notifications import notification_transport
 
 BODY = b'{"room_id":"room","purpose":"test","result":"0x1","public_key":"key"}'
 RESPONSE_KEY = SigningKey(bytes(32))

@@ -18,13 +18,14 @@ from quorate.dashboard import selectors as console_selectors
 from quorate.dashboard.audit import audit_log
 from quorate.rpc import views as rpc_views
 from quorate.rpc.errors import RpcError
-from signers.checks import local_policy
+from signers.checks.rules import local_policy
 from signers.errors import NodeError
 from signers.store import backup_records
 from signers.store import store as node_store
 from signers.wallets import signer as wallet_signer
 from signers.wallets.sync_messages import WalletCeremonyRequest, WalletSyncResponse
-from signers.workflow import admission, outbox
+from signers.workflow.ceremonies import admission
+from signers.workflow.sync import outbox
 from tests.chains.evm_builders import BOOK
 from tests.quorate.dashboard.conftest import ann, coordinator
 from tests.signers.conftest import _world_template, world
@@ -214,7 +215,7 @@ LIMITS = [
     ),
     (
         "Size of `policy.toml`",
-        "signers.checks.toml_file:MAX_FILE_BYTES",
+        "signers.checks.rules.toml_file:MAX_FILE_BYTES",
         "test_a_rules_file_above_64_kib_is_refused",
     ),
     (
@@ -229,7 +230,7 @@ LIMITS = [
     ),
     (
         "Pairings of a node",
-        "signers.workflow.pairing:MAX_RUNS_PER_DAY",
+        "signers.workflow.holders.pairing:MAX_RUNS_PER_DAY",
         "signers/workflow/test_pairing.py::test_r37_ten_runs_a_day_are_the_limit_also_after_a_restart_and_in_parallel",
     ),
     (

@@ -16,7 +16,7 @@ from config.middleware.field_limit import DOCUMENT_FIELDS
 from quorate.accounts.models import LoginTries
 from quorate.rpc import transactions
 from quorate.rpc.errors import RpcError
-from signers.checks import roster
+from signers.checks.holders import roster
 from signers.hd_keys import is_mnemonic
 from vaults.errors import ServiceError
 from vaults.policy_input import normalize_rules

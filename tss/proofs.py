@@ -205,7 +205,7 @@ def add_confirmation(changes: list[TssRequest]) -> list[TssRequest]:
     That request is added only if the group's holders or threshold differ from those of the last change.
 
     A node that already knows the new holders accepts a change of the old ones only with this proof that the
-    new holders act under it (`signers/checks/governance_changes.py`). Older nodes skip the request.
+    new holders act under it (`signers/checks/unproved/governance_changes.py`). Older nodes skip the request.
     """
     if not changes or changes[-1].type != RequestType.POLICY_CHANGE:
         return changes

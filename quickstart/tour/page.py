@@ -24,7 +24,7 @@ from signers.web.rendering import TEMPLATES, PageRenderer, PageResponse
 from signers.web.server import PageServer
 from signers.web.sessions import BrowserSession
 from signers.workflow.node import SignerNode
-from signers.workflow.request_status import waits_for_holder
+from signers.workflow.requests.request_status import waits_for_holder
 
 
 class TourPage(PageApp):

@@ -17,7 +17,7 @@ from signers.backups.contents import BackupContents, BackupPart, SavedShare
 from signers.backups.file_format import BackupFile, BackupLabel, BackupSet
 from signers.backups.saved_copy import SavedCopy
 from signers.backups.snapshot import take_snapshot
-from signers.checks.local_policy import POLICY_FILE
+from signers.checks.rules.local_policy import POLICY_FILE
 from signers.errors import NodeError, format_utc
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.party import RoomParty
@@ -35,7 +35,7 @@ from signers.store.identity import NodeIdentity
 from signers.store.store import HIGH_WATER, RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.shares import FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode, open_store
-from signers.workflow.outbox import CARD_DELIVERED
+from signers.workflow.sync.outbox import CARD_DELIVERED
 from wire.intents.intent import MAX_LIFETIME_MS
 
 

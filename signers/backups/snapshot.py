@@ -17,7 +17,7 @@ from mpc.certificate import Certificate
 from signers.backups import tables
 from signers.backups.contents import BackupContents, BackupPart, SavedShare, room_key_name, split_into_parts
 from signers.backups.file_format import BackupSet
-from signers.checks.toml_file import MAX_FILE_BYTES
+from signers.checks.rules.toml_file import MAX_FILE_BYTES
 from signers.errors import NodeError
 from signers.platforms import files
 from signers.rooms.key_store import RoomKey, RoomKeyStore

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from mpc.certificate import Certificate
-from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalRule
+from signers.checks.rules.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalRule
 from wire.holders.manifest import Manifest
 from wire.intents.intent import Intent
 from wire.policy.vault_policy import VaultPolicy

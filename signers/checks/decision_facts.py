@@ -17,9 +17,9 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from chains.decoders.effects import NETWORK, PaymentEffect, UnknownEffect
-from signers.checks.gap_fillers import has_only_empty_transactions
-from signers.checks.requesters import VerifiedRequester, load_requester, vetoed_id_subject
-from signers.checks.vouching import record_erased_group
+from signers.checks.payments.gap_fillers import has_only_empty_transactions
+from signers.checks.payments.requesters import VerifiedRequester, load_requester, vetoed_id_subject
+from signers.checks.unproved.vouching import record_erased_group
 from signers.errors import RefusalError, refuse_on_error
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.store import NodeStore, clock

@@ -4,19 +4,21 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from signers.checks import approvals, decision_facts, gap_fillers, pending_restrictions, request_warnings
+from signers.checks import decision_facts, request_warnings
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.description_context import load_context
-from signers.checks.freeze_checks import load_not_frozen_times
-from signers.checks.local_policy import LocalPolicy
-from signers.checks.pending_restrictions import PendingState
-from signers.checks.removed_holders import list_removed_since_approval
-from signers.checks.requesters import load_requester
-from signers.checks.roster_warnings import list_roster_warnings
-from signers.checks.rule_input import RuleInput
+from signers.checks.governance import approvals, pending_restrictions
+from signers.checks.governance.freeze_checks import load_not_frozen_times
+from signers.checks.governance.pending_restrictions import PendingState
+from signers.checks.governance.vote_counting import Exclusions
+from signers.checks.history.removed_holders import list_removed_since_approval
+from signers.checks.holders.roster_warnings import list_roster_warnings
+from signers.checks.payments import gap_fillers
+from signers.checks.payments.requesters import load_requester
+from signers.checks.payments.sweeps import load_daily_gas
+from signers.checks.rules.local_policy import LocalPolicy
+from signers.checks.rules.rule_input import RuleInput
 from signers.checks.signing_ability import find_signing_obstacle
-from signers.checks.sweeps import load_daily_gas
-from signers.checks.vote_counting import Exclusions
 from signers.errors import RefusalError
 from signers.store.backup_records import PASSWORD_STATE, UNCONFIRMED
 from signers.store.engine.encryption import DataKey

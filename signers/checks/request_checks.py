@@ -15,34 +15,24 @@ from mpc.errors import InvalidParameters
 from mpc.keyshare import KeyShare
 from mpc.session import SessionContext
 from mpc.signing import EARLY, SIGN_ECDSA, SIGN_ECDSA_1, SigningContext
-from signers.checks import (
-    approvals,
-    certificate_chain,
-    decision_facts,
-    erase_checks,
-    former_main_group,
-    gap_fillers,
-    membership,
-    requesters,
-    roster,
-    source_and_target,
-    sweeps,
-    type_rules,
-    verdict,
-    vote_counting,
-)
+from signers.checks import decision_facts, verdict
 from signers.checks import intent_checks as intents
-from signers.checks.certificate_chain import CertificateVerifier
 from signers.checks.checked_request import Attempt, CheckedRequest
 from signers.checks.description_context import parse_documents
-from signers.checks.freeze_checks import check_not_frozen
-from signers.checks.governance_changes import VaultChanges
-from signers.checks.local_policy import LocalPolicy
+from signers.checks.governance import approvals, vote_counting
+from signers.checks.governance.freeze_checks import check_not_frozen
+from signers.checks.governance.vote_counting import Exclusions
+from signers.checks.history.proved_history import UNKNOWN_HISTORY, ProvedHistory, check_link
+from signers.checks.holders import membership, roster
 from signers.checks.node_snapshot import take_snapshot
-from signers.checks.proved_history import UNKNOWN_HISTORY, ProvedHistory, check_link
-from signers.checks.rule_input import RuleInput
-from signers.checks.rule_refusals import NOT_NOW
-from signers.checks.vote_counting import Exclusions
+from signers.checks.payments import gap_fillers, requesters, sweeps
+from signers.checks.rules.local_policy import LocalPolicy
+from signers.checks.rules.rule_input import RuleInput
+from signers.checks.rules.rule_refusals import NOT_NOW
+from signers.checks.share_sets import certificate_chain, erase_checks, source_and_target, type_rules
+from signers.checks.share_sets.certificate_chain import CertificateVerifier
+from signers.checks.unproved import former_main_group
+from signers.checks.unproved.governance_changes import VaultChanges
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure, StartOrder
 from signers.errors import RefusalError, refuse_on_error
 from signers.store.engine.cache import RevisionCache

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 from signers.checks import decision_facts
 from signers.checks.checked_request import Verdict
-from signers.checks.double_payments import find_double_payments
-from signers.checks.proved_history import parse_entries
-from signers.checks.requesters import load_requester
+from signers.checks.history.proved_history import parse_entries
+from signers.checks.payments.double_payments import find_double_payments
+from signers.checks.payments.requesters import load_requester
 from signers.errors import format_utc, sanitize
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.pending_changes import change_outcome

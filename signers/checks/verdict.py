@@ -8,14 +8,23 @@ and under the database's lock just before a signature share or key share leaves.
 from collections.abc import Sequence
 
 from chains.decoders.effects import OperationEffect, OwnerChangeEffect
-from signers.checks import freeze_checks, intent_checks, pending_restrictions, vote_counting
+from signers.checks import intent_checks
 from signers.checks.checked_request import Attempt, CheckedRequest, Verdict
-from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, BY_STRICTNESS, ON_NODE, ON_NODE_ONLY, LocalRule
+from signers.checks.governance import freeze_checks, pending_restrictions, vote_counting
+from signers.checks.governance.vote_counting import Exclusions
+from signers.checks.history.proved_history import check_link
 from signers.checks.node_snapshot import NodeSnapshot
-from signers.checks.proved_history import check_link
 from signers.checks.request_warnings import RESTORED
-from signers.checks.rule_refusals import NOT_NOW
-from signers.checks.vote_counting import Exclusions
+from signers.checks.rules.local_policy import (
+    ASK,
+    AUTO,
+    BY_PASSKEY,
+    BY_STRICTNESS,
+    ON_NODE,
+    ON_NODE_ONLY,
+    LocalRule,
+)
+from signers.checks.rules.rule_refusals import NOT_NOW
 from signers.errors import RefusalError, format_utc
 from signers.store.tables.requests import CODE, OPERATOR, RULE
 from signers.store.tables.requests import PASSKEY as PASSKEY_VOTE

@@ -16,7 +16,7 @@ from signers.errors import NodeError, format_utc
 from signers.store.engine import encryption
 from signers.store.engine.encryption import UnlockSecret
 from signers.store.identity import Fingerprint
-from signers.workflow import governance_status
+from signers.workflow.history import governance_status
 from signers.workflow.node import SignerNode
 
 # The output lists every vault share, but only this many keys of wallets and of the node's own API.

@@ -2,11 +2,13 @@
 
 import click
 
-from signers.checks import freeze_checks
+from signers.checks.governance import freeze_checks
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
-from signers.workflow import governance_status, repairs, request_status
-from signers.workflow.event_notices import advise_on_late_promotion
+from signers.workflow import repairs
+from signers.workflow.history import governance_status
+from signers.workflow.notifications.event_notices import advise_on_late_promotion
+from signers.workflow.requests import request_status
 
 
 @click.group()

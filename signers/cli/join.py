@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from product import NODE_PAGE_PORT
-from signers.checks import local_policy
+from signers.checks.rules import local_policy
 from signers.cli.arguments import kind_option
 from signers.cli.context import CliContext
 from signers.cli.systemd_unit import unit
@@ -31,7 +31,7 @@ _INVITATION = re.compile(
 )
 _CARD_FILE = "card.json"
 _PAGE_URL = f"http://127.0.0.1:{NODE_PAGE_PORT}"
-_EXAMPLE_POLICY = Path(local_policy.__file__).with_name("policy.example.toml")
+_EXAMPLE_POLICY = Path(local_policy.__file__).parent.with_name("policy.example.toml")
 
 
 @click.command()

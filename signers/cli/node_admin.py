@@ -9,8 +9,8 @@ import click
 
 from mpc.certificate import Certificate
 from signers import __version__
-from signers.checks.local_policy import POLICY_FILE, load_policy
-from signers.checks.rule_advice import find_address_book, list_rule_warnings
+from signers.checks.rules.local_policy import POLICY_FILE, load_policy
+from signers.checks.rules.rule_advice import find_address_book, list_rule_warnings
 from signers.cli.arguments import kind_option
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, format_utc, sanitize

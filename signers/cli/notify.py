@@ -3,7 +3,7 @@
 import click
 
 from signers.cli.context import CliContext, pass_context
-from signers.workflow import notification_transport
+from signers.workflow.notifications import notification_transport
 
 
 @click.command()

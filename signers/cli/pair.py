@@ -7,8 +7,8 @@ import click
 
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, sanitize
+from signers.workflow.holders.pairing import PairingRun, fetch_proposals, list_names
 from signers.workflow.node import SignerNode
-from signers.workflow.pairing import PairingRun, fetch_proposals, list_names
 from wire.holders.pairing import PairingProposal
 
 _POLL_S = 1.0

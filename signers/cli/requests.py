@@ -14,9 +14,9 @@ from signers.store.identity import WORDS_NOTE
 from signers.store.store import NodeStore
 from signers.store.tables.requests import RequestRecord
 from signers.web.access_code import persistent_access_code, revoke_access
-from signers.workflow import request_status
 from signers.workflow.node import SignerNode
-from signers.workflow.request_description import quote_untrusted
+from signers.workflow.requests import request_status
+from signers.workflow.requests.request_description import quote_untrusted
 from wire.holders.fingerprint import comparison_words, words_to_hex
 from wire.summaries.descriptor_previews import preview_lines
 

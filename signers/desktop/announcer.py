@@ -12,8 +12,8 @@ from signers.platforms.notifications import show_notification
 from signers.store.store import NodeStore, clock
 from signers.store.tables.notice_queue import EVENT, REFUSED, TAKEOVER
 from signers.threads import start_thread
-from signers.workflow import request_status
-from signers.workflow.event_notices import DESKTOP_SETTING
+from signers.workflow.notifications.event_notices import DESKTOP_SETTING
+from signers.workflow.requests import request_status
 
 log = logging.getLogger("quorate.app")
 

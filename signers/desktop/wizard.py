@@ -10,8 +10,8 @@ from signers.errors import NodeError
 from signers.store.tables.requests import ASK, AUTO, RequestRecord
 from signers.web.backup_pages import check_backup_password
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.workflow import request_status
 from signers.workflow.node import SignerNode
+from signers.workflow.requests import request_status
 from wire.intents.intent import Intent
 
 # The steps in their order, each with its label and its page.

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, time
 from itertools import chain
 from typing import Annotated, Any
 
-from signers.checks.signing_conditions import SigningConditions
+from signers.checks.rules.signing_conditions import SigningConditions
 from signers.errors import format_utc
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.rows import Table

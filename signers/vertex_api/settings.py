@@ -18,7 +18,7 @@ from typing import Annotated
 from urllib.parse import urlsplit
 
 from mpc.signing import MAX_ITEMS
-from signers.checks.toml_file import MAX_FILE_BYTES, TomlTable, read_toml, text_list
+from signers.checks.rules.toml_file import MAX_FILE_BYTES, TomlTable, read_toml, text_list
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError
 from wire.codec.record import Codec, integer, text

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated
 
-from signers.checks.toml_file import TomlId, TomlTable, read_toml, table_list, text_list
+from signers.checks.rules.toml_file import TomlId, TomlTable, read_toml, table_list, text_list
 from signers.errors import NodeError, RefusalError
 from wire.codec.record import integer
 from wire.wallets.user_token import Issuer

@@ -2,7 +2,7 @@
 
 from urllib.parse import quote
 
-from signers.checks.freeze_checks import describe_freeze
+from signers.checks.governance.freeze_checks import describe_freeze
 from signers.errors import NodeError
 from signers.store.store import NodeStore
 

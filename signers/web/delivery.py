@@ -7,7 +7,7 @@ from collections.abc import Callable
 from signers.errors import NodeError
 from signers.web.background_calls import NO_ANSWER_YET
 from signers.workflow.node import SignerNode
-from signers.workflow.outbox import SyncOutbox
+from signers.workflow.sync.outbox import SyncOutbox
 
 log = logging.getLogger("quorate.node")
 

@@ -7,8 +7,8 @@ from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.web.forms import stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
+from signers.workflow.holders.pairing import PairingRun, fetch_proposals, list_names
 from signers.workflow.node import SignerNode
-from signers.workflow.pairing import PairingRun, fetch_proposals, list_names
 from wire.holders.pairing import PairingProposal
 
 

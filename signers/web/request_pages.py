@@ -8,7 +8,7 @@ from dataclasses import asdict
 from urllib.parse import quote
 
 from signers.checks.node_snapshot import take_snapshot
-from signers.checks.rule_advice import explain_waiting
+from signers.checks.rules.rule_advice import explain_waiting
 from signers.checks.verdict import DELAYED
 from signers.errors import NodeError, RefusalError, refuse_on_error
 from signers.store.store import clock
@@ -16,9 +16,9 @@ from signers.store.tables.requests import NOTICE, OPEN, REFUSED, RULE, RequestRe
 from signers.store.tables.undelivered import DECISION
 from signers.web.forms import content_hash
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.workflow import request_status
-from signers.workflow.approval_view import ApprovalView, load_approval_view
 from signers.workflow.node import SignerNode
+from signers.workflow.requests import request_status
+from signers.workflow.requests.approval_view import ApprovalView, load_approval_view
 from wire.intents.intent import RECOVERY, Intent
 from wire.summaries.descriptor_previews import has_unlisted_previews
 from wire.summaries.documents import ChangeRow

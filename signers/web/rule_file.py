@@ -7,8 +7,8 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
-from signers.checks.local_policy import LocalPolicy, load_policy, parse_policy
-from signers.checks.toml_file import MAX_FILE_BYTES
+from signers.checks.rules.local_policy import LocalPolicy, load_policy, parse_policy
+from signers.checks.rules.toml_file import MAX_FILE_BYTES
 from signers.errors import NodeError
 from signers.input_files import read_file
 from signers.platforms import files

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from chains.amounts import MAX_DECIMALS, format_decimal
-from signers.checks.local_policy import AUTO, BY_PASSKEY
-from signers.checks.spending_limits import ANYBODY
+from signers.checks.rules.local_policy import AUTO, BY_PASSKEY
+from signers.checks.rules.spending_limits import ANYBODY
 from signers.errors import NodeError
 from signers.web.rule_file import RuleTable
 from wire.policy.address_book import AddressBook

@@ -6,8 +6,8 @@ A link can lead here from anywhere, so a GET never fills in the form. Only the r
 from collections.abc import Mapping
 
 from mpc.xpub import path_text
-from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalPolicy, LocalRule
-from signers.checks.rule_advice import find_address_book, list_rule_warnings
+from signers.checks.rules.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalPolicy, LocalRule
+from signers.checks.rules.rule_advice import find_address_book, list_rule_warnings
 from signers.errors import NodeError
 from signers.web import rule_form
 from signers.web.forms import content_hash, stale_page_error

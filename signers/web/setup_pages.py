@@ -14,8 +14,9 @@ from signers.store.tables.pins import RUN_BY, PinStore
 from signers.web.background_calls import NO_ANSWER_YET
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.workflow import notification_transport, repairs
+from signers.workflow import repairs
 from signers.workflow.node import SignerNode
+from signers.workflow.notifications import notification_transport
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard, identity_hash

@@ -10,7 +10,7 @@ from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, format_utc
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.workflow import governance_status
+from signers.workflow.history import governance_status
 from signers.workflow.node import SignerNode
 from wire.address_list import AddressQuery, list_addresses
 from wire.codec.fields import WireError

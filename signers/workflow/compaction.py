@@ -15,8 +15,8 @@ Other request types are never compacted: they are rare, and they prove share set
 import logging
 import time
 
-from signers.checks.gap_fillers import classify_signed
-from signers.checks.local_policy import DENY_ALL, LocalPolicy
+from signers.checks.payments.gap_fillers import classify_signed
+from signers.checks.rules.local_policy import DENY_ALL, LocalPolicy
 from signers.errors import RefusalError, refuse_on_error
 from signers.store.store import NodeStore
 from signers.store.tables.requests import NEVER, RequestRecord

@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from signers.checks.local_policy import LocalPolicy
 from signers.checks.request_checks import RequestChecks
+from signers.checks.rules.local_policy import LocalPolicy
 from signers.store.engine.encryption import DataKey
 from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore

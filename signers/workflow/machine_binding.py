@@ -10,7 +10,7 @@ from signers.errors import NodeError
 from signers.platforms import desktop
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.notice_queue import EVENT, HolderNotice
-from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.ceremonies.ceremony_runner import CeremonyRunner
 from wire.intents.intent import MAX_LIFETIME_MS
 
 # The setting is empty on a node that is not bound, such as a server's.

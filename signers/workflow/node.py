@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from signers.checks import CheckedRequest, RequestChecks, decision_facts
-from signers.checks.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
+from signers.checks.rules.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
 from signers.coordinator.backoff import BackOff
 from signers.coordinator.responses import ListedPeer, StreamEvent
 from signers.coordinator.transport import (
@@ -28,28 +28,30 @@ from signers.store.tables.pins import Pin
 from signers.store.tables.requests import RequestRecord
 from signers.store.tables.sessions import RUNNING
 from signers.store.tables.undelivered import AUDIT_STATEMENT, INTRODUCTION
-from signers.workflow import anchor_fetch, event_notices, own_card
-from signers.workflow.admission import StartAdmission
-from signers.workflow.attachment_fetch import AttachmentFetcher
-from signers.workflow.ceremony_runner import CeremonyRunner
+from signers.workflow.ceremonies.admission import StartAdmission
+from signers.workflow.ceremonies.ceremony_runner import CeremonyRunner
+from signers.workflow.ceremonies.signing_sessions import SigningSessions
 from signers.workflow.compaction import CompactionSchedule
 from signers.workflow.context import NodeContext
-from signers.workflow.decisions import RequestDecisions
-from signers.workflow.event_loop import NodeEventLoop
-from signers.workflow.group_erasure import EraseHandler
-from signers.workflow.introduction_exchange import IntroductionExchange
+from signers.workflow.history import anchor_fetch
+from signers.workflow.history.not_frozen_exchange import NotFrozenExchange
+from signers.workflow.history.policy_sync import PolicySync
+from signers.workflow.history.restore_upload import RestoreUploader
+from signers.workflow.holders import own_card
+from signers.workflow.holders.introduction_exchange import IntroductionExchange
 from signers.workflow.machine_binding import check_machine
-from signers.workflow.not_frozen_exchange import NotFrozenExchange
-from signers.workflow.notifier import HolderNotifier
-from signers.workflow.outbox import CARD_DELIVERED, SyncOutbox
-from signers.workflow.passkey_handler import PasskeyVoteHandler
-from signers.workflow.policy_sync import PolicySync
-from signers.workflow.restore_upload import RestoreUploader
-from signers.workflow.setup_reporter import SetupReporter
-from signers.workflow.signing_sessions import SigningSessions
-from signers.workflow.state_reporter import StateReporter
-from signers.workflow.sync_schedule import AwaitedEvents
-from signers.workflow.update_handler import UpdateHandler
+from signers.workflow.notifications import event_notices
+from signers.workflow.notifications.notifier import HolderNotifier
+from signers.workflow.requests.decisions import RequestDecisions
+from signers.workflow.requests.passkey_handler import PasskeyVoteHandler
+from signers.workflow.shares.group_erasure import EraseHandler
+from signers.workflow.sync.attachment_fetch import AttachmentFetcher
+from signers.workflow.sync.event_loop import NodeEventLoop
+from signers.workflow.sync.outbox import CARD_DELIVERED, SyncOutbox
+from signers.workflow.sync.setup_reporter import SetupReporter
+from signers.workflow.sync.state_reporter import StateReporter
+from signers.workflow.sync.sync_schedule import AwaitedEvents
+from signers.workflow.sync.update_handler import UpdateHandler
 from wire.holders.holder_card import HolderCard
 from wire.holders.passkey_credential import PasskeyCredential
 from wire.trust_anchor import TrustAnchor

@@ -2,11 +2,11 @@
 
 import re
 
-from signers.checks.freeze_checks import describe_freeze
-from signers.checks.proved_history import DISPUTED_SOURCE
+from signers.checks.governance.freeze_checks import describe_freeze
+from signers.checks.history.proved_history import DISPUTED_SOURCE
 from signers.errors import NodeError, sanitize
 from signers.store.store import NodeStore
-from signers.workflow import request_status
+from signers.workflow.requests import request_status
 from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 
 _CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY, KEY_GEN_FROM_KEY_GROUP, RESHARE)

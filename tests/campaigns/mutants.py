@@ -58,7 +58,7 @@ def main(arguments: list[str]) -> int:
         "modules",
         nargs="*",
         metavar="MODULE",
-        help="a path like signers/workflow/share_lifecycle.py; default: all",
+        help="a path like signers/workflow/shares/share_lifecycle.py; default: all",
     )
     parser.add_argument(
         "--sample",

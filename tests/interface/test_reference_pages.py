@@ -12,7 +12,7 @@ import pytest
 
 from mpc.message_hash import MESSAGE_HASHES
 from product import ROOT
-from signers.checks.local_policy import LocalPolicy, LocalRule, parse_policy
+from signers.checks.rules.local_policy import LocalPolicy, LocalRule, parse_policy
 from signers.cli.commands import HELP_SECTIONS
 from tests.interface import openapi_document
 from tests.interface.cli_reference import PAGE

@@ -1,8 +1,8 @@
 """Helpers that read what a node of a `World` has stored about a request, and what it shows."""
 
 from signers.store.tables.requests import RequestRecord
-from signers.workflow import request_status
-from signers.workflow.request_status import full_description
+from signers.workflow.requests import request_status
+from signers.workflow.requests.request_status import full_description
 from tests.signers.fake_coordinator import Request
 from tests.signers.world import World
 from wire.votes.approval import NodeApproval

@@ -2,7 +2,7 @@
 
 import pytest
 
-from signers.workflow import notification_transport
+from signers.workflow.notifications import notification_transport
 from tests.signers.world import World
 
 

@@ -7,7 +7,7 @@ from tempfile import mkdtemp
 
 import pytest
 
-from signers.checks.proved_history import parse_entry
+from signers.checks.history.proved_history import parse_entry
 from tests import fixture_cache
 from tests.group_ids import numbered_group_id
 from tests.signers.fake_coordinator import SUCCEEDED

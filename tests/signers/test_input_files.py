@@ -15,7 +15,7 @@ from click import UsageError
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from signers.backups.file_format import BackupLabel
-from signers.checks.local_policy import load_policy
+from signers.checks.rules.local_policy import load_policy
 from signers.cli.trust import _parse_target
 from signers.cli.wallets import _read_base64
 from signers.errors import NodeError

@@ -18,7 +18,7 @@ from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
 from signers import key_import_export
 from signers.checks import CheckedRequest, RequestChecks
-from signers.checks.local_policy import LocalPolicy, parse_policy
+from signers.checks.rules.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, StartOrder
 from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.engine.opening import open_database

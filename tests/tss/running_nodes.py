@@ -5,8 +5,8 @@ from functools import partial
 from math import ceil
 from types import SimpleNamespace
 
-from signers.workflow import event_loop
-from signers.workflow.event_loop import NodeEventLoop
+from signers.workflow.sync import event_loop
+from signers.workflow.sync.event_loop import NodeEventLoop
 from tests.tss.push_network import parse_pushed_event
 from tss import job_queue
 from tss.ceremonies import driver

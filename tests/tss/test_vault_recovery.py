@@ -2,7 +2,7 @@
 
 import pytest
 
-from signers.checks.certificate_chain import CertificateVerifier, parse_certificates
+from signers.checks.share_sets.certificate_chain import CertificateVerifier, parse_certificates
 from tests.signers.world import now_ms
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import CoordinatorWithRealNodes

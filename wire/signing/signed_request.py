@@ -7,7 +7,7 @@ organisation.
 A request for a transfer may leave the nonce and the fees to the coordinator, so the node cannot build its
 transaction. It compares each field that the client did sign instead. The node's binding of the external id
 then fixes the nonce, and its rule limits the fee. A request for a sweep backs several intents, which the node
-adds up (`signers/checks/sweeps.py`).
+adds up (`signers/checks/payments/sweeps.py`).
 """
 
 import re

@@ -68,7 +68,7 @@ class AnchorStore(Table):
         super().__init__(database)
         self._additions = ChangeJournal(database, "anchors")
         # These are the ids of the vaults that this process has updated since
-        # `signers/workflow/policy_sync.py` last read them.
+        # `signers/workflow/history/policy_sync.py` last read them.
         self.changed: set[str] = set()
 
     def get(self, vault_id: str, data_key: DataKey) -> AnchorRecord | None:

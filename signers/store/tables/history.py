@@ -1,7 +1,7 @@
 """The requests that this node can prove, and what it has concluded from each vault's proved history.
 
 A coordinator that was restored from an old dump has lost some of these requests, and gets them back from here
-(`signers/workflow/restore_upload.py`). A completed request is never deleted, and is in every backup.
+(`signers/workflow/history/restore_upload.py`). A completed request is never deleted, and is in every backup.
 """
 
 from dataclasses import dataclass, replace

@@ -8,7 +8,7 @@ from wire.holders.introduction import SignedIntroduction
 class IntroductionStore(Table):
     """The `introductions` table, with this node's own introductions and those that it has received.
 
-    `signers/checks/introduced_nodes.py` decides on every check which of them count.
+    `signers/checks/holders/introduced_nodes.py` decides on every check which of them count.
     """
 
     def __init__(self, database: NodeDatabase) -> None:

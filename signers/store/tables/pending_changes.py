@@ -1,8 +1,8 @@
 """Policy changes and role changes that this node has approved but not verified yet (R12, R16).
 
 The coordinator can withhold the proof that such a change succeeded, so the node restricts itself from the
-moment of its own approval (signers.checks.pending_restrictions). A row is deleted only when the node verifies
-the change, or when its holder lifts the restriction.
+moment of its own approval (signers.checks.governance.pending_restrictions). A row is deleted only when the
+node verifies the change, or when its holder lifts the restriction.
 """
 
 from dataclasses import dataclass

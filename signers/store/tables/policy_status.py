@@ -12,7 +12,7 @@ class PolicyStatus:
     """This node's last policy statement for a vault.
 
     `gaps` lists the reasons why a signing quorum could still avoid the stated policy
-    (`signers/checks/policy_enforcement.py`).
+    (`signers/checks/governance/policy_enforcement.py`).
     """
 
     statement: SignedPolicyStatement

@@ -10,7 +10,7 @@ from chains.decoders.registry import decode_effects
 from chains.decoders.solana import SolanaMessage
 from chains.decoders.solana_message import Instruction, SolanaMessageFormat
 from mpc.base58 import b58decode
-from signers.checks.rule_input import RuleInput
+from signers.checks.rules.rule_input import RuleInput
 from tests.chains.library_transactions import BOOK, COSMOS, HUB, MESSAGES, PATH, SOLANA, TRON, library_batch
 from tests.signers.checks import local_rules
 from tests.signers.checks.local_rules import MIDNIGHT

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from quickstart.nodes import DemoNode, DemoNodeError
-from signers.checks import local_policy
+from signers.checks.rules import local_policy
 from tests.live.sdk_runner import NEWEST, assert_documented, assert_keys, python_sdk, run_on_stack
 from tests.live.stack import Stack
 
@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(600)
 MAIN, JOINING = ("alice", "bob", "carol"), ("frank", "gina")
 # Who compares whose fingerprint; bob is in no group that recovers the key.
 COMPARE = {"alice": JOINING, "bob": JOINING, "frank": ("bob",)}
-EXAMPLE = Path(local_policy.__file__).with_name("policy.example.toml").read_text()
+EXAMPLE = Path(local_policy.__file__).parent.with_name("policy.example.toml").read_text()
 # But for the day that passes before a Recovery.
 RULES = EXAMPLE.replace("# introductions", "introductions").replace("delay = 86400", "delay = 0")
 

@@ -7,7 +7,7 @@ from chains.decoders.registry import decode_effects
 from quorate.payments import accounts, replacement, services
 from quorate.payments.models import Attempt, Transfer
 from quorate.payments.preparation import TransferOrder, prepare_transfers
-from signers.checks.spending_limits import SpendingLimits
+from signers.checks.rules.spending_limits import SpendingLimits
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI, RpcFailure
 from tests.quorate.payments.provider_answers import (

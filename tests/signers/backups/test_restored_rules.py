@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.gap_fillers import load_nonce_history
+from signers.checks.payments.gap_fillers import load_nonce_history
 from signers.checks.request_warnings import is_restored
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.backup_files import back_up, restore_from

@@ -5,7 +5,8 @@ from dataclasses import replace
 
 from chains.addresses import evm_account
 from chains.decoders.ethereum import EvmTransaction
-from signers.checks import decision_facts, double_payments, request_warnings
+from signers.checks import decision_facts, request_warnings
+from signers.checks.payments import double_payments
 from signers.store import store as store_module
 from tests.chains.evm_builders import ETH, GWEI, PAYEE, PAYEE_TEXT, transaction
 from tests.signers.fake_coordinator import SUCCEEDED

@@ -10,10 +10,10 @@ from mpc.curves import curve_named
 from mpc.encoding import tagged_hash
 from mpc.reconstruct import reconstruct
 from signers.checks import CheckedRequest, RequestChecks
-from signers.checks.certificate_chain import CertificateVerifier
-from signers.checks.governance_changes import VaultChanges
-from signers.checks.local_policy import LocalPolicy
-from signers.checks.roster import TrustedPeers
+from signers.checks.holders.roster import TrustedPeers
+from signers.checks.rules.local_policy import LocalPolicy
+from signers.checks.share_sets.certificate_chain import CertificateVerifier
+from signers.checks.unproved.governance_changes import VaultChanges
 from signers.coordinator.responses import HistoryDocuments, ShownErasure
 from signers.errors import RefusalError
 from signers.store.store import NodeStore

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from signers.checks.local_policy import LocalPolicy, parse_policy
-from signers.checks.rule_input import RuleInput
+from signers.checks.rules.local_policy import LocalPolicy, parse_policy
+from signers.checks.rules.rule_input import RuleInput
 from signers.errors import RefusalError
 from signers.store.tables.spending import SignedPayment
 from tests.chains.evm_builders import BOOK

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from signers.checks.local_policy import LocalPolicy, parse_policy
-from signers.checks.vote_counting import list_approvals
+from signers.checks.governance.vote_counting import list_approvals
+from signers.checks.rules.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import StartOrder
 from signers.errors import RefusalError
 from signers.store.tables.requests import ASK, CODE, PASSKEY, RULE, RequestRecord

@@ -11,9 +11,9 @@ import pytest
 
 from chains.decoders.smart_accounts import ENTRY_POINT_08, PACKED_TYPE
 from chains.decoders.user_operation import UserOperation
-from signers.checks.call_rules import list_call_warnings
-from signers.checks.local_policy import parse_policy
-from signers.checks.rule_input import RuleInput
+from signers.checks.rules.call_rules import list_call_warnings
+from signers.checks.rules.local_policy import parse_policy
+from signers.checks.rules.rule_input import RuleInput
 from signers.errors import NodeError, RefusalError
 from tests.chains.call_builders import (
     ACCOUNT,

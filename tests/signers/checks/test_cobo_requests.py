@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.local_policy import LocalPolicy
+from signers.checks.rules.local_policy import LocalPolicy
 from signers.errors import NodeError
 from tests.chains.evm_builders import BOOK, ETH, GWEI, PAYEE, PAYEE_TEXT, USDC, abi_call
 from tests.signers.checks.client_requests import (

@@ -6,9 +6,10 @@ from unittest.mock import Mock
 import pytest
 
 from signers.checks import decision_facts
-from signers.checks.requesters import VerifiedRequester
+from signers.checks.payments.requesters import VerifiedRequester
 from signers.daemon import StopSignal
-from signers.workflow import compaction, request_status
+from signers.workflow import compaction
+from signers.workflow.requests import request_status
 from tests.chains.evm_builders import PAYEE, USDC, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.backup_files import back_up, restore_from

@@ -2,8 +2,8 @@
 
 import pytest
 
-from signers.checks import double_payments
-from signers.workflow import request_status
+from signers.checks.payments import double_payments
+from signers.workflow.requests import request_status
 from tests.chains.evm_builders import PAYEE, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import SUCCEEDED, Request

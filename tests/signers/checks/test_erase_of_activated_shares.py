@@ -4,8 +4,8 @@ from contextlib import closing, nullcontext
 
 import pytest
 
-from signers.checks.certificate_chain import CertificateVerifier
-from signers.checks.erase_checks import check_erases_own_line
+from signers.checks.share_sets.certificate_chain import CertificateVerifier
+from signers.checks.share_sets.erase_checks import check_erases_own_line
 from signers.errors import RefusalError
 from signers.store.tables.share_set_rules import ACTIVATED, PREPARED
 from tests.signers.history_node import HistoryNode

@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks import decision_facts, erase_checks
+from signers.checks import decision_facts
+from signers.checks.share_sets import erase_checks
 from signers.errors import RefusalError
 from signers.store.tables.requests import NEVER, OPERATOR
 from tests.refusals import refusal_code

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from signers.checks.local_policy import parse_policy
+from signers.checks.rules.local_policy import parse_policy
 from signers.errors import NodeError, RefusalError
 from tests.refusals import refusal_code
 from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE

@@ -6,9 +6,9 @@ import pytest
 
 from chains import evm_networks
 from chains.amounts import format_decimal
-from signers.checks.rule_input import RuleInput
+from signers.checks.rules.rule_input import RuleInput
 from signers.store.tables.requests import CODE
-from signers.workflow.request_status import waits_for_holder
+from signers.workflow.requests.request_status import waits_for_holder
 from tests.chains.evm_builders import (
     BOOK,
     ETH,

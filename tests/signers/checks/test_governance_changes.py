@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from signers.checks.vote_counting import PresentedDecisions, find_valid_approvers
+from signers.checks.governance.vote_counting import PresentedDecisions, find_valid_approvers
 from signers.errors import RefusalError
 from signers.store.tables.requests import OPERATOR
 from tests.quorate.accounts.authenticator import Authenticator

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from signers.workflow.event_notices import advise_on_late_promotion
+from signers.workflow.notifications.event_notices import advise_on_late_promotion
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, invent_set
 from tests.signers.holder_actions import change_policy

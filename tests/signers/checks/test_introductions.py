@@ -9,11 +9,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from signers.checks import local_policy
-from signers.checks.introduced_nodes import find_vouched_nodes
-from signers.checks.local_policy import parse_policy
+from signers.checks.holders.introduced_nodes import find_vouched_nodes
+from signers.checks.rules import local_policy
+from signers.checks.rules.local_policy import parse_policy
 from signers.errors import RefusalError
-from signers.workflow.request_description import ShownRequest, describe_request
+from signers.workflow.requests.request_description import ShownRequest, describe_request
 from tests.refusals import refusal_code
 from tests.signers.cli.running import as_key_file, run, run_ok
 from tests.signers.vault_history import VAULT, Proposal, VaultHistory
@@ -189,7 +189,7 @@ def test_r6_an_introduction_by_the_node_being_replaced_does_not_count(vault: Vau
 @pytest.mark.slow
 def test_uncommenting_the_line_in_the_example_rules_enables_introductions(tmp_path: Path) -> None:
     run_ok(tmp_path / "n", "init")
-    rules = Path(local_policy.__file__).with_name("policy.example.toml").read_text()
+    rules = Path(local_policy.__file__).parent.with_name("policy.example.toml").read_text()
     (tmp_path / "n" / "policy.toml").write_text(rules)
     assert "may introduce" not in run_ok(tmp_path / "n", "policy")
     (tmp_path / "n" / "policy.toml").write_text(rules.replace("# introductions", "introductions"))

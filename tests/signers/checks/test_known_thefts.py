@@ -13,11 +13,11 @@ from embit.script import Script
 
 from mpc.message_hash import hash_message
 from signers.checks.intent_checks import parse_intent
-from signers.checks.local_policy import parse_policy
-from signers.checks.rule_input import RuleInput
+from signers.checks.rules.local_policy import parse_policy
+from signers.checks.rules.rule_input import RuleInput
 from signers.errors import RefusalError
 from signers.store.tables.requests import ASK, REFUSED
-from signers.workflow.request_status import full_description
+from signers.workflow.requests.request_status import full_description
 from tests.chains.eip712_builders import OWNER_TEXT, permit, safe_message, safe_transaction
 from tests.chains.evm_builders import BOOK, PAYEE, USDC_TEXT, abi_call, transaction
 from tests.chains.psbt_builders import PAYEE as PAYROLL

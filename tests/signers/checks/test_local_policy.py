@@ -10,9 +10,9 @@ import pytest
 
 from chains.address_types import ADDRESS_TYPES
 from mpc.signing import Tweak
-from signers.checks import local_policy
-from signers.checks.rule_input import RuleInput
-from signers.checks.toml_file import MAX_FILE_BYTES, TomlTable, parse_toml_document
+from signers.checks.rules import local_policy
+from signers.checks.rules.rule_input import RuleInput
+from signers.checks.rules.toml_file import MAX_FILE_BYTES, TomlTable, parse_toml_document
 from signers.errors import NodeError, RefusalError
 from signers.vertex_api.settings import VertexSettings
 from tests.chains.eip712_builders import encode_document, permit
@@ -329,7 +329,7 @@ def test_a_huge_file_is_not_read(tmp_path: Path) -> None:
 
 
 def test_the_example_file_is_valid() -> None:
-    example = Path(local_policy.__file__).with_name("policy.example.toml")
+    example = Path(local_policy.__file__).parent.with_name("policy.example.toml")
     rules = local_policy.load_policy(example, REMOTE)
     # `join` writes it for people who have not read it yet.
     assert {type: rule.action for rule in rules.rules for type in rule.types} == dict.fromkeys(

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.local_policy import parse_policy
+from signers.checks.rules.local_policy import parse_policy
 from tests.signers.backup_files import back_up, restore_from
 from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import renderings, stored_record

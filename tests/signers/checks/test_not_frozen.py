@@ -6,12 +6,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.checks.local_policy import LocalPolicy
+from signers.checks.rules.local_policy import LocalPolicy
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
 from signers.store.tables.shares import Quarantine
-from signers.workflow import not_frozen_exchange
-from signers.workflow.approval_view import load_approval_view
+from signers.workflow.history import not_frozen_exchange
+from signers.workflow.requests.approval_view import load_approval_view
 from tests.signers.backup_files import back_up, restore_from
 from tests.signers.holder_actions import freeze, relay_not_frozen, write_policies
 from tests.signers.node_records import description_after_sync, stored_record

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from signers.checks.vote_counting import check_passkey_vote
+from signers.checks.governance.vote_counting import check_passkey_vote
 from signers.coordinator.responses import StartOrder, StreamEvent
 from signers.errors import NodeError, RefusalError
 from signers.store.tables.shares import Quarantine

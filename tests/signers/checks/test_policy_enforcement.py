@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from signers.checks.policy_enforcement import KnownSet, find_enforcement_gaps
+from signers.checks.governance.policy_enforcement import KnownSet, find_enforcement_gaps
 from tests.wire.builders import GROUPS, VAULT, card, main_group, node_ids, signer
 from wire.policy.policy_statement import KnownGroup, SignedPolicyStatement
 from wire.summaries.documents import short_id

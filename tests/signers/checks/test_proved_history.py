@@ -6,7 +6,7 @@ import pytest
 
 from signers.backups import tables
 from signers.coordinator.responses import HistoryDocuments
-from signers.workflow import ceremony_runner
+from signers.workflow.ceremonies import ceremony_runner
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, forge_change, invent_set, replace_holder
 from tests.signers.holder_actions import change_policy, freeze

@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.checks import proved_history
 from signers.checks.decision_facts import record_acceptance
-from signers.checks.proved_history import (
+from signers.checks.history import proved_history
+from signers.checks.history.proved_history import (
     CONFLICT,
     DISPUTED_SOURCE,
     MISSING_ENTRIES,
@@ -18,8 +18,8 @@ from signers.checks.proved_history import (
     check_link,
     verify_for_vault,
 )
-from signers.checks.source_and_target import check_new_group_id
-from signers.checks.vouching import record_erased_group
+from signers.checks.share_sets.source_and_target import check_new_group_id
+from signers.checks.unproved.vouching import record_erased_group
 from signers.errors import RefusalError
 from signers.store.tables.anchors import first_anchor
 from signers.store.tables.history import HistoryStatus

@@ -11,10 +11,10 @@ from chains.decoders.ethereum import EvmTransaction
 from signers.checks import decision_facts, request_warnings
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.description_context import load_context, parse_documents
-from signers.checks.double_payments import find_double_payments
 from signers.checks.node_snapshot import take_snapshot
-from signers.checks.requesters import VerifiedRequester
-from signers.checks.rule_input import RuleInput
+from signers.checks.payments.double_payments import find_double_payments
+from signers.checks.payments.requesters import VerifiedRequester
+from signers.checks.rules.rule_input import RuleInput
 from signers.store.store import RESTORED_UNTIL, NodeStore
 from signers.store.tables.approved_payments import payment_keys
 from signers.store.tables.facts import Fact
@@ -153,7 +153,7 @@ def test_an_earlier_approval_gives_one_warning_and_a_veto_another(store) -> None
 
 def test_a_double_payment_needs_an_approval_that_can_still_be_used_or_was_used(store, monkeypatch) -> None:
     now = now_ms()
-    monkeypatch.setattr("signers.checks.double_payments.clock", lambda: now)
+    monkeypatch.setattr("signers.checks.payments.double_payments.clock", lambda: now)
     approve(store, pay(1, expires=now))
     approve(store, pay(2), "withdraw")
     assert find_double_payments(store, pay(9)) == []

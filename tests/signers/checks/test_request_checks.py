@@ -6,19 +6,27 @@ from typing import Any
 
 import pytest
 
-from signers.checks import RequestChecks, approvals, decision_facts, former_main_group, intent_checks
-from signers.checks import pending_restrictions as restrictions
-from signers.checks.freeze_checks import check_not_frozen, describe_freeze, verify_and_store_freeze
-from signers.checks.gap_fillers import classify_signed, load_nonce_history
-from signers.checks.local_policy import DENY_ALL
-from signers.checks.requesters import (
+from signers.checks import RequestChecks, decision_facts, intent_checks
+from signers.checks.governance import approvals
+from signers.checks.governance import pending_restrictions as restrictions
+from signers.checks.governance.freeze_checks import check_not_frozen, describe_freeze, verify_and_store_freeze
+from signers.checks.governance.vote_counting import (
+    Exclusions,
+    check_approval,
+    check_dealers,
+    check_no_veto,
+    count_votes,
+)
+from signers.checks.payments.gap_fillers import classify_signed, load_nonce_history
+from signers.checks.payments.requesters import (
     bind_external_id,
     check_signed_request,
     load_requester,
     vetoed_id_subject,
 )
-from signers.checks.rule_input import RuleInput
-from signers.checks.vote_counting import Exclusions, check_approval, check_dealers, check_no_veto, count_votes
+from signers.checks.rules.local_policy import DENY_ALL
+from signers.checks.rules.rule_input import RuleInput
+from signers.checks.unproved import former_main_group
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments
 from signers.errors import NodeError, RefusalError
 from signers.store.tables.requests import OPERATOR, RULE

@@ -7,11 +7,11 @@ from unittest.mock import patch
 
 import pytest
 
-from signers.checks import local_policy
-from signers.checks.local_policy import parse_policy
-from signers.checks.requesters import check_signed_request
+from signers.checks.payments.requesters import check_signed_request
+from signers.checks.rules import local_policy
+from signers.checks.rules.local_policy import parse_policy
 from signers.errors import NodeError
-from signers.workflow import request_status
+from signers.workflow.requests import request_status
 from tests.chains.evm_builders import ETH, transaction_with_fee, usdc_transfer
 from tests.signers.checks.client_requests import (
     AUTO,
@@ -216,7 +216,7 @@ def test_version_3_allows_no_fee_in_a_coin_without_a_limit():
 
 
 def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():
-    text = Path(local_policy.__file__).with_name("policy.example.toml").read_text()
+    text = Path(local_policy.__file__).parent.with_name("policy.example.toml").read_text()
     example = re.search(r"^# \[\[rule\]\]\n(?:#.*\n)+", text, re.M)[0]
     read = parse_policy(tomllib.loads(text.replace(example, re.sub("(?m)^# ", "", example))), URL)
     assert (read.version, read.rules[1].action) == (4, "auto")

@@ -6,10 +6,10 @@ from itertools import permutations
 
 import pytest
 
-from signers.checks.approvals import list_replaced_voters, load_exclusions
 from signers.checks.decision_facts import record_acceptance
-from signers.checks.removed_holders import list_removed_since_approval
-from signers.checks.roster_warnings import list_roster_warnings
+from signers.checks.governance.approvals import list_replaced_voters, load_exclusions
+from signers.checks.history.removed_holders import list_removed_since_approval
+from signers.checks.holders.roster_warnings import list_roster_warnings
 from signers.store.tables.requests import OPERATOR, RULE
 from tests.signers.history_node import HistoryNode
 from tests.wire.builders import card, node_ids

@@ -7,12 +7,12 @@ import pytest
 
 from chains.decoders.effects import NETWORK, UNLIMITED, Asset, PaymentEffect
 from chains.decoders.evm_contracts import native_coin
-from signers.checks.gap_fillers import NonceHistory
-from signers.checks.local_policy import LocalRule, load_policy, parse_policy
-from signers.checks.requesters import VerifiedRequester
-from signers.checks.rule_input import RuleInput
-from signers.checks.rule_refusals import explain_older_version, explain_refusal
-from signers.checks.toml_file import MAX_FILE_BYTES, text_list
+from signers.checks.payments.gap_fillers import NonceHistory
+from signers.checks.payments.requesters import VerifiedRequester
+from signers.checks.rules.local_policy import LocalRule, load_policy, parse_policy
+from signers.checks.rules.rule_input import RuleInput
+from signers.checks.rules.rule_refusals import explain_older_version, explain_refusal
+from signers.checks.rules.toml_file import MAX_FILE_BYTES, text_list
 from signers.errors import NodeError, RefusalError
 from signers.store.tables.spending import SignedPayment
 from tests.chains.call_builders import (

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from signers.checks.rule_input import RuleInput
+from signers.checks.rules.rule_input import RuleInput
 from signers.errors import NodeError, RefusalError
 from tests.chains.eip712_builders import OWNER_TEXT, safe_transaction
 from tests.chains.evm_builders import ETH, PAYEE, transaction

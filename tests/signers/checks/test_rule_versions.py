@@ -11,8 +11,8 @@ import pytest
 
 from chains.decoders.ethereum import EvmTransaction
 from product import ROOT
-from signers.checks.local_policy import BY_STRICTNESS, parse_policy
-from signers.checks.rule_input import RuleInput
+from signers.checks.rules.local_policy import BY_STRICTNESS, parse_policy
+from signers.checks.rules.rule_input import RuleInput
 from signers.errors import NodeError, RefusalError
 from tests.campaigns.releases import RELEASES, extract
 from tests.chains import call_builders as calls

@@ -7,8 +7,8 @@ from hashlib import sha256
 import pytest
 
 from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
-from signers.checks.local_policy import parse_policy
-from signers.checks.rule_input import RuleInput
+from signers.checks.rules.local_policy import parse_policy
+from signers.checks.rules.rule_input import RuleInput
 from signers.errors import RefusalError
 from tests.signers.checks.client_requests import (
     AUTO,

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from chains.solana_token_account import derive_token_account
-from signers.checks.rule_input import RuleInput
+from signers.checks.rules.rule_input import RuleInput
 from signers.errors import NodeError, RefusalError
 from signers.store.tables.requests import OPERATOR
 from signers.store.tables.spending import DAY_MS, SignedPayment
-from signers.workflow.request_status import status_line, waits_for_holder
+from signers.workflow.requests.request_status import status_line, waits_for_holder
 from tests.chains.decoders.solana_samples import FOUR, TO_A_PERSON, TOKENS, TWO
 from tests.chains.evm_builders import (
     BOOK,

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.local_policy import DENY_ALL
-from signers.checks.rule_refusals import NOT_NOW
+from signers.checks.rules.local_policy import DENY_ALL
+from signers.checks.rules.rule_refusals import NOT_NOW
 from signers.checks.verdict import DELAYED
 from signers.errors import RefusalError
 from signers.store import store as store_module

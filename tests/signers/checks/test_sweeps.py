@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 
 from chains.addresses import evm_account
-from signers.checks import double_payments, sweeps
-from signers.checks.local_policy import LocalPolicy
-from signers.checks.requesters import load_requester
+from signers.checks.payments import double_payments, sweeps
+from signers.checks.payments.requesters import load_requester
+from signers.checks.rules.local_policy import LocalPolicy
 from signers.errors import NodeError
 from tests.chains.evm_builders import BOOK, ETH, GWEI, PAYEE, USDC, abi_call
 from tests.signers.builders import vault_policy

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.requesters import check_signed_request, load_requester
+from signers.checks.payments.requesters import check_signed_request, load_requester
 from tests.chains.evm_builders import BOOK, ETH, GWEI, PAYEE, USDC, abi_call
 from tests.signers.checks.client_requests import AUTO, CLIENT, PAYMENT, Transfers, unsigned_request
 from tests.signers.checks.local_rules import rules

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from signers.checks.certificate_chain import CertificateVerifier, check_newest, check_source
+from signers.checks.share_sets.certificate_chain import CertificateVerifier, check_newest, check_source
 from signers.errors import NodeError, RefusalError
 from tests.refusals import refusal_code
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from signers import __version__
-from signers.checks.local_policy import LocalPolicy, parse_policy
-from signers.checks.type_rules import check_type_rules
+from signers.checks.rules.local_policy import LocalPolicy, parse_policy
+from signers.checks.share_sets.type_rules import check_type_rules
 from signers.errors import RefusalError
 from signers.store.tables.shares import FINAL, Quarantine, ShareRecord
 from tests.refusals import refusal_code

@@ -7,12 +7,12 @@ import pytest
 
 from signers.checks import verdict
 from signers.checks.checked_request import Attempt, CheckedRequest, Verdict
-from signers.checks.local_policy import LocalPolicy
+from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.node_snapshot import NodeSnapshot
+from signers.checks.payments.requesters import VerifiedRequester
 from signers.checks.request_warnings import RESTORED
-from signers.checks.requesters import VerifiedRequester
-from signers.checks.rule_input import RuleInput
-from signers.checks.vote_counting import Exclusions
+from signers.checks.rules.local_policy import LocalPolicy
+from signers.checks.rules.rule_input import RuleInput
 from signers.errors import RefusalError
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.shares import Quarantine

@@ -6,7 +6,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.checks.vouching import Vouching, may_replace, record_erased_group, retire_replaced, was_erased
+from signers.checks.unproved.vouching import (
+    Vouching,
+    may_replace,
+    record_erased_group,
+    retire_replaced,
+    was_erased,
+)
 from signers.errors import RefusalError
 from signers.store.tables.sessions import FINISHED, RUNNING
 from signers.store.tables.shares import FINAL, PREPARED

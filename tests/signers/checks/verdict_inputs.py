@@ -6,10 +6,10 @@ from typing import Any
 from chains.addresses import evm_account
 from signers.checks import decision_facts
 from signers.checks.checked_request import CheckedRequest
-from signers.checks.local_policy import LocalPolicy, LocalRule
-from signers.checks.pending_restrictions import PendingState
-from signers.checks.requesters import VerifiedRequester
-from signers.checks.vote_counting import Exclusions
+from signers.checks.governance.pending_restrictions import PendingState
+from signers.checks.governance.vote_counting import Exclusions
+from signers.checks.payments.requesters import VerifiedRequester
+from signers.checks.rules.local_policy import LocalPolicy, LocalRule
 from signers.store.store import NodeStore
 from signers.store.tables.pending_changes import PendingChange
 from signers.store.tables.requests import ASK, OPERATOR, PEER, RequestRecord

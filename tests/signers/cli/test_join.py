@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from signers.checks import local_policy
+from signers.checks.rules import local_policy
 from signers.cli import main
 from signers.store.engine import encryption
 from signers.store.identity import NodeIdentity

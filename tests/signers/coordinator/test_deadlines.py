@@ -13,7 +13,7 @@ from signers import outbound_http, self_test
 from signers.coordinator import connection_pool, deadlines, transport
 from signers.errors import NodeError
 from signers.threads import start_thread
-from signers.workflow import notification_transport
+from signers.workflow.notifications import notification_transport
 from tests.signers.http_server import reply, server
 
 

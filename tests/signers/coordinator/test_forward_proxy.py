@@ -16,7 +16,7 @@ from signers.errors import NodeError
 from signers.outbound_http import NETWORK_VARIABLES, find_proxy
 from signers.threads import start_thread
 from signers.vertex_api.rule_server_client import RuleServerClient
-from signers.workflow.notification_transport import make_sender
+from signers.workflow.notifications.notification_transport import make_sender
 from tests.services import programs
 from tests.services.server import Server, free_port, private_folder, running
 from tests.signers.http_server import ENDED, reply, server, stream_handler

@@ -8,7 +8,7 @@ import pytest
 
 from signers.desktop import announcer
 from signers.platforms.notifications import show_notification
-from signers.workflow import event_notices
+from signers.workflow.notifications import event_notices
 from tests.chains.evm_builders import PAYEE_TEXT
 from tests.signers.desktop.pages import LinkedPage, Visitor
 from tests.signers.holder_actions import write_policies

@@ -3,28 +3,21 @@
 from unittest.mock import patch
 
 from chains.evm_networks import EvmNetwork
-from signers.checks import (
-    decision_facts,
-    erase_checks,
-    former_main_group,
-    freeze_checks,
-    governance_changes,
-    pending_restrictions,
-    request_warnings,
-    requesters,
-    sweeps,
-    verdict,
-)
-from signers.checks.governance_changes import VaultChanges
+from signers.checks import decision_facts, request_warnings, verdict
+from signers.checks.governance import freeze_checks, pending_restrictions
+from signers.checks.payments import requesters, sweeps
 from signers.checks.request_checks import RequestChecks
-from signers.checks.spending_limits import SpendingLimits
+from signers.checks.rules.spending_limits import SpendingLimits
+from signers.checks.share_sets import erase_checks
+from signers.checks.unproved import former_main_group, governance_changes
+from signers.checks.unproved.governance_changes import VaultChanges
 from signers.store.tables.anchors import AnchorStore
 from signers.store.tables.pins import PinStore
 from signers.store.tables.request_ids import RequestIdBindings
 from signers.store.tables.signed_requests import SignedRequestStore
 from signers.store.tables.unique_names import TakenNames
-from signers.workflow.pairing import PairingRun
-from signers.workflow.policy_sync import PolicySync
+from signers.workflow.history.policy_sync import PolicySync
+from signers.workflow.holders.pairing import PairingRun
 from wire.policy.address_book import AddressBook
 from wire.signing import signed_request
 from wire.signing.sweep_request import SweepRequest

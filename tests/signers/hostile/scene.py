@@ -16,7 +16,7 @@ from typing import TypeVar
 from unittest.mock import patch
 
 from signers.errors import NodeError
-from signers.workflow import governance_status
+from signers.workflow.history import governance_status
 from tests.signers.fake_coordinator import Ceremony
 from tests.signers.hostile.coordinator import Coordinator
 from tests.signers.hostile.facts import (

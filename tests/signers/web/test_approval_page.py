@@ -47,7 +47,7 @@ def test_a_request_that_cannot_be_displayed_cannot_be_approved(keyed, monkeypatc
     with closing(Browser(keyed)) as browser:
         browser.open()
         form = browser.hidden(path, "approve")
-        monkeypatch.setattr("signers.workflow.request_status.load_shown_request", lambda *_: [][0])
+        monkeypatch.setattr("signers.workflow.requests.request_status.load_shown_request", lambda *_: [][0])
         response, page = browser.post(f"{path}/approve", **form)
     assert (response.status, own_decision(keyed, request)) == (409, "")
     assert ("cannot be displayed" in page, ">Approve<" in page) == (True, False)

@@ -11,7 +11,7 @@ import pytest
 
 from product import ROOT
 from quickstart.processes import python_command
-from signers.workflow import request_status
+from signers.workflow.requests import request_status
 from tests.signers.cli.running import run_ok
 from tests.signers.fake_coordinator import Request
 from tests.signers.node_records import own_decision

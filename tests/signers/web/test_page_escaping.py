@@ -16,7 +16,7 @@ from signers.coordinator.transport import TransportError
 from signers.desktop.wizard import describe_step
 from signers.store.identity import NodeIdentity
 from signers.web.rendering import TEMPLATES, PageRenderer
-from signers.workflow import event_notices
+from signers.workflow.notifications import event_notices
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.webhooks.receiver import Receiver
 from tests.signers.desktop.pages import visit_desktop_pages

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from signers.web import sessions
-from signers.workflow import request_status
+from signers.workflow.requests import request_status
 from tests.services.browser import chromium
 from tests.signers.cli.running import command_of, confirm_page
 from tests.signers.web.page_client import Browser

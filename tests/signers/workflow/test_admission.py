@@ -7,7 +7,7 @@ from signers.coordinator.responses import PresentedRequest, StartOrder, StreamEv
 from signers.errors import RefusalError
 from signers.store.tables.share_set_rules import FINAL
 from signers.store.tables.shares import ShareRecord
-from signers.workflow import admission
+from signers.workflow.ceremonies import admission
 from tests.refusals import refusal_code
 from tests.signers.holder_actions import write_policies
 from tests.signers.interruptions import approved_refresh

@@ -9,7 +9,7 @@ import pytest
 
 from chains.decoders.effects import Asset
 from mpc.certificate import Certificate
-from signers.checks.spending_limits import _total_spent
+from signers.checks.rules.spending_limits import _total_spent
 from signers.errors import NodeError, RefusalError
 from signers.store import store as store_module
 from signers.store.engine.opening import open_database
@@ -23,7 +23,7 @@ from signers.store.tables.spending import SignedPayment
 from signers.workflow import compaction
 from signers.workflow import node as node_module
 from signers.workflow.compaction import compact_batch
-from signers.workflow.event_loop import NodeEventLoop
+from signers.workflow.sync.event_loop import NodeEventLoop
 from tests.chains.evm_builders import BOOK, GWEI
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.services.databases import temporary_database

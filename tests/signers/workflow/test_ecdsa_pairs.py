@@ -19,7 +19,7 @@ from signers.store.engine.schema import migrate
 from signers.store.tables.ban_file import BanFile
 from signers.store.tables.bans import Bans
 from signers.store.tables.shares import share_associated_data
-from signers.workflow.ecdsa_setup import PairwiseSetup
+from signers.workflow.ceremonies.ecdsa_setup import PairwiseSetup
 from signers.workflow.node import SignerNode, open_store
 from tests.mpc.ceremony import Ceremony, run_ecdsa_keygen
 from tests.mpc.signing import SigningSession, signing_context

@@ -10,9 +10,9 @@ from signers.coordinator.responses import PresentedRequest, RoundMessages, Strea
 from signers.store.tables.evidence import SEEN
 from signers.store.tables.requests import ASK, REFUSED, RequestRecord
 from signers.store.tables.undelivered import DECISION
-from signers.workflow import outbox
 from signers.workflow.node import SignerNode
-from signers.workflow.outbox import SyncOutbox
+from signers.workflow.sync import outbox
+from signers.workflow.sync.outbox import SyncOutbox
 from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.interruptions import connection_of
 from tests.signers.sign_requests import TEXT, sync_until_ended

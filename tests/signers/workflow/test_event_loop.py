@@ -11,9 +11,9 @@ import pytest
 from signers.coordinator.responses import StreamEvent
 from signers.coordinator.transport import FREEZE_PATH, STREAM_PATH, HttpTransport, TransportError
 from signers.store.identity import NodeIdentity
-from signers.workflow import event_loop
-from signers.workflow.event_loop import NodeEventLoop
-from signers.workflow.sync_schedule import AwaitedEvents
+from signers.workflow.sync import event_loop
+from signers.workflow.sync.event_loop import NodeEventLoop
+from signers.workflow.sync.sync_schedule import AwaitedEvents
 from tests.signers.http_server import ENDED, reply, server, stream_handler
 from wire.node_api.node_api_limits import MAX_WAIT_MS
 

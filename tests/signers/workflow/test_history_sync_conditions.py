@@ -8,9 +8,9 @@ from unittest.mock import Mock
 import pytest
 
 from signers.checks.decision_facts import record_acceptance
-from signers.checks.vouching import was_erased
-from signers.workflow import history_sync
+from signers.checks.unproved.vouching import was_erased
 from signers.workflow.context import NodeContext
+from signers.workflow.history import history_sync
 from tests.signers.history_node import HistoryNode, documents
 from tests.wire.builders import NOW, VAULT, policy
 from tests.wire.history.entry_builders import erase, first_key, new_group, recover, reshare, switch

@@ -20,8 +20,8 @@ from signers.store.identity import NodeIdentity
 from signers.store.tables.sessions import WAITING
 from signers.store.tables.shares import ACTIVATED
 from signers.store.tables.undelivered import MESSAGE
-from signers.workflow.ceremony_state import LiveCeremony
-from signers.workflow.hello_round import HelloRound
+from signers.workflow.ceremonies.ceremony_state import LiveCeremony
+from signers.workflow.ceremonies.hello_round import HelloRound
 from signers.workflow.node import SignerNode
 from tests.signers.cli.running import as_key_file, run, run_ok
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request

@@ -6,13 +6,9 @@ import pytest
 
 from chains.addresses import evm_checksum_address
 from signers.errors import NodeError
-from signers.workflow import (
-    approval_notification,
-    notification_transport,
-    request_description,
-    request_status,
-)
-from signers.workflow.approval_notification import MAX_NOTIFICATION_BYTES
+from signers.workflow.notifications import approval_notification, notification_transport
+from signers.workflow.notifications.approval_notification import MAX_NOTIFICATION_BYTES
+from signers.workflow.requests import request_description, request_status
 from tests.chains.evm_builders import USDC, abi_call, transaction
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import OPEN, SUCCEEDED

@@ -15,7 +15,7 @@ from signers import threads
 from signers.errors import NodeError
 from signers.store.tables.requests import CODE
 from signers.store.tables.shares import Quarantine
-from signers.workflow import notification_transport, notifier
+from signers.workflow.notifications import notification_transport, notifier
 from tests.chains.evm_builders import PAYEE, transaction, usdc_transfer
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.quorate.webhooks.receiver import Receiver, ReceiverReply

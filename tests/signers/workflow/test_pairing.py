@@ -11,9 +11,9 @@ import pytest
 from mpc.encoding import encode_fields
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
-from signers.workflow import pairing
+from signers.workflow.holders import pairing
+from signers.workflow.holders.pairing import PairingRun
 from signers.workflow.node import SignerNode
-from signers.workflow.pairing import PairingRun
 from tests.refusals import refusal_code
 from tests.signers.builders import DAY
 from tests.signers.fake_coordinator import MailboxTransport

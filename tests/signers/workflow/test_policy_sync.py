@@ -4,8 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.checks.proved_history import MISSING_ENTRIES
-from signers.workflow import history_sync
+from signers.checks.history.proved_history import MISSING_ENTRIES
+from signers.workflow.history import history_sync
 from tests.signers.node_records import code_after_sync, logged_codes
 from wire.intents.intent import HistoryLink
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from signers.store.tables.requests import ASK, RequestRecord
-from signers.workflow.request_description import ShownRequest, describe_request
+from signers.workflow.requests.request_description import ShownRequest, describe_request
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT, usdc_transfer
 from tests.signers.checks.governance_steps import EVERY, proposal_of_kind
 from tests.signers.cli.running import run_ok

@@ -14,7 +14,7 @@ from mpc.dealing_messages import parse_hello
 from signers.coordinator.responses import RoundMessages
 from signers.errors import RefusalError
 from signers.store import store as store_module
-from signers.workflow.ceremony_runner import DEADLINE_MS
+from signers.workflow.ceremonies.ceremony_runner import DEADLINE_MS
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED
 from tests.signers.interruptions import approved_refresh, session_states, states
 from tests.signers.node_records import logged_codes

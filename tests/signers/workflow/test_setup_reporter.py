@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from signers.coordinator.transport import HttpTransport
-from signers.workflow.event_loop import NodeEventLoop
+from signers.workflow.sync.event_loop import NodeEventLoop
 from tests.signers.http_server import reply, server
 from tests.signers.web.page_client import Browser
 from tests.signers.world import VAULT

@@ -17,10 +17,10 @@ from mpc.signing import SIGN_ECDSA, SigningStep, Tweak
 from mpc.xpub import ExtendedPublicKey
 from signers.errors import NodeError
 from signers.store.store import HIGH_WATER
-from signers.workflow import outbox
-from signers.workflow.request_description import ShownRequest, describe_request
-from signers.workflow.request_status import full_description
-from signers.workflow.signing_sessions import SigningSessions, _SigningSession
+from signers.workflow.ceremonies.signing_sessions import SigningSessions, _SigningSession
+from signers.workflow.requests.request_description import ShownRequest, describe_request
+from signers.workflow.requests.request_status import full_description
+from signers.workflow.sync import outbox
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
 from tests.signers.node_records import code_after_sync

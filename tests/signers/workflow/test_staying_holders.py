@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from signers.store.tables.requests import ASK, AUTO
-from signers.workflow.hello_round import HelloRound
+from signers.workflow.ceremonies.hello_round import HelloRound
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.node_records import code_after_sync, description_of
 from tests.signers.proved_vaults import (

@@ -2,7 +2,7 @@
 
 import pytest
 
-from signers.workflow.sync_schedule import (
+from signers.workflow.sync.sync_schedule import (
     OUTCOME_PATIENCE_S,
     QUIET_S,
     ROUND_PATIENCE_S,

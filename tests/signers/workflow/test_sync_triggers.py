@@ -16,9 +16,9 @@ from signers.store import store as store_module
 from signers.store.engine.rows import insert
 from signers.store.tables.undelivered import AUDIT_STATEMENT, MESSAGE, OutboxItem
 from signers.workflow import node as node_module
-from signers.workflow.outbox import SyncOutbox
-from signers.workflow.policy_sync import PolicySync
-from signers.workflow.update_handler import _needs_another_sync
+from signers.workflow.history.policy_sync import PolicySync
+from signers.workflow.sync.outbox import SyncOutbox
+from signers.workflow.sync.update_handler import _needs_another_sync
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import DAY, listening_node, now_ms
 from wire.audit_checkpoint import MAX_LINKS

@@ -11,7 +11,7 @@ import pytest
 from benchmarks.sign_throughput import verify
 from mpc.signing import EARLY
 from signers.store.tables.undelivered import REFUSAL
-from signers.workflow import signing_sessions as node_signing
+from signers.workflow.ceremonies import signing_sessions as node_signing
 from signers.workflow.node import SignerNode
 from tests.signers.world import ASK_POLICY
 from tests.tss.push_network import PushNetwork, parse_pushed_event, text_batch

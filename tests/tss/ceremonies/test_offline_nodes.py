@@ -113,7 +113,7 @@ def test_a_real_node_that_sleeps_past_its_own_deadline_still_gets_its_share(tmp_
         assert request.state in ("Approved", "Failed")
         coordinator.nodes["Bob"] = bob
         with monkeypatch.context() as hours_later:
-            hours_later.setattr("signers.workflow.ceremony_runner.DEADLINE_MS", -1)
+            hours_later.setattr("signers.workflow.ceremonies.ceremony_runner.DEADLINE_MS", -1)
             for node in coordinator.nodes.values():
                 node.runner.enforce_deadlines()
         for _ in range(15):

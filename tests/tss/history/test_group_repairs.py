@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.type_rules import check_eligible
+from signers.checks.share_sets.type_rules import check_eligible
 from signers.errors import RefusalError
-from signers.workflow.request_status import full_description
+from signers.workflow.requests.request_status import full_description
 from tests.signers.builders import now_ms
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group
 from tests.tss.request_helpers import anchor_of

@@ -10,7 +10,8 @@ from django.db import transaction
 from signers.store.tables import attachments as attachment_store
 from signers.web.rendering import PageRenderer
 from signers.web.request_pages import RequestPages
-from signers.workflow import request_status, restore_upload
+from signers.workflow.history import restore_upload
+from signers.workflow.requests import request_status
 from tests.chains.erc7730.builders import CONTRACT, REGISTRY_ARCHIVE, document
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT
 from tests.shared_files import require

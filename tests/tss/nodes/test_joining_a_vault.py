@@ -6,7 +6,7 @@ import pytest
 
 from signers.coordinator.responses import VaultOrigin
 from signers.errors import NodeError
-from signers.workflow.anchor_fetch import anchor_from_origin
+from signers.workflow.history.anchor_fetch import anchor_from_origin
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import coordinator
 from tss.services import cancel_request

@@ -8,7 +8,7 @@ import pytest
 
 from foundation.runtime import pubsub
 from signers.coordinator.transport import HttpTransport
-from signers.workflow import outbox
+from signers.workflow.sync import outbox
 from tests.signers.world import DEMO_POLICY
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import InProcessTransport

@@ -8,7 +8,7 @@ from django.utils import timezone
 from foundation.audit import throttle
 from signers.coordinator.transport import PEERS_PATH
 from signers.errors import NodeError
-from signers.workflow.pairing import PairingRun, fetch_proposals
+from signers.workflow.holders.pairing import PairingRun, fetch_proposals
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.simulation import SYSTEM
 from tss.models import NodeSetup, PairingSlot

@@ -9,14 +9,14 @@ from django.db import transaction
 
 from chains.addresses import evm_account
 from signers.backups import backup_restore, file_format
-from signers.checks.requesters import load_requester
+from signers.checks.payments.requesters import load_requester
 from signers.coordinator.responses import RequestDocuments, UploadedRequest
 from signers.coordinator.transport import TransportError
 from signers.store.tables import attachments as attachment_store
 from signers.web.rendering import PageRenderer
 from signers.web.request_pages import RequestPages
-from signers.workflow import request_status
 from signers.workflow.node import open_store
+from signers.workflow.requests import request_status
 from tests.chains import library_transactions
 from tests.chains.evm_builders import BOOK, ETH, PAYEE, PAYEE_TEXT, USDC_TEXT
 from tests.chains.evm_builders import transaction as evm_transaction

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from django.db import transaction
 
-from signers.workflow import governance_status
+from signers.workflow.history import governance_status
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import coordinator
 from tss.models import PolicyStatement
@@ -95,7 +95,7 @@ def test_an_older_node_is_not_told_of_policy_news(coordinator: CoordinatorWithRe
     PolicyStatement.objects.update(has_news=True)
     alice = coordinator.nodes["Alice"]
     with monkeypatch.context() as older:
-        older.setattr("signers.workflow.outbox.__version__", "0.2.0")
+        older.setattr("signers.workflow.sync.outbox.__version__", "0.2.0")
         alice.sync_once(0)
     assert alice.transport.answer.policy_news == ()
     alice.sync_once(0)

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from signers.workflow import outbox, sync_schedule
+from signers.workflow.sync import outbox, sync_schedule
 from tests.signers.world import ASK_POLICY
 from tests.tss.push_network import text_batch
 from tests.tss.real_nodes import NAMES

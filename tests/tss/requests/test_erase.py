@@ -16,7 +16,7 @@ from signers.coordinator.responses import HistoryDocuments, RequestDocuments, Sh
 from signers.errors import RefusalError
 from signers.store import store as node_store
 from signers.store.tables.shares import ERASED, FINAL
-from signers.workflow import request_status as node_standing
+from signers.workflow.requests import request_status as node_standing
 from tests.quorate.dashboard.conftest import browser_of
 from tests.refusals import refusal_code
 from tests.signers.world import DEMO_POLICY, now_ms
@@ -426,7 +426,7 @@ def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
     transaction.savepoint_rollback(dump)
     alice.lift_restriction(alice.store.pending_changes.get(change.digest))
     # As when the RoleChange has expired: from then on, nodes agree to erase the group.
-    monkeypatch.setattr("signers.checks.erase_checks.check_not_promoted", lambda *arguments: None)
+    monkeypatch.setattr("signers.checks.share_sets.erase_checks.check_not_promoted", lambda *arguments: None)
     erase = coordinator.ask("Erase", signing)
     alice.sync_once(0)
     assert alice.store.requests.decision_origin(erase.digest, alice.identity.node_id)

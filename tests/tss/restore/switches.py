@@ -10,7 +10,7 @@ import pytest
 from django.db import transaction
 
 from mpc.certificate import Certificate, activated_message, prepared_message
-from signers.checks.proved_history import ProvedHistory
+from signers.checks.history.proved_history import ProvedHistory
 from signers.coordinator.responses import HistoryDocuments
 from tests.signers.world import now_ms
 from tests.tss.restore.helpers import (

@@ -15,7 +15,7 @@ from foundation.audit.sequencer import current_rows
 from mpc.certificate import Certificate
 from signers.coordinator.responses import HistoryDocuments
 from signers.coordinator.transport import TransportError
-from signers.workflow.policy_sync import PolicySync
+from signers.workflow.history.policy_sync import PolicySync
 from tests.tss.consistency import assert_records_agree
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group, upload_history

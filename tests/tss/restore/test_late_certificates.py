@@ -11,7 +11,7 @@ from mpc.certificate import Certificate, activated_message, prepared_message
 from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_PREPARED
 from signers.coordinator.responses import EndedCeremony, HistoryDocuments
 from signers.errors import RefusalError
-from signers.workflow import ceremony_runner
+from signers.workflow.ceremonies import ceremony_runner
 from tests.tss.real_vaults import SIGN, coordinator, current_main_group, upload_history
 from tests.tss.restore.helpers import (
     add_nodes,

@@ -6,7 +6,7 @@ import pytest
 from django.db import transaction
 from django.urls import reverse
 
-from signers.workflow import request_status
+from signers.workflow.requests import request_status
 from tests.chains.evm_builders import BOOK
 from tests.quorate.dashboard.conftest import browser_of
 from tests.signers.world import ASK_POLICY

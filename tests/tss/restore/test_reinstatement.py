@@ -6,7 +6,7 @@ import pytest
 from django.core.management import CommandError
 from django.db import transaction
 
-from signers.checks import certificate_chain, source_and_target
+from signers.checks.share_sets import certificate_chain, source_and_target
 from tests.tss.history.sides import allow
 from tests.tss.real_nodes import unproved_first_keys
 from tests.tss.real_vaults import SIGN, current_main_group, upload_history

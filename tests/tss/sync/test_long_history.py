@@ -16,8 +16,8 @@ from django.test.utils import CaptureQueriesContext
 from foundation.audit import throttle
 from signers.backups import backup_restore, file_format
 from signers.store.engine.encryption import parse_password
+from signers.workflow.history.policy_sync import PolicySync
 from signers.workflow.node import SignerNode, open_store
-from signers.workflow.policy_sync import PolicySync
 from tests.signers.world import CHEAP, SECRET
 from tests.tss.aging import add_history, change_policy_quickly, main_group, refresh_quickly
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes

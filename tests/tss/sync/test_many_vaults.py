@@ -14,7 +14,7 @@ from benchmarks.vault_seeding import seed_vaults
 from foundation.audit import throttle
 from signers.coordinator.transport import TransportError
 from signers.store import backup_records
-from signers.workflow.outbox import SyncOutbox
+from signers.workflow.sync.outbox import SyncOutbox
 from tests.foundation.db.query_plans import MANY, analyse, copy_row
 from tests.tss.node_api_client import SYNC, sync_body
 from tests.tss.real_nodes import CoordinatorWithRealNodes
@@ -181,7 +181,7 @@ def test_a_sync_lists_only_the_groups_that_another_process_has_changed(real_coor
 def test_the_coordinators_copy_of_node_epochs_is_repaired_after_a_failed_sync(
     real_coordinator, monkeypatch, arrives
 ):
-    monkeypatch.setattr("signers.workflow.epoch_tracker.MAX_EPOCHS", 1)
+    monkeypatch.setattr("signers.workflow.sync.epoch_tracker.MAX_EPOCHS", 1)
     alice = real_coordinator.nodes["Alice"]
     settle(alice)
     add_vaults(real_coordinator, 1)
@@ -235,7 +235,7 @@ def test_a_restored_node_receives_the_certificates_of_vaults_that_it_has_lost(re
 
 
 def test_a_restarted_node_does_not_resend_its_epochs(real_coordinator, monkeypatch):
-    monkeypatch.setattr("signers.workflow.epoch_tracker.MAX_EPOCHS", 1)
+    monkeypatch.setattr("signers.workflow.sync.epoch_tracker.MAX_EPOCHS", 1)
     add_vaults(real_coordinator, 2)
     settle(real_coordinator.nodes["Alice"])
     real_coordinator.nodes["Alice"].store.close()

@@ -4,7 +4,7 @@ import pytest
 from django.utils import timezone
 
 from signers.store.tables.undelivered import REFUSAL
-from signers.workflow import admission, signing_sessions
+from signers.workflow.ceremonies import admission, signing_sessions
 from tests.tss.push_network import PushNetwork, parse_pushed_event, text_batch
 from tss.ceremonies import startup, supervisor
 from tss.models import Ceremony, TssRequest

@@ -14,7 +14,7 @@ from chains.decoders.effects import (
     PaymentEffect,
     UnknownEffect,
 )
-from signers.checks.call_rules import apply_rule_calls, list_call_warnings
+from signers.checks.rules.call_rules import apply_rule_calls, list_call_warnings
 from tests.chains.call_builders import ACCOUNT, BOOK, POOL, SAVINGS, STRANGER, SUPPLY_ENTRY, WETH, encode
 from tests.chains.evm_builders import BOOK as LEGACY_BOOK
 from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT

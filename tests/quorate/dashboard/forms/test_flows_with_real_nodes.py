@@ -13,7 +13,7 @@ import pytest
 from django.contrib.auth.models import User
 from django.urls import reverse
 
-from signers.checks import local_policy
+from signers.checks.rules import local_policy
 from signers.coordinator.transport import PEERS_PATH, HttpTransport
 from signers.web.app import PageApp, PageRequest
 from tests.quorate.dashboard.browsing import preview_and_submit, response_text
@@ -28,7 +28,7 @@ from vaults.models import Holder, Node
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.django_db]
 
 _ORIGIN = "http://127.0.0.1:47113"
-_DEFAULT_RULES = Path(local_policy.__file__).with_name("policy.example.toml")
+_DEFAULT_RULES = Path(local_policy.__file__).parent.with_name("policy.example.toml")
 
 
 class Person:

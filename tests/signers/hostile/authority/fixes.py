@@ -1,8 +1,8 @@
 """Rules of the vault's history. With any one of them taken out, the search must find the fault by itself."""
 
-from signers.checks import source_and_target
-from signers.checks.vouching import Vouching
-from signers.workflow import ceremony_runner
+from signers.checks.share_sets import source_and_target
+from signers.checks.unproved.vouching import Vouching
+from signers.workflow.ceremonies import ceremony_runner
 from wire.history import proofs
 
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 from hypothesis import strategies as st
 
 from signers.errors import NodeError
-from signers.workflow.pairing import PairingRun, list_names
+from signers.workflow.holders.pairing import PairingRun, list_names
 from tests.signers.hostile.scene import Scene
 from tests.signers.hostile.steps.choices import one_of, rarely, step
 from tests.signers.pairing_relay import (

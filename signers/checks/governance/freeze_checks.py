@@ -1,0 +1,92 @@
+"""Checks for vault freezes: whose freeze is accepted, and which requests it stops."""
+
+from collections.abc import Iterable, Sequence
+
+from mpc.certificate import Certificate
+from signers.checks.request_warnings import is_restored
+from signers.checks.rules.local_policy import LocalPolicy
+from signers.checks.share_sets.certificate_chain import CertificateVerifier
+from signers.errors import RefusalError, format_utc, sanitize
+from signers.store.engine.encryption import DataKey
+from signers.store.store import NodeStore
+from signers.store.tables.anchors import holders_of
+from wire.codec.fields import WireError
+from wire.intents.intent import Intent
+from wire.votes.freeze import FROZEN_TYPES, MAX_AHEAD_MS, SignedFreeze
+
+
+def verify_and_store_freeze(
+    store: NodeStore, data_key: DataKey, freeze: SignedFreeze, offered: Iterable[Certificate] = ()
+) -> bool:
+    """Verify a holder's signed freeze and store it. Return whether it is newer than this holder's last
+    freeze.
+
+    `offered` is needed if this node does not know the signer as a holder. It is a certificate chain whose
+    last certificate describes a share set of that holder. Raises RefusalError: bad_freeze, no_anchor,
+    not_a_holder, revoked_node.
+    """
+    try:
+        freeze.verify()
+    except WireError as error:
+        raise RefusalError("bad_freeze", str(error)) from None
+    if freeze.time > store.latest_time() + MAX_AHEAD_MS:
+        raise RefusalError(
+            "bad_freeze", f"the freeze is dated {format_utc(freeze.time)}, which is in the future"
+        )
+    record = store.anchors.get(freeze.vault_id, data_key)
+    if record is None:
+        raise RefusalError("no_anchor", f"this node has no trust anchor for vault {freeze.vault_id}")
+    node_id = freeze.card.node_id
+    if node_id not in store.anchors.holders(freeze.vault_id, data_key):
+        chain = list(offered)
+        verifier = CertificateVerifier(store.anchors, data_key, record.anchor, chain)
+        last = verifier.verify(chain[-1].hash(), "not_a_holder") if chain else None
+        if last is None or node_id not in holders_of(last):
+            raise RefusalError("not_a_holder", f"node {node_id} holds no share of vault {freeze.vault_id}")
+    if node_id in store.anchors.revoked(freeze.vault_id):
+        raise RefusalError(
+            "revoked_node", f"node {node_id} was replaced in this vault, so it cannot freeze the vault"
+        )
+    try:
+        store.cards.check(freeze.card)
+    except RefusalError as error:
+        raise RefusalError("bad_freeze", error.message) from None
+    return store.freezes.add(freeze)
+
+
+def check_not_frozen(intent: Intent, freezes: Sequence[SignedFreeze]) -> None:
+    """Refuse a request of a type that a freeze stops, if there are `freezes`. Raises RefusalError frozen."""
+    if intent.type in FROZEN_TYPES and freezes:
+        raise RefusalError(
+            "frozen",
+            f"{describe_freeze(freezes[0])} To lift the freeze, the Main group must approve a PolicyChange"
+            " request.",
+        )
+
+
+def can_state_not_frozen(store: NodeStore, data_key: DataKey, vault_id: str) -> bool:
+    """Return whether this node's holder could freeze the vault, and no freeze is known or forgotten (R13)."""
+    card, holders = store.card(), store.anchors.holders(vault_id, data_key) - store.anchors.revoked(vault_id)
+    may_be_behind = is_restored(store, store.now()) or store.shares.quarantine(vault_id) is not None
+    is_person = card.node_id in holders and card.kind != "service"
+    return is_person and not may_be_behind and not store.freezes.active(vault_id)
+
+
+def load_not_frozen_times(store: NodeStore, intent: Intent, rules: LocalPolicy) -> dict[str, int]:
+    """Return the time of the latest statement of each node that a rule names and that is still trusted."""
+    if named := {node_id for rule in rules.rules for node_id in rule.not_frozen_by or ()}:
+        named -= store.anchors.revoked(intent.vault_id) | store.pins.removed()
+    return {node_id: store.freezes.not_frozen_at(intent.vault_id, node_id) for node_id in named}
+
+
+def describe_freeze(freeze: SignedFreeze, store: NodeStore | None = None) -> str:
+    """Return a sentence that says who froze which vault, when and why.
+
+    With a `store`, it has the holder's own names, which the coordinator should not learn, instead of ids.
+    """
+    who, vault = f"Node {freeze.card.node_id}", freeze.vault_id
+    if store:
+        names = store.pins.labels() | {store.card().node_id: "You"}
+        who, vault = names.get(freeze.card.node_id, who), store.vault_names.label(vault)
+    reason = f": {sanitize(freeze.reason)}" if freeze.reason else ""
+    return f"{who} froze vault {vault} at {format_utc(freeze.time)}{reason}."

@@ -1,0 +1,65 @@
+"""The warnings about who would hold the key after a request. Only people can judge these."""
+
+from collections.abc import Iterable, Iterator
+
+from signers.checks.governance.approvals import list_replaced_voters
+from signers.checks.history.proved_history import parse_entries
+from signers.checks.history.removed_holders import list_removed_receivers
+from signers.errors import sanitize
+from signers.store.store import NodeStore
+from wire.history.state import Entry, list_chain
+from wire.holders.manifest import Manifest
+from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
+
+
+def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> Iterator[str]:
+    """Yield the warnings about a proved request."""
+    if intent.history is None:
+        return
+    if intent.history.repairs:
+        yield (
+            f"HOLDER WITHOUT A SHARE: {_name(store, intent.history.repairs)} would get a key share without"
+            " having a current one. That is normal after a restore, but your node may also have missed a"
+            " removal or a Recovery. Approve only if the other holders, including those of the Recovery"
+            " group, confirm this roster."
+        )
+    if removed := list_removed_receivers(store, intent, roster):
+        yield (
+            f"FORMER HOLDER: {_name(store, removed)} would get a key share after having left a group of this"
+            " vault. Approve only if the other holders confirm that this is still wanted."
+        )
+    if replaced := list_replaced_voters(store, intent):
+        yield (
+            f"REPLACED NODE: the vote of {_name(store, replaced)} does not count, because of a replacement in"
+            " another group. If too few other holders are left, and that node was not stolen, every"
+            f" participant must run `changes accept {intent.digest().hex()}` before approving."
+        )
+    if intent.type == RECOVERY and not intent.target.certificate_hash:
+        yield (
+            "CHECK THE NEW HOLDERS: they prove no earlier share, and your node may have missed that one of"
+            " them was removed from the vault. Compare the whole roster with the last Main holders."
+        )
+    if intent.type == ERASE and _has_outdated_source(store, intent):
+        yield (
+            "REFRESH FIRST: the Main group has had no Refresh since the last RoleChange or settlement, so"
+            " some of its nodes and backups may not know of that change. The coordinator could make them"
+            " erase their shares with an earlier request. Refresh the Main group, and then repeat this Erase."
+        )
+
+
+def _name(store: NodeStore, node_ids: Iterable[str]) -> str:
+    labels = store.pins.labels() | {store.card().node_id: "your node"}
+    return ", ".join(sanitize(labels.get(each) or each) for each in node_ids)
+
+
+def _has_outdated_source(store: NodeStore, intent: Intent) -> bool:
+    """Return whether the request follows a RoleChange or a settlement that its source set does not follow.
+
+    Only a dealing needs every holder, so only a later dealing shows that all of them know of such a change.
+    """
+    stored = parse_entries(store, intent.vault_id)
+    entries, source = {each.digest: each for each in stored}, intent.source
+    dealings = (each for each in stored if source and each.set_hash == source.certificate_hash)
+    known = {each.digest for dealing in dealings for each in list_chain(entries, dealing.link.after)}
+    newer = (each for each in list_chain(entries, Entry(intent).link.after) if each.digest not in known)
+    return any(each.intent.type == ROLE_CHANGE or each.link.settles for each in newer)

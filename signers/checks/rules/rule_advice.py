@@ -1,0 +1,82 @@
+"""Advice for the holder about the local rules: their risks, and why none of them approves a request."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from signers.checks.checked_request import CheckedRequest
+from signers.checks.intent_checks import load_vault_policy
+from signers.checks.node_snapshot import NodeSnapshot
+from signers.checks.rules.call_rules import list_call_warnings
+from signers.checks.rules.local_policy import AUTO, LocalRule
+from signers.checks.rules.rule_refusals import RuleRefusalError
+from signers.errors import RefusalError
+from signers.store.store import NodeStore
+from wire.policy.address_book import AddressBook
+from wire.policy.fee_limits import DEFAULT_FEES
+from wire.policy.vault_policy import policy_hash
+from wire.trust_anchor import TrustAnchor
+
+
+def explain_waiting(request: CheckedRequest, known: NodeSnapshot) -> Iterator[str]:
+    """Yield, for each automatic or passkey rule of the vault, why it has not approved a waiting payment."""
+    for number, rule in enumerate(known.rules.rules, start=1):
+        if rule.pays_unattended and {"*", request.intent.vault_id} & {*rule.vaults}:
+            yield f"Rule {number} {_explain_rule(rule, request, known)}."
+
+
+def _explain_rule(rule: LocalRule, request: CheckedRequest, known: NodeSnapshot) -> str:
+    if not rule.applies_to(request.intent):
+        return "does not cover this key, this kind of signature or this organisation"
+    try:
+        replace(known.rules, rules=(rule,)).rule_for(known.rule_input)
+    except RuleRefusalError as refusal:
+        return refusal.of_rule
+    except RefusalError as refusal:
+        return f"does not match: {refusal.message}"
+    if request.by_passkey:
+        return (
+            "matches now, but did not when the request arrived" if request.automatic else "needs your passkey"
+        )
+    if request.verdict.rule != rule:
+        return "matches, but another rule decides first, or the request could cancel a transfer"
+    return f"matches, but {request.verdict.node_only_reason or 'a pending change of the vault is stricter'}"
+
+
+def find_address_book(store: NodeStore, anchor: TrustAnchor) -> AddressBook | None:
+    """Return the address book of a vault, or None if this node has not received it."""
+    # The node keeps no request on which its holder did not vote, and a backup has only the history.
+    past = (each for digest in store.history.digests(anchor.vault_id) for each in store.history.get([digest]))
+    texts = (each.new_policy or each.policy for each in past)
+    text = next((text for text in texts if policy_hash(text.encode()) == anchor.policy_hash), "")
+    if not (text := text or store.requests.find_policy(anchor.policy_hash)):
+        return None
+    try:
+        return load_vault_policy(store.attachments, text).book
+    except RefusalError:
+        return None
+
+
+def list_rule_warnings(rule: LocalRule, books: Collection[AddressBook]) -> Iterator[str]:
+    """Yield a warning for each way in which a compromised coordinator could abuse `rule`."""
+    for entry, problem in rule.find_missing_safeguards().items():
+        yield f"`{entry}` {problem}"
+    fees = {*(rule.fee or ())}
+    for symbol in sorted(fees.difference(DEFAULT_FEES, *(book.fee_symbols(fees) for book in books))):
+        yield f"`fee` names {symbol}, but this node knows no chain with fees in {symbol}: check the symbol"
+    yield from list_call_warnings(rule.calls or (), books)
+    if not rule.pays_unattended:
+        return
+    if rule.action == AUTO and rule.requesters is not None and rule.for_any_requester:
+        yield "a compromised coordinator can request everything that this rule allows, every day"
+    if rule.fee_limit is None:
+        if not rule.pays_nothing:
+            yield "this rule has no fee limit, so the whole balance could be spent on fees"
+        return
+    named = {*(rule.most or ()), *(rule.per_day or ())}
+    for coin in sorted({coin for book in books for coin in book.fee_symbols(named)} - {*rule.fee_limit}):
+        effect = (
+            "its whole spending limit can be spent on fees"
+            if rule.fee is None
+            else "fees in this asset are refused"
+        )
+        yield f"{coin} has no default fee limit, so {effect}: add {coin} to `fee`"

@@ -1,0 +1,1 @@
+"""Checks of the share sets that a request uses, creates or erases."""

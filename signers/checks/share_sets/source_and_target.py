@@ -1,0 +1,213 @@
+"""Checks of a request's source and target share sets against the trust anchor and this node's store."""
+
+from collections.abc import Collection
+
+from mpc.certificate import Certificate
+from signers.checks.decision_facts import is_accepted, may_disregard_group_id
+from signers.checks.history.proved_history import ProvedHistory
+from signers.checks.holders.roster import TrustedPeers
+from signers.checks.intent_checks import check_policy_is_current
+from signers.checks.share_sets import certificate_chain, erase_checks, type_rules
+from signers.checks.share_sets.certificate_chain import CertificateVerifier
+from signers.checks.unproved import former_main_group
+from signers.checks.unproved.governance_changes import VaultChanges
+from signers.checks.unproved.vouching import Vouching, may_replace
+from signers.coordinator.responses import RequestDocuments
+from signers.errors import RefusalError
+from signers.store.engine.encryption import DataKey
+from signers.store.store import NodeStore
+from signers.store.tables.anchors import AnchorStore, NewestSet, is_later, moves_main
+from signers.store.tables.shares import ACTIVATED, FINAL
+from signers.store.tables.waiting_keys import import_name
+from wire.holders.manifest import Manifest, has_derived_id, is_bound_group_id
+from wire.intents.intent import ERASE, ROLE_CHANGE, GroupReference, Intent, NamedSet, RetiredSets
+from wire.trust_anchor import TrustAnchor
+
+
+def check_no_key_yet(store: NodeStore, data_key: DataKey, intent: Intent) -> None:
+    """Refuse a KeyGen or an Import if this node already knows a key of the group or of the vault (R26)."""
+    for share in store.shares.of_group(intent.target.group_id):
+        if share.state in (ACTIVATED, FINAL):
+            raise RefusalError(
+                "group_has_key", "this node has already activated shares of this group: create a new group"
+            )
+    if store.anchors.get(intent.vault_id, data_key) is not None:
+        raise RefusalError(
+            "vault_has_key", "this vault already has a root key, according to this node's trust anchor"
+        )
+
+
+def check_importer_has_keys(store: NodeStore, own_id: str, intent: Intent) -> None:
+    """Refuse an Import with this node as importer unless its operator loaded exactly these keys."""
+    if intent.importer is None or intent.importer.node_id != own_id:
+        return
+    if store.private_keys.get(import_name(intent.vault_id, intent.expected)) is None:
+        raise RefusalError(
+            "no_private_key",
+            "this node does not have the private keys that the request imports: run `import bring` on the"
+            " node, and use its output in the request",
+        )
+
+
+def verify_share_sets(
+    store: NodeStore,
+    peers: TrustedPeers,
+    intent: Intent,
+    source: GroupReference,
+    documents: RequestDocuments,
+    manifest: Manifest,
+    source_manifest: Manifest,
+    history: ProvedHistory,
+) -> Certificate:
+    """Verify the source and target share sets back to the trust anchor, and return the source's certificate.
+
+    Both sets must be the newest of their groups, and the request's type must allow this source and this
+    target. Certificates that are verified on the way are stored. Raises RefusalError.
+    """
+    anchors, vault_id, data_key = store.anchors, intent.vault_id, peers.data_key
+    anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
+    # These sets supersede none, and may be filed under the wrong group.
+    hearsay = history.find_hearsay(anchor) if intent.history is not None and intent.makes_shares else ()
+    offered = certificate_chain.parse_certificates(documents.certificates)
+    verifier = CertificateVerifier(anchors, data_key, anchor, offered)
+    check_policy_is_current(intent, anchor.policy_hash)
+    certificate = verifier.verify(source.certificate_hash, "source_not_certified")
+    certificate_chain.check_source(source, source_manifest, certificate)
+    # The holder is warned of a set that stays unfiled (`signers/checks/request_warnings.py`).
+    vouching = Vouching(store, data_key, anchor)
+    vouching.file(certificate, source.group_id)
+    target, target_certificate = intent.target, None
+    if target.certificate_hash:
+        target_certificate = verifier.verify(target.certificate_hash, "target_not_certified")
+        if target.certificate_hash not in hearsay and anchors.group_of(target.certificate_hash) not in (
+            "",
+            target.group_id,
+        ):
+            raise RefusalError("target_mismatch", "the request's target share set belongs to another group")
+        _check_keeps_recovery_share(store, peers, intent, manifest, target_certificate)
+    else:
+        check_new_group_id(store, intent, manifest)
+    if not (may_disregard_group_id(store, intent) and history.reinstate(anchor, intent, source.named_set)):
+        certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source", hearsay=hearsay)
+    if peers.own.node_id in source_manifest.node_ids:
+        shown = VaultChanges(store, peers, verifier, documents.decrees)
+        former_main_group.check_kept_for_signing(store, anchor, source, shown)
+    target_epoch = target_certificate.statement.context.epoch if target_certificate else 0
+    certificate_chain.check_newest(
+        anchors,
+        vault_id,
+        target,
+        target_epoch,
+        "target",
+        retired_too=intent.type == ERASE,
+        hearsay=hearsay if target_epoch else (),
+    )
+    type_rules.check_type_rules(intent, source, target_certificate, anchor, manifest)
+    if intent.type == ROLE_CHANGE or moves_main(intent, anchor):
+        _check_can_become_main(intent, anchor)
+    if target_certificate is not None and target.certificate_hash != source.certificate_hash:
+        # The target proves nothing, yet a Recovery takes its holders and threshold from this certificate.
+        is_filed = vouching.file(target_certificate, target.group_id)
+        # A receiver has no authority, and has not downloaded the vault's entries if it is just joining.
+        is_receiver = intent.makes_shares and peers.own.node_id not in source_manifest.node_ids
+        if intent.history is not None and not is_filed and not is_receiver:
+            raise RefusalError(
+                "target_not_certified",
+                "no entry shows that the target group has these shares. If this node's log names a past"
+                " request that waits for `changes accept`, resolve that first",
+            )
+    for named in intent.history.sets if intent.history else ():
+        _check_named_set(anchors, vault_id, named, verifier, vouching)
+    erase_checks.check_not_erased(store, intent)
+    if intent.type == ERASE:
+        erase_checks.check_not_promoted(store, intent, anchor)
+        erase_checks.check_erases_own_line(store, intent, verifier)
+        erase_checks.check_remaining_recovery(store, intent, verifier)
+    # Dealers may know different sets of a lost Main group. Its id is enough to retire it in a proved history.
+    is_waived = intent.history is not None and moves_main(intent, anchor) and is_accepted(store, intent)
+    for retired in () if is_waived else intent.retires:
+        _check_retired_is_newest(anchors, vault_id, retired, verifier, hearsay)
+    return certificate
+
+
+def check_new_group_id(store: NodeStore, intent: Intent, manifest: Manifest) -> None:
+    """Refuse an id that another group may have (R36).
+
+    A first key and an unproved request can also use an id that an older release has chosen.
+    """
+    group_id = manifest.group_id
+    is_derived = is_bound_group_id(intent.vault_id, group_id) and has_derived_id(manifest)
+    if not is_derived and ((intent.source and intent.history) or store.anchors.is_reserved(group_id)):
+        raise RefusalError(
+            "target_mismatch", "the id of the new group is not derived from its vault, role and holders"
+        )
+
+
+def _check_keeps_recovery_share(
+    store: NodeStore, peers: TrustedPeers, intent: Intent, manifest: Manifest, replaced: Certificate
+) -> None:
+    """Refuse a new share that would replace this node's share of another Recovery group with the same id."""
+    is_receiver = intent.makes_shares and peers.own.node_id in manifest.node_ids
+    for share in store.shares.final_of_group(manifest.group_id) if is_receiver else ():
+        is_at_risk = not share.erase_at and share.epoch < manifest.epoch
+        if is_at_risk and not may_replace(store, peers.data_key, replaced, share):
+            raise RefusalError(
+                "target_mismatch",
+                "this node has a share of another Recovery group with this id: use a new node",
+            )
+
+
+def _check_can_become_main(intent: Intent, anchor: TrustAnchor) -> None:
+    """Refuse a change of the Main group that the nodes, or a restored coordinator, would not apply (R16)."""
+    if intent.target.role == "recovery":
+        raise RefusalError("wrong_role", "a Recovery group cannot be promoted: use a Recovery request")
+    if intent.history is None and not is_later(intent, anchor):
+        raise RefusalError(
+            "backdated", "the request is not dated after the last change of the Main group: create a new one"
+        )
+
+
+def _check_named_set(
+    anchors: AnchorStore, vault_id: str, named: NamedSet, verifier: CertificateVerifier, vouching: Vouching
+) -> None:
+    """Refuse a switch to a proved history that names another set of a group than this node knows."""
+    certificate = verifier.verify(named.certificate_hash, "target_not_certified")
+    group_id, known = named.group_id, anchors.group_of(named.certificate_hash, vault_id)
+    is_live = certificate.statement.context.epoch == named.epoch and known in ("", group_id)
+    # Without its roster, only a known set of the group can show that the certificate belongs to the group.
+    if is_live and anchors.newest(group_id) is not None:
+        vouching.file(certificate, group_id)
+        is_live = anchors.newest(group_id) == NewestSet(named.epoch, named.certificate_hash)
+    if not is_live or anchors.is_retired(vault_id, group_id, named.epoch):
+        raise RefusalError(
+            "target_mismatch", f"the request does not name the live share set of group {group_id}"
+        )
+
+
+def _check_retired_is_newest(
+    anchors: AnchorStore,
+    vault_id: str,
+    retired: RetiredSets,
+    verifier: CertificateVerifier,
+    hearsay: Collection[bytes],
+) -> None:
+    """Check that a request retires the newest share set of a group, as far as this node can tell (R26).
+
+    A node that knows no share set of the group in this vault has nothing to erase, so it accepts any.
+    """
+    newest = anchors.newest(retired.group_id)
+    if (
+        newest is None
+        or anchors.is_unfiled(newest.certificate_hash, vault_id)
+        or newest.certificate_hash in hearsay
+        or newest == NewestSet(retired.epoch, retired.certificate_hash)
+    ):
+        return
+    context = verifier.verify(retired.certificate_hash, "bad_retires").statement.context
+    known = "" if retired.certificate_hash in hearsay else anchors.group_of(retired.certificate_hash)
+    if newest.epoch >= retired.epoch or context.epoch != retired.epoch or known not in ("", retired.group_id):
+        raise RefusalError(
+            "bad_retires",
+            f"the request must retire the current shares of group {retired.group_id}, which have epoch"
+            f" {newest.epoch}",
+        )

@@ -1,0 +1,1 @@
+"""The mechanism for vaults that have no proved history (R40)."""

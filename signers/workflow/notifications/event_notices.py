@@ -1,0 +1,125 @@
+"""The texts of notices: events that the holder must learn of although no approval is asked for.
+
+The functions here queue the notices, and `signers/workflow/notifications/notifier.py` sends them.
+"""
+
+from signers.checks.checked_request import CheckedRequest
+from signers.checks.governance import freeze_checks
+from signers.checks.holders.roster import UNPINNED
+from signers.checks.payments import double_payments
+from signers.checks.verdict import DELAYED
+from signers.errors import format_utc
+from signers.store.store import NodeStore
+from signers.store.tables.notice_queue import DUPLICATE, EVENT, REFUSED, TAKEOVER, HolderNotice
+from signers.store.tables.pending_changes import PendingChange
+from signers.store.tables.requests import NOTICE, RequestRecord
+from signers.workflow.notifications.approval_notification import MAX_NOTIFICATION_BYTES, truncate
+from signers.workflow.requests import request_status
+from wire.intents.intent import ROLE_CHANGE, Intent
+from wire.policy.vault_policy import VaultPolicy
+from wire.votes.freeze import SignedFreeze
+
+# This setting holds the encrypted address of the holder's notification channel.
+CHANNEL_SETTING = "channel"
+# This setting lists what the desktop app has announced. Only that app sets it.
+DESKTOP_SETTING = "desktop_announced"
+_HOUR_MS = 3600 * 1000
+
+
+def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
+    """Tell the holder at once about a request that replaces holders or the Main group (R17)."""
+    if record.verdict == NOTICE:
+        advice = (
+            "You have no vote on this request. If you did not expect it, contact the other holders"
+            " immediately."
+        )
+    else:
+        later = (
+            "is waiting until the delay in its rules has passed"
+            if record.code == DELAYED
+            else f"refuses the request ({record.code})"
+        )
+        advice = (
+            f"Your node {later}. If you did not expect this request, press Reject on your node's page or"
+            f" run `reject {record.digest[:16]}` on your node, and contact the other holders."
+        )
+    end = f"\n\n{Intent.parse(record.intent.encode()).type} request {record.request_id}. {advice}"
+    description = request_status.short_description(store, record)
+    text = truncate(description, MAX_NOTIFICATION_BYTES - len(end.encode())) + end
+    # A request that was first shown with wrong documents gets a second notice when it turns out to be valid.
+    kind = TAKEOVER if record.code in ("", DELAYED, UNPINNED) else REFUSED
+    store.notices.add(HolderNotice(f"{kind} {record.digest}", text, store.now()))
+
+
+def notify_double_payment(store: NodeStore, request: CheckedRequest) -> None:
+    """Tell the holder if a rule has approved a possible double payment, at most once an hour for a vault."""
+    intent, rule = request.intent, request.verdict.rule
+    # Many customers deposit equal amounts. The rule decides what a sweep is, because any key can sign one.
+    has_reader = store.setting(CHANNEL_SETTING) or store.setting(DESKTOP_SETTING)
+    if not has_reader or (rule and rule.collect_to and not intent.gas_for):
+        return
+    key = f"{DUPLICATE} {intent.vault_id} {store.now() // _HOUR_MS}"
+    if store.notices.has(key):
+        return
+    if messages := double_payments.find_double_payments(store, intent, unintended_only=True):
+        text = (
+            f"A rule on your node automatically approved request {intent.request_id} in vault"
+            f" {store.vault_names.label(intent.vault_id)}.\n{messages[0]}"
+        )
+        store.notices.add(HolderNotice(key, text, store.now()))
+
+
+def notify_vault_frozen(store: NodeStore, freeze: SignedFreeze) -> None:
+    """Tell the holder that a holder has frozen a vault."""
+    description = freeze_checks.describe_freeze(freeze, store)
+    text = (
+        f"{description} Your node will not sign for this vault until a PolicyChange request lifts the freeze."
+    )
+    store.notices.add(HolderNotice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.latest_time()))
+
+
+def advise_on_late_promotion(change: PendingChange) -> str:
+    """Return how to keep a proved RoleChange from retiring Main much later, or "" for another change."""
+    if change.parsed_intent.history is None or change.parsed_intent.type != ROLE_CHANGE:
+        return ""
+    return (
+        " The RoleChange can still take effect. Keep the promoted group as it is until the Main group has"
+        " completed a PolicyChange, which need not change anything, and then a Refresh."
+    )
+
+
+def notify_change_not_verified(store: NodeStore, change: PendingChange, reason: str) -> None:
+    """Tell the holder that a change which this node approved has ended without a proof of its success."""
+    text = (
+        f"You approved {change.parsed_intent.type} request {change.request_id} in vault"
+        f" {store.vault_names.label(change.vault_id)},"
+        f" but {reason}. Your node still allows only requests that are allowed both before and after this"
+        " change. Ask the other holders whether they approved it. If it really failed, or you no longer"
+        " want it, press Lift the restriction under Vaults on your node's page, or"
+        f" run `changes lift {change.request_id}` on your node.{advise_on_late_promotion(change)}"
+    )
+    if store.notices.add(HolderNotice(f"{EVENT} unverified {change.digest}", text, store.now())):
+        store.log("change_not_verified", text)
+
+
+def notify_group_erased(store: NodeStore, intent: Intent, policy: VaultPolicy) -> None:
+    """Tell the holder that this node has verified an Erase of one of its groups (R16)."""
+    text = (
+        f"The Main group of vault {store.vault_names.label(intent.vault_id)} approved"
+        f" Erase request {intent.request_id}. Your node no"
+        f" longer uses its shares of group {intent.target.group_id}, and will erase them at"
+        f" {format_utc(store.now() + policy.erase_grace)}. Confirm this with a holder of the Main group,"
+        " then destroy the backups that contain these shares. Keep this node until the Main group has"
+        " completed its next Refresh."
+    )
+    store.notices.add(HolderNotice(f"{EVENT} erase {intent.digest().hex()}", text, store.now()))
+    store.log("group_retired", text)
+
+
+def check_expired_changes(store: NodeStore) -> None:
+    """Report the pending changes that have expired, because a coordinator can also stay silent about them."""
+    for change in store.pending_changes.all():
+        if store.now() >= change.parsed_intent.expires:
+            notify_change_not_verified(
+                store, change, "it expired before your node received proof that it succeeded"
+            )

@@ -1,0 +1,1 @@
+"""The requests that wait for a decision: their admission, description and approval."""

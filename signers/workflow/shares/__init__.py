@@ -1,0 +1,1 @@
+"""The life cycle of the node's key shares, from their adoption to their erasure."""

@@ -1,0 +1,1 @@
+"""The node's exchange with the coordinator: what it reports, and how it handles what it receives."""
