@@ -35,7 +35,11 @@ _ITS_MIGRATIONS = {
     "webhooks": 3,
 }
 # These are the releases after `ROLLING_SINCE`, and the tables in which their migrations begin the upgrade.
-_TABLES: dict[str, type[Upgrade | ReleaseUpgrade]] = {"0.4.0": Upgrade, "0.5.0": ReleaseUpgrade}
+_TABLES: dict[str, type[Upgrade | ReleaseUpgrade]] = {
+    "0.4.0": Upgrade,
+    "0.5.0": ReleaseUpgrade,
+    "0.6.0": ReleaseUpgrade,
+}
 # A rollback to one of these releases reverses no migration. The last one is the previous release.
 ROLLBACK_TARGETS = (ROLLING_SINCE, *_TABLES)[:-1]
 # This is the release that introduced each periodic task, if that is newer than `ROLLING_SINCE`. Older workers

@@ -21,7 +21,7 @@ def recover_from_backups(before: Program, folder: Path, *, is_switched: bool) ->
         at.wait_for_versions(*MAIN)
         at.succeed(vault_id, "Refresh", target_group_id=main_id)
         at.succeed(vault_id, "PolicyChange", by=MAIN, policy={"erase_grace": 0})
-        if is_switched:
+        if is_switched and not before.proves_histories:
             at.succeed(vault_id, "PolicyChange", by=MAIN, prove_history=True)
         at.lose_nodes(*MAIN, *RECOVERY)
         for name in RECOVERY:

@@ -26,6 +26,7 @@ from quickstart.processes import ROOT, ProcessSupervisor
 from quickstart.wallets import USER, DemoWalletUser
 from tests.services import provide_postgres, provide_redis
 from tests.waiting import wait_for
+from wire.intents.intent import PROVED_HISTORY_SINCE
 from wire.software_version import parse_version
 
 RELEASES = {
@@ -33,6 +34,7 @@ RELEASES = {
     "0.2.0": "87d306ed09f83557e9ba0822d6230bc412af4368",
     "0.3.0": "c792520817268c21a31318631e3596869389ed81",
     "0.4.0": "bcf08418d1fe721d0359e31d255cfa20d1a7f3d1",
+    "0.5.0": "a3960f69e851b47a79b1c36a0a4b5723360f6592",
 }
 SCHEMES = ("ecdsa", "bip340", "ed25519")
 ENDED = ("Succeeded", "Failed", "Rejected", "Expired", "Cancelled", "Unsatisfiable")
@@ -64,6 +66,11 @@ class Program:
 
     version: str
     root: Path
+
+    @property
+    def proves_histories(self) -> bool:
+        """Return whether this version's new vaults have a proved history from their first key."""
+        return parse_version(self.version) >= parse_version(PROVED_HISTORY_SINCE)
 
     def argv(self, *arguments: str) -> tuple[str, ...]:
         # Some programs look for their modules in the folder where they are started.

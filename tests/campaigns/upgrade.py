@@ -161,7 +161,7 @@ class Upgrade:
         with pytest.raises(Exception, match=named):
             at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
         self._start(TODAY, "carol")
-        # A new key would now have a proved history, which rules out the rollback.
+        # A new key would now have a proved history, which rules out a rollback to 0.4.0 or older.
         self._change_and_sign(SIGN_ECDSA)
 
     def new_features_are_used(self) -> None:
@@ -242,14 +242,17 @@ class Upgrade:
         self._sign(SIGN_ECDSA)
 
     def histories_are_proved(self) -> None:
-        """the switch to a proved history and a new, proved key; then no rollback can be prepared"""
+        """the switch to a proved history and a new, proved key; then a rollback to 0.4.0 is refused"""
         at = self._at
-        at.succeed(self._vault_id, "PolicyChange", by=HOLDERS[:2], prove_history=True)
+        if not self._before.proves_histories:
+            at.succeed(self._vault_id, "PolicyChange", by=HOLDERS[:2], prove_history=True)
         self._all_of_it("proved", SIGN_ECDSA)
+        # The earlier steps have made three more vaults, each with a node of the release.
+        proved = 5 if self._before.proves_histories else 2
         for name in HOLDERS:
-            assert at.signer(TODAY, name, "changes", "list").count("history: proved") == 2
+            assert at.signer(TODAY, name, "changes", "list").count("history: proved") == proved
         with pytest.raises(AssertionError, match="proved"):
-            at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen")
+            at.run_on_coordinator(TODAY, "manage.py", "upgrade", "reopen", "--back-to", "0.4.0")
 
     def _all_of_it(self, name: str, ecdsa: str) -> None:
         self._at.key_gen(name, HOLDERS, 2)
@@ -403,7 +406,7 @@ def main() -> int:
                 with production_installation(Path(folder, "production")) as at:
                     Upgrade(before, at, say).run()
                 open_demo(before, Path(folder, "demo"), say)
-                for when in ("before", "after"):
+                for when in ("after",) if before.proves_histories else ("before", "after"):
                     step_began = time.monotonic()
                     recover_from_backups(before, Path(folder, when), is_switched=when == "after")
                     seconds = time.monotonic() - step_began

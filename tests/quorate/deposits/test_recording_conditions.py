@@ -48,7 +48,7 @@ def test_a_deposit_that_is_first_seen_in_a_final_block_is_announced_once(rows):
     assert (events(), announced) == (["confirmed"], [deposit.pk])
 
 
-def test_during_the_upgrade_finality_alone_confirms_a_deposit_that_was_not_reorged(rows, during_upgrade):
+def test_during_the_upgrade_finality_alone_confirms_a_deposit_that_was_not_reorged(rows, beside_0_4_0):
     deposit = rows.new_deposit(5)
     record(deposit)
     assert outcomes(deposit) == ["Mined"]

@@ -119,7 +119,7 @@ def test_an_older_node_cannot_join_a_proved_vault(keyed):
 
 def test_a_proved_vault_rules_out_a_rollback(keyed):
     with pytest.raises(CommandError, match=f"vault {keyed.vault.id} has a proved history"):
-        call_command("upgrade", "reopen")
+        call_command("upgrade", "reopen", "--back-to", "0.4.0")
     assert upgrades.is_finished("0.5.0")
 
 
