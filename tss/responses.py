@@ -133,7 +133,7 @@ class Notice(TypedDict):
 
 class WaitReasonDetails(TypedDict, total=False):
     side: Annotated[str, doc("Present if `code` is `approval_missing`")]
-    request_id: Annotated[RequestId, doc("Present if `code` is `vault_busy`")]
+    request_id: Annotated[RequestId, doc("Present if `code` is `vault_busy` or `stalled_ceremony`")]
     refusal_code: Annotated[str, doc("Present if `code` is `node_refused`")]
 
 

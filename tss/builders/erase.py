@@ -8,7 +8,7 @@ from tss.builders.params import RequestParams
 from tss.builders.source_holders import get_expected_keys, load_holders, require_active_set, select_all_voters
 from tss.documents import parse_manifest
 from tss.models import OPEN_STATES, Decision, RequestType, ShareSet, TssRequest
-from tss.requests.preconditions import find_unfinished_dealing
+from tss.requests.stalled import find_unfinished_dealing
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupType
 

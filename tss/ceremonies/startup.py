@@ -31,9 +31,10 @@ from tss.models import (
     TssRequest,
 )
 from tss.requests import entries, expiry, governance_changes
-from tss.requests.lifecycle import defer_insert, retry_on_conflict, transition
+from tss.requests.lifecycle import defer_insert, record_event, retry_on_conflict, transition
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import recount_votes
+from tss.requests.stalled import Stall, list_contradicting
 from tss.sync import notify_nodes, push_events
 from tss.vault_state import VaultState, read_vault_state
 from vaults import services as vaults
@@ -116,14 +117,16 @@ def start_approved(start: StartContext) -> datetime | None:
     is_busy = any(each.state == CeremonyState.OPEN for each in start.ceremonies)
     # Holders of the losing side may report a later epoch until the settlement has dropped their set.
     is_behind = vault.is_behind and not (intent.history and intent.history.settles)
-    if is_behind or (is_busy and waits_for_share_changes(intent)):
+    rivals = list_contradicting(request)
+    is_blocked = any(each.blocks(request) for each in rivals)
+    if is_behind or is_blocked or (is_busy and waits_for_share_changes(intent)):
         return vault.now + timedelta(seconds=_WAIT_S)
     if stalled is not None:
         _reopen_ceremony(request, stalled, vault.now)
     elif intent.runs_ceremony:
-        return _start_attempt(start)
+        return _start_attempt(start, rivals)
     else:
-        _apply_governance_change(request)
+        _apply_governance_change(request, rivals)
     return None
 
 
@@ -156,7 +159,7 @@ def _start_if_approved(request: TssRequest) -> datetime | None:
     return start_approved(start)
 
 
-def _start_attempt(start: StartContext) -> datetime | None:
+def _start_attempt(start: StartContext, rivals: Sequence[Stall]) -> datetime | None:
     """Open the next ceremony or mark the request Unsatisfiable. Return a retry time if a node is offline."""
     request, earlier, now = start.request, start.earlier, start.vault.now
     early = None if earlier or request.excluded_nodes else find_early_round(request)
@@ -175,6 +178,7 @@ def _start_attempt(start: StartContext) -> datetime | None:
         if last >= request.attempt:
             request.attempt = last + 1
             TssRequest.objects.filter(pk=request.pk).update(attempt=request.attempt)
+        _close_stalled(rivals, request)
         _open_ceremony(start, lineup.dealers, early)
     return None
 
@@ -277,7 +281,27 @@ def _reopen_ceremony(request: TssRequest, ceremony: Ceremony, now: datetime) -> 
     )
 
 
-def _apply_governance_change(request: TssRequest) -> None:
+def _close_stalled(rivals: Sequence[Stall], successor: TssRequest) -> None:
+    """Fail stalled ceremonies for good. Raises `StaleRowError` if a last message arrives concurrently.
+
+    Nodes receive the last round only once it is complete, so a node that returns later gets no certificate.
+    """
+    for stall in rivals:
+        ceremony, request = stall.ceremony, stall.ceremony.request
+        reason = f"request {successor.pk} went ahead without waiting for {stall.awaited_names}"[:500]
+        request.retryable, request.state_reason = False, reason
+        detail = {"session_id": ceremony.pk, "reason": reason}
+        record_event(request=request, kind="abandoned", actor=_DRIVER, detail=detail)
+        as_read = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.STALLED, round=ceremony.round)
+        if not as_read.update(state=CeremonyState.FAILED, reason=reason, look_at=None):
+            raise StaleRowError
+        TssRequest.objects.filter(pk=request.pk).update(retryable=False, state_reason=reason)
+        notify_nodes.wake_participants(ceremony)
+        if request.state == State.APPROVED:
+            _mark_unsatisfiable(request, reason)
+
+
+def _apply_governance_change(request: TssRequest, rivals: Sequence[Stall]) -> None:
     try:
         entry = entries.build_entry(request)
     except EntryError as error:
@@ -289,6 +313,7 @@ def _apply_governance_change(request: TssRequest) -> None:
         governance_changes.apply_governance_change(request)
         expiry.recheck_requests(request.vault)
 
+    _close_stalled(rivals, request)
     notify_nodes.wake_holders(request)
     transition(request=request, to=State.RUNNING, actor=_DRIVER)
     transition(request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)

@@ -17,6 +17,7 @@ from tss.reports.review_flags import list_review_flags
 from tss.reports.verification_documents import get_voter_names
 from tss.representation import milliseconds, tallies_or_empty
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
+from tss.requests.stalled import list_contradicting
 from tss.responses import Explanation, RetryPlan, WaitReason, WaitReasonDetails
 from tss.sync import node_capacity, reported_epochs
 from tss.vote_tally import find_missing_signatures
@@ -33,6 +34,11 @@ _RESTORE_ADVICE = (
     "Keep the holders' nodes running. The coordinator's database was restored from an older backup, and "
     "recovers the missing data from the nodes within minutes. Then create the request again. If the "
     "problem persists, restore a newer database backup."
+)
+_STALLED_ADVICE = (
+    "Bring the missing nodes online. The unfinished request then completes, and you may have to create this "
+    "request again. If a node is lost or hostile, name its replacement, or request a Recovery or a change of "
+    "the Main group that leaves it out. If the node was only joining, retire it or delete its new group."
 )
 # A node refuses with these codes if it knows a later share set or policy than the request is based on.
 _DATABASE_BEHIND_CODES = ("source_superseded", "target_superseded", "unknown_policy")
@@ -103,7 +109,7 @@ def _explain_awaiting(request: TssRequest) -> _StateExplanation:
         )
         waiting.append(_build_reason("node_full", message, full_ids))
     behind = _find_database_behind(request)
-    waiting += behind
+    waiting += behind + _find_stalled(request)
     time = request.expires_at.strftime("%Y-%m-%d %H:%M:%S UTC")
     if timezone.now() >= request.expires_at:
         return f"The request expired at {time}. Its state will be updated shortly.", waiting, _NEW_REQUEST
@@ -172,8 +178,8 @@ def _explain_approved(request: TssRequest) -> _StateExplanation:
     if startup.waits_for_share_changes(intent) and (running := share_changes.first()):
         message = f"request {running.request_id} is changing the vault's key shares and must finish first"
         waiting.append(_build_reason("vault_busy", message, request_id=running.request_id))
-    behind = _find_database_behind(request)
-    waiting += behind
+    behind, stalled = _find_database_behind(request), _find_stalled(request)
+    waiting += behind + stalled
     names = get_voter_names(request)
     needed = intent.eligible if request.type == RequestType.ERASE else names
     if awaited := presence.find_awaited_nodes(request):
@@ -188,13 +194,30 @@ def _explain_approved(request: TssRequest) -> _StateExplanation:
         "No action is needed. The request starts automatically if the nodes and the coordinator's workers "
         "are running."
     )
-    if awaited:
+    if stalled:
+        default_advice = _STALLED_ADVICE
+    elif awaited:
         default_advice = (
             f"Ask {_join_names(awaited, names)} to turn on the computer that runs their node, and keep the "
             "other nodes online. The request then starts by itself. Waiting uses no attempt."
         )
     advice = _RESTORE_ADVICE if behind else _trust_anchor_advice(request, waiting, names) or default_advice
     return f"The request is approved and is waiting to start: {waiting[0]['message']}.", waiting, advice
+
+
+def _find_stalled(request: TssRequest) -> list[WaitReason]:
+    """Return a wait reason for each stalled ceremony that holds the request back."""
+    return [
+        _build_reason(
+            "stalled_ceremony",
+            f"the unfinished {each.intent.type} request {each.ceremony.request_id} could contradict this "
+            f"request, and is waiting for {each.awaited_names}",
+            each.awaited,
+            request_id=each.ceremony.request_id,
+        )
+        for each in list_contradicting(request)
+        if each.blocks(request)
+    ]
 
 
 def _find_database_behind(request: TssRequest) -> list[WaitReason]:

@@ -52,8 +52,8 @@ def record_entry(request: TssRequest, completed: CompletedRequest | None) -> Non
     if not intent.extends_chain:
         return
     if completed.entry.link.after != history.load_tip(request.vault_id):
-        # A stalled Recovery has completed after another change, so the history has two sides. The rows stay
-        # on the tip's side, unless the Recovery gives them another Main group.
+        # A stalled Recovery has completed after a change that a node uploaded or that release 0.5.0 made, so
+        # the history has two sides. The rows stay on the tip's side, unless they get another Main group.
         if intent.type != RequestType.RECOVERY or intent.target.certificate_hash:
             return
         vault = Vault.objects.filter(pk=request.vault_id)

@@ -5,7 +5,8 @@ import uuid
 from tss import history
 from tss.documents import parse_intent, parse_manifest
 from tss.freezes import is_stopped_by_freeze
-from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, State, TssRequest
+from tss.models import CeremonyState, RequestType, ShareSet, State, TssRequest
+from tss.requests.stalled import find_unfinished_dealing
 from tss.vault_state import MAIN_CHANGING_TYPES, VaultState, load_main_since, load_vault_state
 from tss.vote_tally import tally_votes
 from vaults import upgrades
@@ -70,21 +71,6 @@ def is_past_commit_point(request: TssRequest) -> bool:
     All participants have then prepared their shares, and some may already use them (R26).
     """
     return request.ceremonies.filter(state=CeremonyState.STALLED).exists()
-
-
-def find_unfinished_dealing(group: Group) -> str:
-    """Return a reason if the group has dealt another group's shares in a stalled ceremony, else "".
-
-    Such a group cannot be erased yet, because the new shares may already be in use.
-    """
-    stalled = Ceremony.objects.filter(state=CeremonyState.STALLED, request__source_group=group)
-    request_id = stalled.exclude(request__target_group=group).values_list("request", flat=True).first()
-    return (
-        f"the group is providing new key shares in the unfinished request {request_id}; retry that request "
-        "first"
-        if request_id
-        else ""
-    )
 
 
 def _list_named_sets(request: TssRequest, intent: Intent) -> dict[str, tuple[str, str]]:

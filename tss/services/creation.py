@@ -29,9 +29,7 @@ from tss.freezes import is_stopped_by_freeze
 from tss.models import (
     COMPATIBLE_TYPES,
     OPEN_STATES,
-    CeremonyState,
     RequestType,
-    State,
     TssRequest,
     Voter,
 )
@@ -41,6 +39,7 @@ from tss.representation import milliseconds
 from tss.requests.lifecycle import batched_request_writes, defer_insert, record_creation
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import list_excluded
+from tss.requests.stalled import load_stalls
 from tss.selectors import count_scope
 from tss.services.signed_requests import encode_signed_request
 from tss.sync import notify_nodes, push_events
@@ -139,14 +138,13 @@ def _check_stalled(params: RequestParams, draft: Draft) -> None:
     """
     if params.type == RequestType.RECOVERY or params.type not in SHARING_TYPES:
         return
-    stalled = TssRequest.objects.filter(
-        target_group=draft.target, state=State.FAILED, ceremonies__state=CeremonyState.STALLED
-    )
-    for request in stalled.select_related("target_group"):
-        if not find_unsatisfiable_reason(request):
+    for stall in load_stalls(draft.target.vault_id):
+        request = stall.ceremony.request
+        if request.target_group == draft.target and not find_unsatisfiable_reason(request):
             raise wrong_state(
                 f"All holders have already stored the new key shares of request {request.id}, which is "
-                "unfinished. Retry that request first.",
+                f"unfinished. Retry that request first. It is waiting for {stall.awaited_names}. If a node "
+                "is lost, the other nodes accept no further shares for this group, so replace the group.",
                 params.names.target,
             )
 

@@ -2090,7 +2090,7 @@ export type WaitReason = {
   node_ids: Array<string>;
   /** Present if `code` is `node_refused` */
   refusal_code?: string;
-  /** Present if `code` is `vault_busy` */
+  /** Present if `code` is `vault_busy` or `stalled_ceremony` */
   request_id?: string;
   /** Present if `code` is `approval_missing` */
   side?: string;

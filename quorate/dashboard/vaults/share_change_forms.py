@@ -31,7 +31,7 @@ from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares,
 from quorate.dashboard.vaults.vault_state import VaultState, join_node_names, load_vault_state, replace_links
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, get_erasure_progress
-from tss.requests.preconditions import find_unfinished_dealing
+from tss.requests.stalled import find_unfinished_dealing
 from vaults.models import Group, GroupType, Vault
 from vaults.services import schedule_refresh
 from wire.intents.intent import CONVERTED, RETIRED

@@ -2,13 +2,15 @@
 
 import json
 from contextlib import contextmanager
+from datetime import timedelta
 
 from django.db import transaction
+from django.utils import timezone
 
 from tests.tss.request_helpers import apply_change
 from tests.tss.simulation import drive_ceremony, reload_request
 from tss import history
-from tss.models import HistoryEntry
+from tss.models import Ceremony, HistoryEntry
 from tss.requests.expiry import recheck_requests
 from vaults.models import Node, Vault
 from wire.codec.fields import FieldReader
@@ -84,3 +86,17 @@ def fork_policy(coordinator, **lost_rules):
 
 def report_version(version, *signers):
     Node.objects.filter(pk__in=[each.node_id for each in signers]).update(software=version)
+
+
+def stall(keyed, ceremony, last=None):
+    """Let all prepare their shares, and time out. Return the participant whose last message is missing."""
+    keyed.play(ceremony, rounds=2)
+    last = last or keyed.participants(ceremony)[-1]
+    for signer in keyed.participants(ceremony):
+        if signer is not last:
+            signer.receive(ceremony)
+    past = timezone.now() - timedelta(seconds=1)
+    Ceremony.objects.filter(pk=ceremony.pk).update(deadline=past)
+    drive_ceremony(ceremony)
+    assert Ceremony.objects.get(pk=ceremony.pk).state == "stalled"
+    return last

@@ -15,6 +15,7 @@ from tests.tss.history.sides import (
     recover_into_new_group,
     report_version,
     run_key_proof,
+    stall,
     stored_entries,
     tip_of,
 )
@@ -32,25 +33,13 @@ from tests.tss.simulation import SYSTEM, drive_ceremony, reload_request, unprove
 from tests.tss.voting.refused_decisions import decision_refusal
 from tests.vaults.conftest import enrol
 from tss import freezes, history, services
-from tss.models import Approval, Ceremony, HistoryEntry, TssRequest
+from tss.models import Approval, HistoryEntry, TssRequest
+from tss.requests import stalled
 from tss.services.scheduled_refresh import request_due_refreshes
 from vaults import upgrades
 from vaults.models import Group, Node, Organisation, Vault
 from wire.history import proofs
 from wire.intents.intent import HistoryLink
-
-
-def stall(keyed, ceremony):
-    """Let all prepare their shares, and time out. Return the participant whose last message is missing."""
-    keyed.play(ceremony, rounds=2)
-    *others, last = keyed.participants(ceremony)
-    for signer in others:
-        signer.receive(ceremony)
-    past = timezone.now() - timedelta(seconds=1)
-    Ceremony.objects.filter(pk=ceremony.pk).update(deadline=past)
-    drive_ceremony(ceremony)
-    assert Ceremony.objects.get(pk=ceremony.pk).state == "stalled"
-    return last
 
 
 def test_a_first_key_is_the_root_of_a_proved_history(coordinator):
@@ -232,8 +221,10 @@ def test_a_set_that_was_activated_without_proofs_is_not_published(keyed):
 @pytest.mark.variation
 @pytest.mark.parametrize("in_place", [True, False])
 def test_a_recovery_that_completes_after_a_policy_change_is_published_with_a_conflict(
-    keyed, recovery_group, in_place
+    keyed, recovery_group, in_place, monkeypatch
 ):
+    """Release 0.5.0 let the policy change go ahead, and its database may still have the stalled Recovery."""
+    monkeypatch.setattr(stalled, "contradicts", lambda *intents: False)
     if in_place:
         replace_holder(keyed, keyed.signers[1], *keyed.join("Dave"))
     params = recover_into_new_group(keyed, recovery_group) | ({"group": keyed.group} if in_place else {})
