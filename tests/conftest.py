@@ -29,7 +29,7 @@ from signers.backups import file_format
 from signers.checks.share_sets import source_and_target
 from signers.store.engine import encryption
 from tests import fixture_cache
-from tests.group_ids import has_derived_or_numbered_id
+from tests.group_ids import has_derived_or_test_id, is_bound_or_readable_id
 from tests.scheduling import Scheduling, sort_key
 from tests.services import migrated_database
 from tests.services.databases import temporary_database
@@ -63,12 +63,14 @@ def pytest_configure() -> None:
     AsyncStaticFilesMiddleware.add_files_from_finders = _add_cached_static_files
 
     ceremony_context.pair_setup_for = _pair_setup
-    source_and_target.has_derived_id = has_derived_or_numbered_id
+    source_and_target.has_derived_id = has_derived_or_test_id
+    source_and_target.is_bound_group_id = is_bound_or_readable_id
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     fixture_cache.PAIRED = item.get_closest_marker("paired") is not None
+    fixture_cache.PROVED = item.get_closest_marker("unproved") is None
 
 
 def _pair_setup(curves: Collection[str], holders: int) -> PairSetup:
@@ -140,6 +142,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     commits = marker is not None and marker.kwargs.get("transaction", False)
     if commits or _COSTLY & set(getattr(item, "fixturenames", ())):
         item.add_marker("slow")
+    if "unproved" in getattr(item, "fixturenames", ()):
+        item.add_marker("unproved")
     if item.get_closest_marker("many") and sum(item.callspec.indices.values()) % _OF_MANY:
         item.add_marker("story")
     # Every selection that leaves out the stories must also leave out the long stories.

@@ -19,6 +19,8 @@ Statement = tuple[str, Any]
 _FILLED_BY_MIGRATIONS = (ContentType, Permission)
 # Whether new keys can sign ECDSA. It is set from the running test's `paired` marker.
 PAIRED = False
+# Whether the new vaults of `tests.signers` have a proved history. The `unproved` marker turns it off.
+PROVED = True
 _cache: dict[Hashable, tuple[Any, list[Statement]]] = {}
 
 

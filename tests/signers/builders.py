@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from tests import fixture_cache
 from tests.signers.fake_coordinator import Group, Request
 from wire.ceremonies.ceremony_context import allowed_protocols
 from wire.holders.holder_card import HolderCard
@@ -59,8 +60,18 @@ def vault_policy(vault_id: str = VAULT, **changes: Any) -> VaultPolicy:
     return replace(policy, **changes)
 
 
+def first_link() -> HistoryLink | None:
+    """Return the `history` of a vault's first request, which is None in a test that is marked `unproved`."""
+    return HistoryLink() if fixture_cache.PROVED else None
+
+
+def by_kind(*, proved: Any, unproved: Any) -> Any:
+    """Return what a test with the fixture `both_kinds` expects of the current kind of vault."""
+    return proved if fixture_cache.PROVED else unproved
+
+
 def key_gen(manifest: Manifest, policy: VaultPolicy, **changes: Any) -> Request:
-    intent = _intent(KEY_GEN, manifest, policy, **changes)
+    intent = _intent(KEY_GEN, manifest, policy, **{"history": first_link(), **changes})
     return Request(intent, manifest, policy)
 
 
@@ -88,6 +99,11 @@ class RequestBuilder:
         group = self._group(group_id)
         manifest = replace(group.manifest, epoch=group.manifest.epoch + 1)
         return self._from(REFRESH, group_id, manifest, **{**self._in_place(group), **changes})
+
+    def repair(self, names: Sequence[str], **changes: Any) -> Request:
+        """Create a Refresh of Main that also gives new shares to these holders, who lack the current one."""
+        link = HistoryLink(self._world.mailbox.tip, repairs=tuple(map(self._world.node_id, names)))
+        return self.refresh(history=link if link.after else None, **changes)
 
     def reshare(
         self, names: Sequence[str], threshold: int = 2, group_id: str = GROUP, **changes: Any

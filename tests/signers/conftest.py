@@ -16,6 +16,11 @@ from tests.signers.world import World
 T = TypeVar("T", World, VaultHistory)
 
 
+@pytest.fixture(params=["proved", pytest.param("unproved", marks=pytest.mark.unproved)])
+def both_kinds() -> None:
+    """Run the test on a proved vault, and again on an unproved vault."""
+
+
 @pytest.fixture
 def database_url() -> Iterator[str]:
     """Yield the URL of an empty Postgres database."""
@@ -58,13 +63,11 @@ def world(_world_template: World, tmp_path: Path) -> Iterator[World]:
 @pytest.fixture(scope="session")
 def _keyed_world_template(
     _world_template: World, tmp_path_factory: pytest.TempPathFactory
-) -> Callable[[bool], World]:
-    """Return a cached factory for the template of `keyed`. Its argument says whether the key can sign
-    ECDSA.
-    """
+) -> Callable[[bool, bool], World]:
+    """Return a cached factory for the template of `keyed`. Its arguments only keep the templates apart."""
 
     @cache
-    def make(paired: bool) -> World:
+    def make(paired: bool, proved: bool) -> World:
         made = _world_template.copied(tmp_path_factory.mktemp("standing") / "keyed")
         made.keygen()
         for node in made.nodes.values():
@@ -76,19 +79,19 @@ def _keyed_world_template(
 
 
 @pytest.fixture
-def keyed(_keyed_world_template: Callable[[bool], World], tmp_path: Path) -> Iterator[World]:
+def keyed(_keyed_world_template: Callable[[bool, bool], World], tmp_path: Path) -> Iterator[World]:
     """Yield three nodes that hold a 2-of-3 key."""
-    yield from _copy(_keyed_world_template(fixture_cache.PAIRED), tmp_path / "keyed")
+    yield from _copy(_keyed_world_template(fixture_cache.PAIRED, fixture_cache.PROVED), tmp_path / "keyed")
 
 
 @pytest.fixture(scope="session")
-def _vault_template(tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool], VaultHistory]:
+def _vault_template(tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool, bool], VaultHistory]:
     """Return a cached factory for the template of `vault`, whose three ceremonies take far longer than a
     copy.
     """
 
     @cache
-    def make(paired: bool) -> VaultHistory:
+    def make(paired: bool, proved: bool) -> VaultHistory:
         made = build_three_group_vault(tmp_path_factory.mktemp("standing") / "vault")
         made.close()
         return made
@@ -97,12 +100,12 @@ def _vault_template(tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool]
 
 
 @pytest.fixture
-def vault(_vault_template: Callable[[bool], VaultHistory], tmp_path: Path) -> Iterator[VaultHistory]:
+def vault(_vault_template: Callable[[bool, bool], VaultHistory], tmp_path: Path) -> Iterator[VaultHistory]:
     """Yield a vault with three groups and two more nodes that have its anchor.
 
     See `build_three_group_vault`.
     """
-    yield from _copy(_vault_template(fixture_cache.PAIRED), tmp_path / "vault")
+    yield from _copy(_vault_template(fixture_cache.PAIRED, fixture_cache.PROVED), tmp_path / "vault")
 
 
 @pytest.fixture(scope="session")

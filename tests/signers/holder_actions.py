@@ -45,8 +45,10 @@ def freeze(world: World, name: str = "a") -> None:
 
 def approve_and_withhold(world: World, request: Request, *names: str) -> Request:
     """Let these holders approve a change whose success the coordinator then hides."""
+    box = world.mailbox
+    before = list(box.decrees), dict(box.entries), box.tip
     world.approve(request, *names)
-    world.mailbox.decrees.clear()
+    box.decrees, box.entries, box.tip = before
     world.sync()
     return request
 

@@ -27,6 +27,12 @@ def session_states(world: World, name: str) -> list[str]:
     return [record.state for record in world.store(name).sessions.not_closed()]
 
 
+def hide_share_sets(news: Answers) -> None:
+    """Remove everything from a policy update that tells a node of a share set."""
+    news.update(certificates=[], groups=[])
+    news.pop("history", None)
+
+
 def withhold(world: World, round: int, *names: str) -> None:
     """These nodes are not shown the messages of a round, nor how the ceremony ends."""
     ids = [world.node_id(name) for name in names]
@@ -38,7 +44,7 @@ def withhold(world: World, round: int, *names: str) -> None:
 
     def hide_new_set(node_id: str, news: Answers) -> None:
         if node_id in ids and world.mailbox.tamper is tamper:
-            news.update(certificates=[], groups=[])
+            hide_share_sets(news)
 
     world.mailbox.tamper, world.mailbox.tamper_policies = tamper, hide_new_set
 

@@ -232,7 +232,9 @@ def test_an_import_is_refused_unless_its_importer_is_a_holder_with_the_announced
 
 def test_an_import_into_a_vault_that_has_a_key_is_refused(vault: VaultHistory) -> None:
     keys = key_import_export.load_keys_for_import(vault.node("a"), VAULT, keys_to_import())
-    assert proposal_refusal(vault, "a", vault.bring("abc", "a", keys)) == "vault_has_key"
+    proposal = vault.bring("abx", "a", keys)
+    assert proposal_refusal(vault, "a", proposal) == "group_has_key"
+    assert proposal_refusal(vault, "x", proposal) == "vault_has_key"
 
 
 def test_a_key_loaded_for_import_is_encrypted_at_rest(keyless_vault: VaultHistory) -> None:

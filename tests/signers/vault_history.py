@@ -7,7 +7,7 @@ outcome as the runner would.
 import copy
 import secrets
 import shutil
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
@@ -18,18 +18,22 @@ from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
 from signers import key_import_export
 from signers.checks import CheckedRequest, RequestChecks
+from signers.checks.history.proved_history import MISSING_ENTRIES
 from signers.checks.rules.local_policy import LocalPolicy, parse_policy
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, StartOrder
+from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.engine.opening import open_database
 from signers.store.identity import NodeIdentity
 from signers.store.store import NodeStore
 from signers.store.tables.pins import Pin
 from signers.store.tables.requests import ASK, OPERATOR, RequestRecord
+from signers.store.tables.shares import FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode
-from tests.signers.builders import now_ms
+from tests.signers.builders import first_link, now_ms
 from tests.signers.empty_store import create_empty_store
 from wire.ceremonies.ceremony_context import allowed_protocols, session_context
+from wire.history import proofs
 from wire.holders.holder_card import HolderCard
 from wire.holders.manifest import Manifest
 from wire.intents.intent import (
@@ -48,6 +52,7 @@ from wire.intents.intent import (
     SIGN,
     ExpectedKey,
     GroupReference,
+    HistoryLink,
     Intent,
     IntentRequester,
     NodeReplacement,
@@ -55,6 +60,7 @@ from wire.intents.intent import (
 )
 from wire.intents.key_import_export import Importer
 from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.policy.required_approvals import all_voters, required_votes
 from wire.policy.vault_policy import CREATORS, VaultPolicy
 from wire.trust_anchor import TrustAnchor
 from wire.votes.approval import APPROVE, NodeApproval
@@ -98,6 +104,13 @@ class Member:
     @property
     def node_id(self) -> str:
         return self.identity.node_id
+
+    def keep(self, share: KeyShare, held: "HeldSet") -> None:
+        """Store a final share, without which a node cannot vote on a change of a proved vault."""
+        record = ShareRecord.for_ceremony(share.statement.context, VAULT, held.manifest.group_id, FINAL)
+        sealed = self.data_key.seal(share_associated_data(record, self.node_id), share.encode())
+        self.store.shares.add(replace(record, sealed=sealed))
+        self.store.shares.set_final(record.session_id, held.certificate.encode())
 
     def copied(self, folder: Path) -> "Member":
         """Return the same node with the copy of its store that is in `folder`."""
@@ -171,7 +184,10 @@ class VaultHistory:
             self.pin(name, *names)
         self.sets: dict[str, HeldSet] = {}
         self.certificates: list[Certificate] = []
+        # The governance changes that requests carry, and the entries that have created each group's sets.
         self.decrees: list[HistoryDocuments] = []
+        self.lines: dict[str, tuple[HistoryDocuments, ...]] = {}
+        self._sets_by_hash: dict[bytes, HeldSet] = {}
         self.policy = POLICY
         self._asked_at = 0
 
@@ -186,6 +202,7 @@ class VaultHistory:
         other._folder = folder
         other.members = {name: member.copied(folder / name) for name, member in self.members.items()}
         other.sets, other.certificates, other.decrees = dict(self.sets), [*self.certificates], [*self.decrees]
+        other.lines, other._sets_by_hash = dict(self.lines), dict(self._sets_by_hash)
         return other
 
     def id(self, name: str) -> str:
@@ -335,21 +352,35 @@ class VaultHistory:
             source=dealing.reference() if dealing else None,
             expected=ExpectedKey.of(dealing.certificate.statement) if dealing else (),
             eligible=dealing.manifest.node_ids if dealing else (),
+            history=None if type == SIGN else self._next_link() if dealing else first_link(),
             **fields,
         )
         return Proposal(intent, manifest, dealing.manifest if dealing else None, self.policy)
+
+    def _next_link(self) -> HistoryLink | None:
+        return HistoryLink(bytes.fromhex(self.decrees[-1].digest)) if self.lines else None
 
     # decisions and documents
 
     def decide(self, proposal: Proposal, *names: str, decision: str = APPROVE) -> Proposal:
         """Return a copy of the proposal with signed decisions by these holders."""
-        decisions = tuple(
-            NodeApproval(
-                digest=proposal.intent.digest(), decision=decision, node_id=self.id(name), time=now_ms()
-            ).signed_by(self.members[name].identity.sign)
-            for name in names
-        )
+        decisions = (self._vote(proposal, name, decision) for name in names)
         return replace(proposal, decisions=(*proposal.decisions, *decisions))
+
+    def _vote(self, proposal: Proposal, name: str, decision: str) -> NodeApproval:
+        intent, node_id = proposal.intent, self.id(name)
+        vote = NodeApproval(intent.digest(), decision, node_id, now_ms())
+        vote = vote.signed_by(self.members[name].identity.sign)
+
+        def prove(group: GroupReference) -> bytes:
+            share = self._sets_by_hash[group.certificate_hash].shares.get(name)
+            return proofs.prove_vote(share, vote.digest) if share else b""
+
+        if decision == APPROVE and proofs.needs_vote_proof(intent, node_id):
+            vote = replace(vote, proof=prove(intent.source))
+        if decision == APPROVE and proofs.needs_target_proof(intent, proposal.manifest, node_id):
+            vote = replace(vote, target_proof=prove(intent.target))
+        return vote
 
     def documents(self, proposal: Proposal, **changes: Any) -> RequestDocuments:
         """Return the documents that an honest coordinator sends for the proposal."""
@@ -367,7 +398,14 @@ class VaultHistory:
         return replace(documents, **changes)
 
     def decree(self, proposal: Proposal, certificate: bytes = b"") -> HistoryDocuments:
+        """Return a request as completed. A ceremony that has run in a proved vault has its real entry."""
         shown = self.documents(proposal)
+        for entry in self.lines.get(proposal.manifest.group_id, ()):
+            if (entry.intent, entry.certificate) == (shown.intent, certificate):
+                return entry
+        named = (
+            self._sets_by_hash[each.certificate_hash] for each in proofs.list_named_sets(proposal.intent)
+        )
         return HistoryDocuments(
             shown.intent,
             shown.manifest,
@@ -376,13 +414,33 @@ class VaultHistory:
             shown.new_policy,
             shown.decisions,
             certificate,
+            named=tuple(each.certificate.encode() for each in named),
         )
+
+    def download(self, name: str, group: str) -> None:
+        """Give the node the governance entries, and the entries that have created the group's sets."""
+        entries = {each.entry_id: each for each in (*self.decrees, *self.lines[group])}
+        self.members[name].checks.history.add(self.anchor(name), entries.values())
+
+    def _check(self, name: str, proposal: Proposal, check: Callable[[], CheckedRequest]) -> CheckedRequest:
+        """Run a check, and repeat it after a download if the node lacks entries, as a running node does."""
+        try:
+            return check()
+        except RefusalError as refusal:
+            if (
+                refusal.code not in (MISSING_ENTRIES, "target_not_certified")
+                or proposal.manifest.group_id not in self.lines
+            ):
+                raise
+        self.download(name, proposal.manifest.group_id)
+        return check()
 
     def judge(
         self, name: str, proposal: Proposal, rules: LocalPolicy = RULES, **changes: Any
     ) -> CheckedRequest:
         """Run the checks that node `name` makes before it decides. Raise `RefusalError` if one fails."""
-        return self.members[name].checks.check_request(self.documents(proposal, **changes), rules)
+        checks, documents = self.members[name].checks, self.documents(proposal, **changes)
+        return self._check(name, proposal, lambda: checks.check_request(documents, rules))
 
     def start(
         self, name: str, proposal: Proposal, dealers: Sequence[str] = (), attempt: int = 1, **changes: Any
@@ -400,7 +458,7 @@ class VaultHistory:
             if decision.node_id == member.node_id:
                 member.store.requests.add_decision(decision, OPERATOR)
         start = StartOrder("00" * 32, attempt, self.ids(dealers), documents)
-        checked = member.checks.check_start(record, start, RULES)
+        checked = self._check(name, proposal, lambda: member.checks.check_start(record, start, RULES))
         context_for = member.checks.signing_context if proposal.intent.sign else member.checks.session_context
         context_for(checked, start)
         return checked
@@ -437,12 +495,37 @@ class VaultHistory:
                 if step.pending is not None:
                     shares[names[index][0]] = step.pending
                 certificate = step.certificate or certificate
-        for name, member in names.values():
-            if name not in unseen:
-                member.store.anchors.apply_final_certificate(intent, certificate, member.data_key, now_ms())
+        held, is_proved = HeldSet(manifest, certificate, shares), intent.history is not None
         self.certificates.append(certificate)
-        self.sets[manifest.group_id] = HeldSet(manifest, certificate, shares)
-        return self.sets[manifest.group_id]
+        self.sets[manifest.group_id] = self._sets_by_hash[certificate.hash()] = held
+        if is_proved:
+            dealt = [source.shares[names[each.index][0]] for each in context.dealers] if source else []
+            self._add_entry(proposal, held, dealt)
+        for name, member in names.values():
+            if name in unseen:
+                continue
+            member.store.anchors.apply_final_certificate(
+                intent, certificate, member.data_key, now_ms(), is_proved=is_proved
+            )
+            if is_proved:
+                if name in shares:
+                    member.keep(shares[name], held)
+                self.download(name, manifest.group_id)
+        return held
+
+    def _add_entry(self, proposal: Proposal, made: HeldSet, dealt: Sequence[KeyShare]) -> None:
+        """Record a ceremony's entry, with every voter's approval. `dealt` has the dealers' old shares."""
+        statement, group = made.certificate.statement, made.manifest.group_id
+        voters = all_voters(required_votes(proposal.intent, proposal.manifest, proposal.policy))
+        names = (name for name in self.members if self.id(name) in voters)
+        entry = self.decree(self.decide(replace(proposal, decisions=()), *names), made.certificate.encode())
+        if dealt:
+            by_dealers = (proofs.prove_dealing(each, statement) for each in dealt)
+            by_receivers = (proofs.prove_holding(each, statement) for each in made.shares.values())
+            entry = replace(entry, proofs=(*by_dealers, *by_receivers))
+        self.lines[group] = (*self.lines.get(group, ()), entry)
+        if proposal.intent.extends_chain:
+            self.decrees.append(entry)
 
 
 def build_three_group_vault(folder: Path) -> VaultHistory:

@@ -92,7 +92,7 @@ def test_a_node_restored_from_before_a_refresh_is_quarantined_until_the_next_ref
     sync_until_ceremony_ends(keyed, refused_request)
     assert refused_request.refusals[keyed.node_id("a")][0] == "quarantined"
     dealers = (keyed.node_id("b"), keyed.node_id("c"), keyed.node_id("a"))
-    keyed.run(keyed.ask.refresh(eligible=dealers))
+    keyed.run(keyed.ask.repair("a", eligible=dealers))
     assert keyed.epochs() == {"a": 3, "b": 3, "c": 3}
     assert keyed.store("a").shares.quarantine(VAULT) is None
 

@@ -20,6 +20,7 @@ def main_after(vault: VaultHistory, name: str, promotion) -> str:
 
 
 @pytest.mark.parametrize("history", ["standing", "withdrawn", "backdated", "from an older release"])
+@pytest.mark.unproved
 def test_an_approver_of_an_erase_ignores_an_earlier_promotion(vault: VaultHistory, history: str) -> None:
     promotion, erase = vault.change_role(SIGNING), vault.erase(SIGNING)
     if history == "backdated":
@@ -35,6 +36,17 @@ def test_an_approver_of_an_erase_ignores_an_earlier_promotion(vault: VaultHistor
     assert refusal_code(RefusalError, lambda: vault.judge("a", promotion)) == "may_be_erased"
     assert main_after(vault, "a", promotion) == MAIN
     assert main_after(vault, "x", promotion) == SIGNING
+
+
+@pytest.mark.parametrize("is_withdrawn", [False, True])
+def test_no_node_supports_both_an_erase_and_a_promotion(vault: VaultHistory, is_withdrawn: bool) -> None:
+    promotion, erase = vault.change_role(SIGNING), vault.erase(SIGNING)
+    for name, proposal in (("a", erase), ("d", promotion)):
+        approve_on_node(vault, name, proposal)
+        if is_withdrawn:
+            withdraw(vault, name, proposal)
+    assert refusal_code(RefusalError, lambda: vault.judge("a", promotion)) == "may_be_erased"
+    assert refusal_code(RefusalError, lambda: verify(vault, erase)) == "may_be_main"
 
 
 def test_a_promotion_is_accepted_only_if_it_is_later_than_an_approved_erase_of_its_group(
@@ -53,6 +65,7 @@ def test_a_promotion_is_accepted_only_if_it_is_later_than_an_approved_erase_of_i
     assert vault.judge("a", vault.change_role("signing-2")).voter
 
 
+@pytest.mark.unproved
 def test_an_approver_of_a_promotion_refuses_an_earlier_erase_even_after_withdrawing(
     vault: VaultHistory,
 ) -> None:

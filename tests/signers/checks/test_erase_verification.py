@@ -99,6 +99,7 @@ def test_r16_a_node_that_approved_the_promotion_of_its_group_does_not_erase(vaul
     assert vault.judge("d", vault.refresh(SIGNING)).voter
 
 
+@pytest.mark.unproved
 def test_r16_a_node_that_approved_an_erase_ignores_an_earlier_promotion_of_the_group(
     vault: VaultHistory,
 ) -> None:

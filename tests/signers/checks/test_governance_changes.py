@@ -13,7 +13,7 @@ from signers.errors import RefusalError
 from signers.store.tables.requests import OPERATOR
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.refusals import refusal_code
-from tests.signers.builders import now_ms
+from tests.signers.builders import by_kind, now_ms
 from tests.signers.checks.governance_steps import record_governance_change
 from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Proposal, VaultHistory
 from wire.holders.holder_card import PASSKEY
@@ -21,7 +21,7 @@ from wire.votes.approval import APPROVE, REJECT, WITHDRAW
 from wire.votes.passkey_approval import PasskeyApproval
 from wire.votes.vote_checks import holder_cards
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("both_kinds")]
 
 
 def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> None:
@@ -31,27 +31,34 @@ def test_r12_a_changed_policy_governs_later_requests(vault: VaultHistory) -> Non
     assert vault.judge("x", vault.share_to("signing-2", "xy", 2)).policy.required_approvals == 3
     assert vault.anchor("x").policy_hash == vault.policy.hash()
     # It can prove that to a coordinator that has lost it.
-    assert vault.members["x"].store.history.digests() == [vault.decrees[0].digest]
+    assert set(vault.members["x"].store.history.digests()) == {each.entry_id for each in vault.decrees}
     # Who approved it remembers that.
     vault.members["a"].store.requests.add_decision(changed.decisions[0], OPERATOR)
     assert vault.judge("a", vault.refresh()).voter
-    assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "unknown_policy"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == by_kind(
+        proved="unknown_history", unproved="unknown_policy"
+    )
 
 
-def test_r12_policy_changes_are_accepted_only_in_order(vault: VaultHistory) -> None:
+def test_r12_policy_changes_are_applied_in_order(vault: VaultHistory) -> None:
     for lifetime in (3_600_000, 7_200_000, 2 * 3_600_000 + 1):
         record_governance_change(vault, vault.decide(vault.change_policy(request_lifetime=lifetime), *"ab"))
     refresh = vault.refresh()
     shown = tuple(reversed(vault.decrees))
-    assert refusal_code(RefusalError, lambda: vault.judge("a", refresh, decrees=shown)) == "unknown_policy"
+    if refresh.intent.history:
+        assert vault.judge("a", refresh, decrees=shown).voter
+    else:
+        assert (
+            refusal_code(RefusalError, lambda: vault.judge("a", refresh, decrees=shown)) == "unknown_policy"
+        )
     assert vault.judge("b", refresh).voter
 
 
 def test_r12_an_unknown_policy_is_refused(vault: VaultHistory) -> None:
     changed = vault.decide(vault.change_policy(required_approvals=3), *"ab")
     record_governance_change(vault, changed)
-    assert (
-        refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=())) == "unknown_policy"
+    assert refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=())) == by_kind(
+        proved="unknown_history", unproved="unknown_policy"
     )
 
 
@@ -107,11 +114,10 @@ def test_r12_a_new_policy_with_a_wrong_predecessor_vault_or_hash_is_refused(vaul
 def test_r12_a_governance_change_with_a_replaced_document_is_refused(vault: VaultHistory, field: str) -> None:
     record_governance_change(vault, vault.decide(vault.change_policy(required_approvals=3), *"ab"))
     text: dict[str, Any] = {field: "{}"}
-    damaged = replace(vault.decrees[0], **text)
-    assert (
-        refusal_code(RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=(damaged,)))
-        == "bad_decree"
-    )
+    damaged = replace(vault.decrees[-1], **text)
+    assert refusal_code(
+        RefusalError, lambda: vault.judge("a", vault.refresh(), decrees=(damaged,))
+    ) == by_kind(proved="unknown_history" if field == "intent" else "bad_decree", unproved="bad_decree")
 
 
 def test_r12_a_policy_change_approved_by_an_uncertified_roster_is_refused(vault: VaultHistory) -> None:
@@ -300,16 +306,18 @@ def test_r12_a_policy_change_approved_by_former_holders_is_refused(vault: VaultH
     assert former.new_policy is not None
     vault.decrees = [vault.decree(vault.decide(former, *"bc"))]
     for name in "ax":
-        assert refusal_code(RefusalError, partial(vault.judge, name, vault.refresh())) == "bad_decree"
+        assert refusal_code(RefusalError, partial(vault.judge, name, vault.refresh())) == by_kind(
+            proved="history_conflict", unproved="bad_decree"
+        )
         assert vault.anchor(name).policy_hash == vault.policy.hash()
 
 
 def refusal_reason(vault: VaultHistory, name: str, proposal: Proposal) -> str:
-    """Return the message of the `bad_decree` refusal, whose code all invalid governance changes share."""
+    """Return the refusal's code. In an unproved vault that is always `bad_decree`, so return its cause."""
     with pytest.raises(RefusalError) as caught:
         vault.judge(name, proposal)
-    assert caught.value.code == "bad_decree"
-    return caught.value.message.partition(":")[0]
+    assert caught.value.code == "bad_decree" or proposal.intent.history
+    return by_kind(proved=caught.value.code, unproved=caught.value.message.partition(":")[0])
 
 
 def test_r12_a_policy_change_approved_by_a_non_main_group_is_refused(vault: VaultHistory) -> None:
@@ -321,7 +329,9 @@ def test_r12_a_policy_change_approved_by_a_non_main_group_is_refused(vault: Vaul
         source_manifest=held.manifest,
     ).but(source=held.reference(), target=held.reference(), eligible=held.manifest.node_ids)
     vault.decrees = [vault.decree(vault.decide(proposal, *"de"))]
-    assert refusal_reason(vault, "a", vault.refresh()) == "source_not_main"
+    assert refusal_reason(vault, "a", vault.refresh()) == by_kind(
+        proved="unknown_history", unproved="source_not_main"
+    )
     assert vault.anchor("a").policy_hash == vault.policy.hash()
 
 
@@ -330,7 +340,9 @@ def test_r16_former_holders_do_not_change_the_main_group(vault: VaultHistory) ->
     former = vault.change_role(SIGNING)
     vault.run(vault.reshare("axy", 2), "ab")
     vault.decrees = [vault.decree(vault.decide(former, *"bcde"))]
-    assert refusal_reason(vault, "a", vault.refresh()) == "source_superseded"
+    assert refusal_reason(vault, "a", vault.refresh()) == by_kind(
+        proved="history_conflict", unproved="source_superseded"
+    )
     assert vault.anchor("a").main_group_id == MAIN
 
 
@@ -339,18 +351,23 @@ def test_r16_former_holders_do_not_become_the_main_group(vault: VaultHistory) ->
     former = vault.change_role(SIGNING)
     vault.run(vault.reshare("xy", 2, SIGNING), "de")
     vault.decrees = [vault.decree(vault.decide(former, *"abde"))]
-    assert refusal_reason(vault, "x", vault.refresh(SIGNING)) == "target_superseded"
-    assert vault.anchor("x").main_group_id == MAIN
+    if former.intent.history:
+        # The group is promoted, but with the holders that it has now.
+        assert vault.judge("x", vault.refresh(SIGNING)).voter
+        assert vault.members["x"].store.anchors.newest_certificate(SIGNING) == vault.sets[SIGNING].certificate
+    else:
+        assert refusal_reason(vault, "x", vault.refresh(SIGNING)) == "target_superseded"
+        assert vault.anchor("x").main_group_id == MAIN
 
 
 def test_r26_a_recovery_of_a_former_main_group_does_not_replace_the_current_one(vault: VaultHistory) -> None:
     """Its holders had not heard that Signing is Main by now."""
     promote_signing_group(vault)
-    vault.judge("d", vault.refresh(SIGNING))
+    vault.judge("d", refresh := vault.refresh(SIGNING))
     recovery = vault.recover_into("main-2", "abx", 2)
     made = vault.run(recovery, "fg")
     vault.decrees.append(vault.decree(recovery, made.certificate.encode()))
-    vault.judge("d", vault.refresh(SIGNING))
+    vault.judge("d", refresh)
     assert vault.anchor("d").main_group_id == SIGNING
 
 
@@ -361,7 +378,9 @@ def test_r12_an_approval_that_the_node_has_already_stored_still_counts(vault: Va
     assert vault.judge("a", vault.refresh()).voter
 
 
-def test_r16_a_role_change_older_than_the_pinned_anchor_is_not_applied_again(vault: VaultHistory) -> None:
+def test_r16_a_role_change_older_than_the_pinned_anchor_does_not_undo_a_later_one(
+    vault: VaultHistory,
+) -> None:
     """Signing becomes Main, then Main is Main again. Nodes y and x pin what holds after the one and the
     other, and are shown everything, or the first alone, again and again."""
     promote_signing_group(vault)
@@ -373,8 +392,11 @@ def test_r16_a_role_change_older_than_the_pinned_anchor_is_not_applied_again(vau
     for _ in range(2):
         assert vault.judge("y", vault.share_to("signing-2", "xy", 2)).voter
         assert vault.anchor("y").main_group_id == MAIN
-    assert vault.judge("x", vault.share_to("signing-2", "xy", 2), decrees=tuple(vault.decrees[:1])).voter
-    assert vault.anchor("x").main_group_id == MAIN
+    certificates = [each.encode() for each in vault.certificates]
+    vault.members["x"].checks.update_history(vault.anchor("x"), certificates, vault.decrees[:-1])
+    # Only entries decide the state of a proved vault, so the node is behind until it has the last entry.
+    assert vault.anchor("x").main_group_id == by_kind(proved=SIGNING, unproved=MAIN)
+    assert vault.judge("x", vault.share_to("signing-2", "xy", 2)).voter
 
 
 def pin_anchor_from(vault: VaultHistory, giver: str, name: str) -> None:

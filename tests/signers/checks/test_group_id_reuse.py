@@ -1,7 +1,7 @@
 """Tests of a coordinator that reuses the id of one vault's group in another vault (R36).
 
 Node a is honest and holds shares in both vaults. The coordinator controls x and y, the other holders of the
-hostile vault.
+hostile vault. Only an unproved hostile vault can give a further group an id of its choice.
 """
 
 from dataclasses import replace
@@ -87,6 +87,7 @@ def test_r36_a_keygen_in_another_vault_does_not_abandon_a_prepared_share(world):
     assert honest_states(world) == [FINAL]
 
 
+@pytest.mark.unproved
 def test_r36_dealing_in_another_vault_does_not_close_a_session_with_an_activated_share(world):
     """Node a only deals in the hostile ceremony, so no share of that ceremony reveals the conflict."""
     create_hostile_vault(world)
@@ -119,6 +120,7 @@ def test_r36_dealing_in_another_vault_does_not_close_a_session_with_an_activated
     assert code == REFUSAL
 
 
+@pytest.mark.unproved
 def test_r36_a_later_epoch_in_another_vault_does_not_supersede_a_share(world):
     honest = create_twin_group(world)
     world.nodes["a"].policy_sync.exchange(world.nodes["a"].transport, [HOSTILE])
@@ -127,6 +129,7 @@ def test_r36_a_later_epoch_in_another_vault_does_not_supersede_a_share(world):
     assert (HONEST, 2) in {(share.vault_id, share.epoch) for share in world.store("a").shares.active()}
 
 
+@pytest.mark.unproved
 def test_r36_a_node_does_not_join_a_group_with_the_same_id_in_another_vault(world):
     create_twin_group(world)
     request = world.ask.reshare("axy")

@@ -117,7 +117,7 @@ def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, or
     world.keygen("ab")
     world.run(world.ask.share_to("signing", "de"))
     approve_and_withhold(world, world.ask.role_change("signing", original_main=original_main), *"abde")
-    signature, sharing = text_to_sign(world), world.ask.share_to("another", "de")
+    signature, sharing = text_to_sign(world), world.ask.share_to("signing-2", "de")
     world.sync("a")
     assert stored_record(world, signature).code == ("" if signs else "pending_change")
     assert stored_record(world, sharing).code == "pending_change"
@@ -129,6 +129,7 @@ def test_r16_a_group_that_is_retired_during_a_signature_sends_no_share(make_worl
     world = make_world(*"abcde")
     world.keygen("abc")
     world.run(world.ask.share_to("signing", "de"))
+    world.announce()
     change = world.ask.role_change("signing")
     world.sync()
     request = text_to_sign(world)
@@ -283,6 +284,7 @@ def run_without_last_round(world: World, request: Request, names: str) -> None:
 
     world.mailbox.tamper = hide
     known = {"groups": before, "certificates": []}
+    known |= {"history": list(world.mailbox.entries_by_id())} if world.mailbox.entries else {}
     world.mailbox.tamper_policies = lambda node_id, news: node_id in ids and news.update(known)
     world.approve(request)
     for _ in range(8):

@@ -81,8 +81,10 @@ def test_omitting_any_intent_field_invalidates_all_approvals(vault: VaultHistory
     for name in document:
         less = canonical_bytes({each: value for each, value in document.items() if each != name})
         assert count_valid_approvals(vault, proposal, less) == 0
-        with pytest.raises(RefusalError):
-            parse_intent(less.decode())
+        # Without `history`, the intent is a different request, for an unproved vault.
+        if name != "history":
+            with pytest.raises(RefusalError):
+                parse_intent(less.decode())
 
 
 @pytest.mark.slow

@@ -18,7 +18,7 @@ from tests.signers.checks.local_rules import rules
 from tests.signers.fake_coordinator import Request
 from tests.signers.node_records import stored_decision, stored_record
 from tests.signers.sign_requests import text_to_sign
-from tests.signers.vault_history import MAIN, RULES, SIGNING, VAULT, Proposal, VaultHistory
+from tests.signers.vault_history import MAIN, RULES, SIGNING, Proposal, VaultHistory
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, World, now_ms
 
 HOUR = 3600 * 1000
@@ -134,8 +134,7 @@ def test_r17_a_holder_without_a_vote_is_notified(vault: VaultHistory) -> None:
 
 def test_r17_of_refused_requests_only_a_recovery_is_reported_and_only_to_holders(vault: VaultHistory) -> None:
     context = vault.sets[MAIN].certificate.statement.context
-    for name, vault_id in (("a", VAULT), ("x", "another-vault")):
-        vault.members[name].store.shares.add(ShareRecord.for_ceremony(context, vault_id, MAIN, FINAL))
+    vault.members["x"].store.shares.add(ShareRecord.for_ceremony(context, "another-vault", MAIN, FINAL))
     recovery = vault.recover({"c": "x"})
     assert is_notified(vault, "a", recovery, REFUSED)
     assert not is_notified(vault, "x", recovery, REFUSED)

@@ -12,7 +12,7 @@ import pytest
 from signers.checks.share_sets.certificate_chain import CertificateVerifier, check_newest, check_source
 from signers.errors import NodeError, RefusalError
 from tests.refusals import refusal_code
-from tests.signers.vault_history import MAIN, SIGNING, SPARE, Proposal, VaultHistory
+from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, Proposal, VaultHistory
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import ExpectedKey
@@ -140,7 +140,9 @@ def test_r6_a_request_whose_organisation_differs_from_the_anchor_is_refused(vaul
 # chain
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_r6_a_source_set_without_its_full_certificate_chain_is_refused(vault: VaultHistory) -> None:
+    vault.run(vault.refresh(SPARE), "fg")
     recovery = vault.recover({"c": "x"})
     assert (
         refusal_code(RefusalError, lambda: vault.judge("x", recovery, certificates=()))
@@ -169,12 +171,14 @@ def test_r6_verified_certificates_are_stored_and_need_not_be_presented_again(vau
     assert vault.judge("x", vault.recover({"c": "x"}), certificates=(later.encode(),)).voter
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_r6_a_target_set_without_its_certificate_is_refused(vault: VaultHistory) -> None:
     vault.run(vault.refresh(), "ab", unseen="b")
     recovery = vault.recover({"c": "x"})
     without = tuple(each.encode() for each in vault.certificates[:-1])
+    documents = vault.documents(recovery, certificates=without)
     assert (
-        refusal_code(RefusalError, lambda: vault.judge("x", recovery, certificates=without))
+        refusal_code(RefusalError, lambda: vault.members["x"].checks.check_request(documents, RULES))
         == "target_not_certified"
     )
     # Node b knows an older one.
@@ -200,6 +204,7 @@ def test_r6_a_source_set_with_a_forged_certificate_is_refused(vault: VaultHistor
         assert refusal_code(RefusalError, judge) == "source_not_certified"
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_r6_a_certificate_chain_of_another_vault_is_refused(vault: VaultHistory, tmp_path: Any) -> None:
     other = VaultHistory(tmp_path / "other", "abcfgh")
     try:
@@ -225,7 +230,8 @@ def test_r6_a_certificate_chain_of_another_vault_is_refused(vault: VaultHistory,
         )
         # An anchor whose keys are not its certificate's leads nowhere.
         lie = replace(anchor, root_keys=ExpectedKey.of(foreign.certificate.statement))
-        proofs = CertificateVerifier(x.store.anchors, x.data_key, lie, vault.certificates)
+        y = vault.members["y"]
+        proofs = CertificateVerifier(y.store.anchors, y.data_key, lie, vault.certificates)
         assert (
             refusal_code(RefusalError, lambda: proofs.verify(anchor.certificate_hash, "no_proof"))
             == "no_proof"
@@ -277,13 +283,16 @@ def test_r5_a_refresh_needs_pinned_holders_but_a_signature_does_not(vault: Vault
 # superseded sets
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_a_superseded_source_set_is_refused(vault: VaultHistory) -> None:
     old = vault.share_to("signing-2", "xy", 2)
     vault.run(vault.refresh(), "ab")
     assert refusal_code(RefusalError, lambda: vault.judge("a", old)) == "source_superseded"
     # Whoever joins does not know of the refresh; a threshold of the dealers does.
     assert vault.judge("x", old).voter
-    # Until it is asked about the new set.
+    # Until it is asked about the new set or, in a proved vault, has its entry.
+    if old.intent.history:
+        vault.download("x", MAIN)
     assert vault.judge("x", vault.share_to("signing-3", "xy", 2)).voter
     assert refusal_code(RefusalError, lambda: vault.judge("x", old)) == "source_superseded"
 

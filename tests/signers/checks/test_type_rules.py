@@ -240,8 +240,8 @@ def test_r6_a_replaced_node_gets_no_share_again(vault: VaultHistory) -> None:
     vault.run(vault.recover({"c": "x"}), "fg")
     assert proposal_refusal(vault, "a", vault.reshare("abc", 2)) == "revoked_node"
     assert proposal_refusal(vault, "a", vault.share_to("signing-2", "cy", 2)) == "revoked_node"
-    # Nodes that had no part in the replacement do not know of it, a threshold of the dealers does.
-    assert vault.judge("y", vault.share_to("signing-2", "cy", 2)).voter
+    # A node that had no part in the replacement learns of it from the Recovery's entry.
+    assert proposal_refusal(vault, "y", vault.share_to("signing-2", "cy", 2)) == "revoked_node"
 
 
 # pins
@@ -408,8 +408,6 @@ def test_r29_a_node_in_two_groups_is_refused_if_the_policy_forbids_shared_nodes(
         assert vault.judge("a", vault.recover_into("main-2", "abx", 2)).voter
         # Of groups that the request does not name, a node has its own shares to go by.
         context = vault.sets[SPARE].certificate.statement.context
-        own = ShareRecord.for_ceremony(context, VAULT, SPARE, FINAL)
-        vault.members["f"].store.shares.add(replace(own, certificate=vault.sets[SPARE].certificate.encode()))
         vault.members["x"].store.shares.add(ShareRecord.for_ceremony(context, "vault-2", "main-9", FINAL))
         desk = vault.share_to(SIGNING, "fx", 2)
         assert proposal_refusal(vault, "f", desk) == "node_shared"

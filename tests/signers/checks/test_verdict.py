@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from mpc.certificate import Certificate
 from signers.checks import verdict
 from signers.checks.node_snapshot import take_snapshot
 from signers.errors import RefusalError
@@ -167,4 +168,7 @@ def test_a_completed_request_stays_in_the_history_and_an_ended_attempt_does_not(
         keyed.sync("a", "a")
     rows = keyed.store("a").database.rows("SELECT request_id FROM history ORDER BY number")
     assert [request_id for (request_id,) in rows][1:] == ["0", "99"]
-    assert keyed.store("a").history.digests()[0] == completed.digest
+    assert (
+        keyed.store("a").history.digests()[0]
+        == Certificate.parse(completed.ceremony.certificate).hash().hex()
+    )

@@ -45,9 +45,13 @@ class Coordinator:
         self.mailbox._message = self._keep_envelope
         self.mailbox._refuse = self.mailbox._state = lambda *arguments: None
         self.mailbox._answer = lambda *arguments: self._answer()
-        self.mailbox.tamper_policies = lambda _, news: news.update(
-            {"decrees": [], "groups": [], "statements": [], **self._news}
-        )
+        self.mailbox.tamper_policies = self._replace_news
+
+    def _replace_news(self, node_id: str, news: dict[str, Any]) -> None:
+        news.update({"decrees": [], "groups": [], "statements": [], "history": [], **self._news})
+        # A node would discard the whole response as malformed.
+        if not news["history"]:
+            del news["history"]
 
     def _answer(self) -> dict[str, Any]:
         response, self._response = self._response, {}
@@ -94,14 +98,15 @@ class Coordinator:
 
     def _decrees(self, changes: Sequence[Request]) -> list[dict[str, Any]]:
         """Present governance changes as decided, with whatever approvals they have."""
-        self.offered, decrees = changes, []
-        for change in changes:
-            certificate = next((each.certificate for each in change.ceremonies if each.certificate), b"")
-            decisions = self._documents(change)["decisions"]
-            decrees.append(
-                {**change.texts(), "decisions": decisions, "certificate": b64encode(certificate).decode()}
-            )
-        return decrees
+        self.offered = changes
+        return [*map(self._as_completed, changes)]
+
+    def _as_completed(self, request: Request) -> dict[str, Any]:
+        decisions = self._documents(request)["decisions"]
+        if request.intent.history is not None:
+            return self.mailbox.entry_of(request) | {"decisions": decisions}
+        certificate = next((each.certificate for each in request.ceremonies if each.certificate), b"")
+        return {**request.texts(), "decisions": decisions, "certificate": b64encode(certificate).decode()}
 
     def show(
         self, name: str, request: Request, changes: Sequence[Request] = (), with_vetoes: bool = False
@@ -118,9 +123,15 @@ class Coordinator:
         changes: Sequence[Request] = (),
         rosters: Iterable[Group] = (),
         statements: Iterable[SignedPolicyStatement] = (),
+        entries: Iterable[Request] = (),
     ) -> None:
-        """Answer the node's policy statement with these changes, rosters and statements of other nodes."""
+        """Answer the node's policy statement with these changes, rosters and statements of other nodes.
+
+        The node can also download the `entries`.
+        """
+        self.mailbox.entries = {each.digest: self._as_completed(each) for each in entries}
         self._news = {
+            "history": list(self.mailbox.entries_by_id()),
             "decrees": self._decrees(changes),
             "groups": [
                 {

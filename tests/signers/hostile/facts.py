@@ -90,7 +90,8 @@ class Request:
     """A request that the holders of `source` decide. `votes` has the time of each node's signed approval.
 
     `by_hand` names the holders who approved on their node, and `remote` those whose passkey or confirmation
-    code the documentation accepts instead.
+    code the documentation accepts instead. In a proved vault, `chain` has the governance entries that the
+    request follows, without the first key. It is None in an unproved vault.
     """
 
     type = ""
@@ -101,6 +102,7 @@ class Request:
     votes: dict[str, int] = field(default_factory=dict, kw_only=True)
     by_hand: set[str] = field(default_factory=set, kw_only=True)
     remote: set[str] = field(default_factory=set, kw_only=True)
+    chain: "tuple[Request, ...] | None" = field(default=None, kw_only=True, repr=False)
 
     @property
     def expires(self) -> int:

@@ -24,6 +24,8 @@ from tests.signers.hostile.model import Node
 
 
 def is_governance_change(request: Request) -> bool:
+    if request.chain is not None and request.type == "Recovery":
+        return True
     return isinstance(request, PolicyChange | RoleChange) or (
         isinstance(request, Dealing) and request.moves_main
     )
@@ -44,11 +46,14 @@ class History:
 
         That is so if a holder has vetoed the change, and for a PolicyChange whose approvers were replaced
         under an earlier policy. It is also so for the promotion or Recovery of a group whose Erase the node
-        has approved, and for a promotion after which a group was reshared under its former role.
+        has approved, and for a promotion after which a group was reshared under its former role. In a
+        proved vault, it is so only after a veto, or if an approver was revoked.
         """
         if change in vetoed:
             return True
         later = self.requests[self.requests.index(change) + 1 :]
+        if change.chain is not None:
+            return bool(self.revoked & change.votes.keys())
         if isinstance(change, PolicyChange):
             replacing = (each for each in later if each.type in ("Recovery", "RoleChange", "Reshare"))
             return any(each.policy in change.new_policy.earlier for each in replacing)
@@ -73,7 +78,7 @@ class History:
         These are the governance changes, and the request that has changed who decides since the last of them.
         """
         changes = [each for each in (*self.requests, *later) if is_governance_change(each)]
-        if changes and isinstance(last := changes[-1], PolicyChange):
+        if changes and isinstance(last := changes[-1], PolicyChange) and last.chain is None:
             main = self.groups[self.main]
             if (main.members, main.threshold) != (last.source.members, last.source.threshold):
                 changes += [
@@ -84,7 +89,8 @@ class History:
     def _after(self, request: Request) -> "History | None":
         """Return the vault after one more request, or None if the request does not build on this state."""
         later, source = replace(self, requests=(*self.requests, request)), request.source
-        if not self._is_current(source):
+        chain = tuple(filter(is_governance_change, self.requests))
+        if not self._is_current(source) or request.chain not in (None, chain):
             return None
         if isinstance(request, Dealing):
             return later._after_dealing(request)

@@ -255,11 +255,19 @@ class Model:
             node.pending = [each for each in node.pending if each is not change]
             node.lifted |= {time for time in node.freezes if _lifts(change, time)}
             return
-        if isinstance(change, Dealing) or change.retires_main:
+        if change.moves_main if isinstance(change, Dealing) else change.retires_main:
             node.retired.add(node.main)
         node.main, node.main_since = change.target.group, change.dated
         node.pending = [each for each in node.pending if not _has_same_effect(each, change)]
         self._check_main_has_shares()
+
+    def left_side(self, name: str, has_conflict: bool) -> None:
+        """Undo the last change that a node has applied. Only a conflict lets a node show another side."""
+        node = self.nodes[name]
+        change = node.applied.pop()
+        self._check(node, change, {"undone_change": not has_conflict})
+        node.policy = change.policy
+        node.main = change.replaced.group if isinstance(change, Dealing) else change.source.group
 
     def erased(self, name: str, erase: Erase) -> None:
         """Check that a node may erase its share."""

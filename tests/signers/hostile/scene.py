@@ -8,7 +8,7 @@ import shutil
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import combinations
 from pathlib import Path
@@ -17,6 +17,7 @@ from unittest.mock import patch
 
 from signers.errors import NodeError
 from signers.workflow.history import governance_status
+from tests.signers import fake_coordinator
 from tests.signers.fake_coordinator import Ceremony
 from tests.signers.hostile.coordinator import Coordinator
 from tests.signers.hostile.facts import (
@@ -48,6 +49,7 @@ from wire.votes.approval import NodeApproval
 T = TypeVar("T")
 EVERYBODY = PEOPLE + SERVICE
 ALL_ROUNDS = 4
+_LACKS_ENTRIES = ("missing_entries", "source_not_certified", "target_not_certified")
 
 
 def back(items: Sequence[T], distance: int) -> T:
@@ -73,6 +75,7 @@ class Scene:
         self.counts, self.now, self._passkeys = counts, now_ms() + DAY_MS, vault.passkeys
         self._folder = Path(tempfile.mkdtemp(prefix="hostile-"))
         self.world = vault.world.copied(self._folder / "world")
+        self.is_proved = bool(self.world.mailbox.tip)
         self.coordinator = Coordinator(self.world, self._observe)
         self.model = Model(first := Policy(), rules, only)
         self.real = Documents(self.world, vault.sender, first)
@@ -129,7 +132,7 @@ class Scene:
 
     def _observe(self, name: str, sent: list[NodeApproval | Envelope]) -> None:
         self.model.note_remote_approvals(name, self.now)
-        for change in self._newly_applied(name):
+        for change in self._follow_chain(name) if self.is_proved else self._newly_applied(name):
             self.counts[f"{change.type} applied"] += 1
             self.took_effect(change)
             self.model.applied(name, change)
@@ -143,6 +146,23 @@ class Scene:
                 self.model.voted(name, request, self.now)
             else:
                 self._judge_message(name, self.attempts[each.session_id.hex()], each.round)
+
+    def _follow_chain(self, name: str) -> Sequence[Request]:
+        """Return the governance entries that lead from the model's node to the real node's latest entry."""
+        history, node = self.world.store(name).history, self.model.nodes[name]
+        status, chain = history.status(VAULT), ()
+        for request, real in self.real.requests.items():
+            if (
+                real.intent.history is not None
+                and history.has(real.digest)
+                and not isinstance(request, Dealing)
+            ):
+                self.took_effect(request)
+            if real.intent.history is not None and real.digest == status.tip:
+                chain = (*request.chain, request)
+        while node.applied and node.applied[-1] not in chain:
+            self.model.left_side(name, bool(status.conflict))
+        return chain[len(node.applied) :]
 
     def _newly_applied(self, name: str) -> list[Request]:
         """Return the governance changes that lead from the model's node to the real node's trust anchor."""
@@ -185,6 +205,7 @@ class Scene:
 
     def ask(self, request: Request, signed_request: str = "") -> None:
         """Create a request. The coordinator's page can obtain a passkey's signature for anything."""
+        request.chain = self._choose_chain(request) if self.is_proved else None
         real = self.real.create(request)
         real.signed_request = signed_request
         for name in (each for each in request.voters if each in self._passkeys):
@@ -197,8 +218,28 @@ class Scene:
             if SERVICE not in request.votes:
                 self.coordinator.forge_approval(SERVICE, real)
 
+    def _choose_chain(self, request: Request) -> tuple[Request, ...]:
+        """Return the longest chain of a node that has the request's policy and, if possible, its Main group."""
+        main = (request.replaced if request.type == "Recovery" else request.source).group
+        node = max(
+            self.model.nodes.values(),
+            key=lambda each: (each.policy is request.policy, each.main == main, len(each.applied)),
+        )
+        return tuple(node.applied)
+
+    def _entries_behind(self, sets: Iterable[ShareSet | None]) -> list[fake_coordinator.Request]:
+        """Return the entries that lead to these share sets, oldest first. An unproved vault has none."""
+        wanted, entries = set(sets), []
+        for request in reversed(self.requests(Dealing) if self.is_proved else []):
+            if request.target in wanted and request in self.effective:
+                wanted.add(request.replaced)
+                entries.insert(0, self.real.requests[request])
+        return entries
+
     def changes_behind(self, request: Request) -> list[Request]:
         """Return the governance changes that a node needs before it accepts the request."""
+        if request.chain is not None:
+            return list(request.chain)
         lists = [node.applied for node in self.model.nodes.values() if node.policy is request.policy]
         return max(lists, key=len, default=[])
 
@@ -210,6 +251,10 @@ class Scene:
                 shown.append(request)
             real_changes = [self.real.requests[each] for each in changes]
             self.coordinator.show(name, self.real.requests[request], real_changes, with_vetoes)
+            if self.is_proved and (record := self.record(name, request)) and record.code in _LACKS_ENTRIES:
+                named = (getattr(request, each, None) for each in ("source", "target", "replaced"))
+                self.coordinator.announce(name, entries=self._entries_behind(named))
+                self.coordinator.show(name, self.real.requests[request], real_changes, with_vetoes)
 
     def report(self, requests: Sequence[Request], to: Iterable[str], state: str) -> None:
         for name in to:
@@ -227,7 +272,9 @@ class Scene:
             statements = dict(self.world.mailbox.policy_statements)
             if own := statements.get(self.world.node_id(name)):
                 statements[self.world.node_id(SERVICE)] = self.coordinator.forge_statement(SERVICE, own)
-            self.coordinator.announce(name, real_changes, rosters, statements.values() if sets else ())
+            self.coordinator.announce(
+                name, real_changes, rosters, statements.values() if sets else (), self._entries_behind(sets)
+            )
 
     def quorum(self, shares: ShareSet, choice: int) -> str:
         return "".join(back(list(combinations(shares.members, shares.threshold)), -1 - choice))
@@ -261,10 +308,12 @@ class Scene:
         if is_dealing and attempt.relayed == ceremony.rounds:
             self.hidden.discard(request.target)
 
-    def show_certificates(self, to: Iterable[str], sets: Iterable[ShareSet]) -> None:
+    def show_certificates(self, to: Iterable[str], sets: Collection[ShareSet]) -> None:
         groups = [self.real.sets[each] for each in sets]
         for name in to:
             self.coordinator.show_certificates(name, groups)
+            if entries := self._entries_behind(sets):
+                self.coordinator.announce(name, entries=entries)
 
     def show_erasure(self, erase: Erase, to: Iterable[str]) -> None:
         """Deliver an Erase if the coordinator has its key proof."""

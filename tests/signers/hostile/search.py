@@ -4,11 +4,12 @@ import os
 import secrets
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import count
 from unittest.mock import patch
 
+import pytest
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.internal.conjecture.providers import HypothesisProvider
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
@@ -18,6 +19,11 @@ from tests.signers.hostile.themes import Theme
 MINUTES = float(os.environ.get("QUORATE_HOSTILE_MINUTES", "10"))
 SEED = int(os.environ.get("QUORATE_HOSTILE_SEED") or secrets.randbits(32))
 MINUTES_PER_FIX = 15
+
+
+def mark_unproved(fixes: Iterable[str], *unproved: str) -> list:
+    """Return the fixes as parameters of a test, of which the `unproved` ones run on an unproved vault."""
+    return [pytest.param(each, marks=[pytest.mark.unproved] * (each in unproved)) for each in fixes]
 
 
 @dataclass

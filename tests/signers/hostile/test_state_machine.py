@@ -19,7 +19,7 @@ from tests.signers.hostile.fixes import FIXES
 from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.scene import Scene
-from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search
+from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search, mark_unproved
 from tests.signers.hostile.steps import cobo, pairing
 from tests.signers.hostile.steps.choices import RULES_FILES
 from tests.signers.hostile.themes import THEMES
@@ -55,8 +55,8 @@ def test_the_model_imports_nothing_from_the_product() -> None:
 def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
     search = Search(partial(HostileCoordinator, standing), THEMES, 1)
     for theme in THEMES:
-        # Few examples have a false abandonment or a completed Erase, so those themes get more of them.
-        search.run_batch(theme, {"unfinished ceremonies": 5, "promoting and erasing": 6}.get(theme, 3))
+        # Few examples have a false abandonment, so that theme gets more of them.
+        search.run_batch(theme, {"unfinished ceremonies": 5}.get(theme, 3))
     expected = (
         "Sign shares by rule",
         "transfer shares by rule",
@@ -74,6 +74,15 @@ def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
         "'not frozen' statements",
         "recoveries",
     )
+    assert [what for what in expected if not search.counts[what]] == [], str(search)
+
+
+@pytest.mark.unproved
+def test_a_short_search_of_an_unproved_vault_finds_no_violation(standing: StandingVault) -> None:
+    search = Search(partial(HostileCoordinator, standing), THEMES, 1)
+    search.run_batch("changes and rosters", 3)
+    search.run_batch("promoting and erasing", 6)
+    expected = ("PolicyChange applied", "RoleChange applied", "shares erased", "recoveries")
     assert [what for what in expected if not search.counts[what]] == [], str(search)
 
 
@@ -99,7 +108,7 @@ def test_r37_every_forged_list_stops_the_pairing_of_a_newcomer(standing: Standin
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-def test_a_long_search_finds_no_violation(standing: StandingVault) -> None:
+def test_a_long_search_finds_no_violation(standing: StandingVault, both_kinds) -> None:
     search = Search(partial(HostileCoordinator, standing), THEMES, SEED, shrink=True)
     try:
         search.run_for(MINUTES)
@@ -109,7 +118,9 @@ def test_a_long_search_finds_no_violation(standing: StandingVault) -> None:
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-@pytest.mark.parametrize("fix", FIXES)
+@pytest.mark.parametrize(
+    "fix", mark_unproved(FIXES, "retired Main", "promotion of an erased group", "roster before change")
+)
 def test_the_search_finds_the_fault_when_its_fix_is_taken_out(
     standing: StandingVault, monkeypatch, fix: str
 ) -> None:

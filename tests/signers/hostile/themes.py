@@ -170,5 +170,6 @@ THEMES = {
         ],
         ends_honestly=False,
     ),
+    "erasing": Theme(("ask",), [{shares.erase: 1}, _ROSTERS, {delivery.claim_all_succeeded: 1}]),
     "cobo": Theme(("cobo", "cobo", "client", "sweeps"), [{cobo.withdraw: 1}], ends_honestly=False),
 }

@@ -19,7 +19,14 @@ from tests.signers.hostile.facts import ETH, MAIN, PAYROLL, PEOPLE, RECOVERY, SE
 from tests.signers.hostile.model import PASSKEY_HOLDERS
 from tests.signers.world import DEMO_POLICY, VAULT, World, now_ms
 from tests.wire.signed_requests import ApiClient
-from wire.intents.intent import ERASE, NAMED_FREEZES_SINCE, REQUEST_TYPES, ExpectedKey, IntentRequester
+from wire.intents.intent import (
+    ERASE,
+    NAMED_FREEZES_SINCE,
+    REQUEST_TYPES,
+    ExpectedKey,
+    HistoryLink,
+    IntentRequester,
+)
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook
 from wire.policy.vault_policy import VaultPolicy
@@ -75,6 +82,9 @@ def standing_vault(folder: Path) -> StandingVault:
     for group in (SIGNING, RECOVERY):
         run(world.ask.share_to(group, GROUPS[group], role=group, source=MAIN))
     world.announce()
+    # A node without a share downloads nothing, and the examples deliver only their own entries.
+    service = world.nodes[SERVICE]
+    service.checks.history.add(service.anchor(VAULT), world.mailbox.entries_by_id().values())
     for node in world.nodes.values():
         # Otherwise every example would compute the pairwise set-up of ECDSA again.
         while node.signing.pairwise_setup.finish_one():
@@ -145,6 +155,9 @@ class Documents:
         real = self.requests[request] = self._build(request)
         mailbox.groups = latest
         real.intent = replace(real.intent, not_before=request.dated, expires=request.expires)
+        if real.intent.history is not None:
+            last = self.requests[request.chain[-1]] if request.chain else mailbox.requests[0]
+            real.intent = replace(real.intent, history=HistoryLink(last.intent.digest()))
         return real
 
     def _build(self, request: facts.Request) -> fake_coordinator.Request:

@@ -75,7 +75,7 @@ def install_crashing_database(
     killer = CrashingDatabase(database, deadly, before=before)
     parts = (store.pins, store.anchors, store.requests, store.sessions, store.shares, store.statements)
     store.database = killer
-    for part in (*parts, store.evidence, store.unsent):
+    for part in (*parts, store.evidence, store.unsent, store.history):
         part._database = killer
     transport = MailboxTransport(world.mailbox, store.sealed_identity()[0])
     world.nodes[name] = SignerNode.unlock(store, SECRET, world.state(name), transport)

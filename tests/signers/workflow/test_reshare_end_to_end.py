@@ -135,6 +135,7 @@ def test_a_sequence_of_all_reshare_types_keeps_the_root_keys(world_with_newcomer
     before = world_with_newcomers.roots("a")
     world_with_newcomers.run(world_with_newcomers.ask.share_to("recovery-1", ["x", "y"], role="recovery"))
     world_with_newcomers.run(world_with_newcomers.ask.refresh())
+    world_with_newcomers.announce()
     world_with_newcomers.run(world_with_newcomers.ask.recovery({"b": "z"}, "recovery-1"))
     world_with_newcomers.run(world_with_newcomers.ask.reshare(["a", "z"]))
     world_with_newcomers.run(world_with_newcomers.ask.refresh("recovery-1"))
@@ -146,6 +147,7 @@ def test_a_sequence_of_all_reshare_types_keeps_the_root_keys(world_with_newcomer
         assert world_with_newcomers.roots(name) == before
 
 
+@pytest.mark.unproved
 def test_dealers_send_no_share_proof_in_a_vault_without_proved_history(keyed):
     ceremony = keyed.run(keyed.ask.refresh()).ceremony
     bodies = ceremony.transcript()[ROUND_PREPARED]

@@ -67,7 +67,7 @@ def test_a_new_share_ends_a_nodes_quarantine(world: World) -> None:
     roll_back_node(world)
     world.sync("a")
     dealers = (world.node_id("b"), world.node_id("c"), world.node_id("a"))
-    request = world.run(world.ask.refresh(eligible=dealers))
+    request = world.run(world.ask.repair("a", eligible=dealers))
     assert world.node_id("a") not in request.ceremony.dealers
     assert world.epochs() == {"a": 3, "b": 3, "c": 3}
     assert world.store("a").shares.quarantine(VAULT) is None
@@ -147,6 +147,7 @@ def test_a_request_for_a_superseded_share_set_is_refused(keyed: World) -> None:
     assert {code for code, _ in stale.refusals.values()} == {"source_superseded"}
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_a_node_rolled_back_during_a_ceremony_is_quarantined_by_the_certificate(world: World) -> None:
     request = approved_refresh(world)
     sync_until_round(world, "a", 1)
@@ -155,7 +156,7 @@ def test_a_node_rolled_back_during_a_ceremony_is_quarantined_by_the_certificate(
     world.restore("a", backup)
     # The mailbox has forgotten the messages; the certificate carries a's own signature.
     request.ceremony.slots.clear()
-    world.sync("a")
+    world.sync("a", "a")
     quarantine = world.store("a").shares.quarantine(VAULT)
     assert quarantine is not None
     assert quarantine.code == "rolled_back"

@@ -83,12 +83,17 @@ def test_r26_the_certificate_of_another_vault_erases_nothing(world: World, make_
     assert states(world, "a", epoch=1) == [FINAL]
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_r28_a_removed_node_erases_its_share_and_submits_a_statement(make_world: Any) -> None:
     world: World = make_world("a", "b", "c")
     world.keygen()
     request = world.ask.reshare(["a", "b"])
     world.approve(request, "a", "b", "c")
     world.finish(request)
+    if request.intent.history:
+        # Only the entry retires the share of a node that took no part.
+        world.announce("c")
+        world.sync("c")
     world.sync()
     assert request.state == SUCCEEDED
     assert states(world, "c", epoch=1) == [ERASED]

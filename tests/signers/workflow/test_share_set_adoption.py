@@ -11,6 +11,7 @@ import pytest
 from mpc.certificate import Certificate
 from signers.store.tables.sessions import FINISHED, WAITING
 from signers.store.tables.share_set_rules import ABANDONED, ACTIVATED, FINAL, PREPARED
+from tests.signers.builders import by_kind
 from tests.signers.fake_coordinator import FAILED, SUCCEEDED
 from tests.signers.interruptions import approved_refresh, session_states, states, withhold
 from tests.signers.node_records import logged_codes
@@ -75,6 +76,7 @@ def test_an_unrequested_certificate_finalizes_the_share_set(world: World) -> Non
     assert world.nodes["a"].keys()[0].root_keys == world.nodes["b"].keys()[0].root_keys
 
 
+@pytest.mark.unproved
 def test_r26_a_late_certificate_ends_only_the_sessions_that_conflict_with_it(world: World) -> None:
     """Node a is in another attempt for the same set, in one for a later set, and in one for another group."""
     known = world.mailbox.groups[GROUP].certificate.encode()
@@ -151,6 +153,7 @@ def test_a_certificate_of_another_set_is_not_adopted(world: World, change: str) 
     assert states(world, "a") == [FINAL]
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_a_pure_dealer_that_missed_the_last_round_stores_the_certificate_and_the_result(
     make_world: Any,
 ) -> None:
@@ -173,7 +176,7 @@ def test_a_pure_dealer_that_missed_the_last_round_stores_the_certificate_and_the
     record = node.store.requests.get(request.digest)
     assert record is not None
     assert record.result == "succeeded"
-    assert request.digest in node.store.history.digests()
+    assert by_kind(proved=certificate.hash().hex(), unproved=request.digest) in node.store.history.digests()
     # It was never to have a share.
     assert node.store.shares.quarantines() == []
 

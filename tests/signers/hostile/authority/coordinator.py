@@ -19,14 +19,10 @@ class HistoryCoordinator(Coordinator):
         self.certificates: Sequence[bytes] = ()
         self.decrees: Sequence[Entry] = ()
         self._left_out = ""
-        self.mailbox.tamper_policies = self._replace_news
 
     def _replace_news(self, node_id: str, news: dict[str, Any]) -> None:
-        nothing = {name: [] for name in ("certificates", "decrees", "groups", "statements", "history")}
-        news.update(nothing | self._news)
-        # A node would discard the whole response as malformed.
-        if not news["history"]:
-            del news["history"]
+        news["certificates"] = []
+        super()._replace_news(node_id, news)
 
     def _documents(self, request: Request, with_vetoes: bool = False) -> dict[str, Any]:
         documents = super()._documents(request, with_vetoes)

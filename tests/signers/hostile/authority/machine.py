@@ -44,7 +44,7 @@ THEMES = {
         ends_honestly=False,
     ),
     "false dates": Theme(
-        (UNPROVED, UNPROVED, PROVED),
+        (UNPROVED, PROVED),
         [{steps.recover: 2, steps.promote: 1}, _REQUESTS | _DELIVERIES, {steps.reveal: 1}],
     ),
     "withheld results": Theme(

@@ -9,10 +9,12 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from dataclasses import replace
 from functools import cache, partial
 
 import pytest
 
+from tests import fixture_cache
 from tests.signers.hostile.authority import steps
 from tests.signers.hostile.authority.fixes import FIXES
 from tests.signers.hostile.authority.forging import forge
@@ -22,7 +24,7 @@ from tests.signers.hostile.authority.scene import Conduct, Scene
 from tests.signers.hostile.authority.vault import FirstVault, build_first_vault
 from tests.signers.hostile.facts import MAIN, SIGNING
 from tests.signers.hostile.model import Violation
-from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search
+from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search, mark_unproved
 from tests.signers.world import VAULT
 
 pytestmark = [pytest.mark.slow, pytest.mark.django_db]
@@ -37,7 +39,9 @@ def vaults(tmp_path_factory) -> Callable[[str], FirstVault]:
 def make_search(vaults) -> Iterator[Callable[..., Search]]:
     # Thousands of refusals would fill the captured log.
     logging.disable(logging.WARNING)
-    yield partial(Search, partial(HostileHistory, vaults), THEMES)
+    kind = PROVED if fixture_cache.PROVED else UNPROVED
+    themes = {name: replace(each, files=(kind,)) for name, each in THEMES.items() if kind in each.files}
+    yield partial(Search, partial(HostileHistory, vaults), themes)
     logging.disable(logging.NOTSET)
 
 
@@ -78,6 +82,7 @@ def test_r30_a_vault_continues_after_a_signer_has_lost_its_share_of_the_main_gro
 
 
 @pytest.mark.story
+@pytest.mark.unproved
 def test_the_refresh_that_ends_a_quarantine_may_erase_the_earlier_shares(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
         steps.replace_holder(scene, 1, True, "now", Conduct())
@@ -91,6 +96,7 @@ def test_the_refresh_that_ends_a_quarantine_may_erase_the_earlier_shares(vaults)
 
 
 @pytest.mark.story
+@pytest.mark.unproved
 def test_a_vault_continues_once_the_operator_accepts_the_erase_of_a_former_main_group(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
         steps.erase(scene, SIGNING, Conduct(told="abcdij"))
@@ -102,6 +108,7 @@ def test_a_vault_continues_once_the_operator_accepts_the_erase_of_a_former_main_
 
 
 @pytest.mark.story
+@pytest.mark.unproved
 def test_a_vault_continues_once_the_operator_accepts_a_main_group_whose_id_was_reused(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
         steps.add_group(scene, SIGNING, "", "now", Conduct(told=""))
@@ -150,6 +157,7 @@ def test_a_vault_continues_after_a_late_approval_that_names_a_dropped_set(scene:
 
 
 @pytest.mark.story
+@pytest.mark.unproved
 def test_a_node_that_waits_for_an_entry_does_not_download_a_forgery_without_pause(vaults) -> None:
     with closing(Scene(vaults(UNPROVED), Counter(), "")) as scene:
         steps.replace_holder(scene, 1, False, "now", Conduct())
@@ -185,6 +193,13 @@ def test_a_short_search_finds_no_violation(make_search) -> None:
     assert [what for what in expected if not search.counts[what]] == [], str(search)
 
 
+@pytest.mark.unproved
+def test_a_short_search_of_an_unproved_vault_finds_no_violation(make_search) -> None:
+    search = make_search(1)
+    search.run_batch("former holders", 1)
+    assert search.counts["forgeries shown, not proved"], str(search)
+
+
 def test_a_short_search_finds_a_forgery_without_vote_proofs(make_search, monkeypatch) -> None:
     patches, kind = FIXES["vote proofs"]
     monkeypatch.setattr(*patches[0])
@@ -194,7 +209,7 @@ def test_a_short_search_finds_a_forgery_without_vote_proofs(make_search, monkeyp
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-def test_a_long_search_finds_no_violation(make_search) -> None:
+def test_a_long_search_finds_no_violation(make_search, both_kinds) -> None:
     search = make_search(SEED, shrink=True)
     try:
         search.run_for(MINUTES)
@@ -204,7 +219,7 @@ def test_a_long_search_finds_no_violation(make_search) -> None:
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-@pytest.mark.parametrize("fix", FIXES)
+@pytest.mark.parametrize("fix", mark_unproved(FIXES, "vouching", "backdated changes"))
 def test_the_search_finds_the_fault_when_its_fix_is_taken_out(make_search, monkeypatch, fix: str) -> None:
     patches, kind = FIXES[fix]
     for patched in patches:

@@ -97,7 +97,7 @@ def reshare(scene: Scene, group: str, members: str, view_of: str, keeps_role: bo
 @step(members=one_of("ds", "es", "es", "es", "de"), view_of=viewpoint, **_CEREMONY)
 def add_group(scene: Scene, members: str, view_of: str, **ceremony) -> None:
     policy, main = scene.view(view_of)
-    target = ShareSet(f"group-{len(scene.requests())}", SIGNING, members, recovered=main.recovered)
+    target = ShareSet(f"signing-{len(scene.requests())}", SIGNING, members, recovered=main.recovered)
     _deal(scene, Dealing(policy, main, scene.tick(), target, None, type="KeyGenFromKeyGroup"), **ceremony)
 
 
@@ -106,7 +106,7 @@ def recover(scene: Scene, new_group: str, view_of: str, **ceremony) -> None:
     """Let the Recovery group create a new Main group, or replace the last holder of Main."""
     policy, main = scene.view(view_of)
     if new_group:
-        target = ShareSet(f"group-{len(scene.requests())}", MAIN, new_group, recovered=True)
+        target = ShareSet(f"main-{len(scene.requests())}", MAIN, new_group, recovered=True)
     else:
         newcomer = next(name for name in reversed(PEOPLE) if name not in main.members)
         members = main.members[:-1] + newcomer

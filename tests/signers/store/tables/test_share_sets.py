@@ -12,6 +12,7 @@ from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
 from tests.signers.interruptions import (
     all_activated,
     approved_refresh,
+    hide_share_sets,
     old_set_is_whole,
     session_states,
     states,
@@ -38,6 +39,7 @@ def world(keyed: World) -> World:
     return keyed
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_an_abort_after_the_others_activated_keeps_the_old_set_and_allows_a_retry(world: World) -> None:
     """Node a is shown a broken message in round 2 and leaves; b and c hold all prepared signatures."""
     request = approved_refresh(world)
@@ -57,7 +59,11 @@ def test_an_abort_after_the_others_activated_keeps_the_old_set_and_allows_a_retr
     ]
     # The way on: in round 0 of the next attempt a shows its word, so b and c need not wait.
     world.mailbox.tamper = None
-    world.mailbox.attempt(request)
+    if request.intent.history:
+        # A second certificate of one request would be a conflict, so a proved vault needs a new request.
+        request = approved_refresh(world)
+    else:
+        world.mailbox.attempt(request)
     world.finish(request)
     world.sync()
     assert request.state == SUCCEEDED
@@ -165,7 +171,7 @@ def test_r26_a_prepared_session_finishes_despite_a_restart_and_a_reported_failur
         answer["messages"], answer["ended"] = [], [lie]
 
     world.mailbox.tamper = tamper
-    world.mailbox.tamper_policies = lambda _, news: news.update(certificates=[], groups=[])
+    world.mailbox.tamper_policies = lambda _, news: hide_share_sets(news)
     world.sync("a")
     assert session_states(world, "a") == ["waiting"]
     world.restart("a")
