@@ -18,10 +18,10 @@ if given["release"] == "0.2.0":
 
     from signers.errors import Refusal as RefusalError
 else:
+    from signers.checks.local_policy import parse_policy
+    from signers.checks.rule_input import RuleInput
     from wire.address_book import AddressBook
 
-    from signers.checks.rules.local_policy import parse_policy
-    from signers.checks.rules.rule_input import RuleInput
     from signers.errors import RefusalError
 
 book = AddressBook.from_json(given["book"])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.signers.builders import by_kind, vault_policy
+from tests.signers.builders import vault_policy
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import renderings, stored_record
 from tests.signers.world import DAY, VAULT
@@ -44,26 +44,22 @@ def test_every_step_towards_a_veto_of_the_service_signer_has_an_alarm(make_world
 @pytest.mark.parametrize(
     ("members", "role", "expected"),
     [
-        ("de", "recovery", "only 2 holders"),
+        ("de", "recovery", "only with all of its 2 holders"),
         ("des", "recovery", "only with its service signers"),
+        pytest.param("de", "recovery", "no, because it has only 2 holders", marks=pytest.mark.unproved),
         ("cde", "recovery", ""),
         ("de", "signing", ""),
     ],
 )
-@pytest.mark.usefixtures("both_kinds")
 def test_more_approvals_than_a_recovery_group_can_give_have_an_alarm(make_world, members, role, expected):
     world = make_world(*"abcdes", kinds={"s": "service"})
     world.keygen("abc")
     world.run(world.ask.share_to("spare", members, role=role))
     text = alarm(world, required_approvals=3)
-    # In a proved vault, all people of a Recovery group are enough.
-    expected = by_kind(proved="", unproved=expected) if members == "de" else expected
     assert expected in text if expected else not text
     if members == "cde":
         world.store("a").anchors.revoke(VAULT, world.node_id("e"))
-        assert ("only 2 holders" in alarm(world, required_approvals=3)) == by_kind(
-            proved=False, unproved=True
-        )
+        assert "only with all of its 2 holders" in alarm(world, required_approvals=3)
     world.store("a").anchors.retire_group(VAULT, "spare")
     assert not alarm(world, required_approvals=3)
 

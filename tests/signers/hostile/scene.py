@@ -219,7 +219,7 @@ class Scene:
                 self.coordinator.forge_approval(SERVICE, real)
 
     def _choose_chain(self, request: Request) -> tuple[Request, ...]:
-        """Return the longest chain of a node that has the request's policy and, if possible, its Main group."""
+        """Return the longest chain of a node with the request's policy and, if possible, its Main group."""
         main = (request.replaced if request.type == "Recovery" else request.source).group
         node = max(
             self.model.nodes.values(),

@@ -140,6 +140,7 @@ def test_a_sequence_of_all_reshare_types_keeps_the_root_keys(world_with_newcomer
     world_with_newcomers.run(world_with_newcomers.ask.reshare(["a", "z"]))
     world_with_newcomers.run(world_with_newcomers.ask.refresh("recovery-1"))
     world_with_newcomers.run(world_with_newcomers.ask.share_to("signing-1", ["c", "y"]))
+    world_with_newcomers.announce("b")
     assert world_with_newcomers.epochs() == {"a": 4, "z": 4}
     assert world_with_newcomers.epochs("recovery-1") == {"x": 2, "y": 2}
     assert world_with_newcomers.epochs("signing-1") == {"c": 1, "y": 1}

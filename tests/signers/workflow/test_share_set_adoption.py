@@ -227,6 +227,7 @@ def test_a_pure_dealer_that_rejects_before_activated_submits_a_set_statement(mak
     assert [each.node_id for each in world.mailbox.statements] == [world.node_id("a")]
 
 
+@pytest.mark.unproved
 def test_a_pure_dealer_abandons_the_first_attempt_so_that_the_second_succeeds(make_world: Any) -> None:
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])

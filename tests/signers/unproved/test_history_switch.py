@@ -34,7 +34,7 @@ from wire.intents.intent import HistoryLink, NamedSet, RetiredSets
 
 __all__ = ["unproved"]
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.unproved]
 
 
 def test_r39_the_switch_is_final_and_an_offline_recovery_group_still_recovers(unproved):

@@ -17,7 +17,7 @@ from tests.signers.holder_actions import change_policy as withdrawable_change
 from tests.signers.node_records import stored_record
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT, VaultHistory
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.unproved]
 
 
 def change_policy(vault: VaultHistory, approvers: str = "ab", **changes):

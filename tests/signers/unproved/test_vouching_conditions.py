@@ -29,6 +29,8 @@ from tests.wire.history.entry_builders import (
     switch,
 )
 
+pytestmark = pytest.mark.unproved
+
 FIRST = first_key()
 # This set replaces a and b, who are the dealers of everything that comes from the first set.
 SECOND = reshare(None, FIRST, "cde")

@@ -15,7 +15,7 @@ from tests.signers.checks.governance_steps import as_left_by_0_2_0, promote
 from tests.signers.checks.verdict_inputs import pin_anchor
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.unproved]
 
 
 @pytest.mark.parametrize("source", [MAIN, SPARE])
