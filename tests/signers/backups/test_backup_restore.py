@@ -78,6 +78,7 @@ def test_r30_a_backup_has_no_session_and_none_of_its_secrets(keyed: World) -> No
     assert keyed.store("a").sessions.not_closed() == []
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_a_node_restored_from_before_a_refresh_is_quarantined_until_the_next_refresh(keyed: World) -> None:
     path = back_up(keyed)
     keyed.run(keyed.ask.refresh())

@@ -15,6 +15,7 @@ from wire.votes.approval import WITHDRAW
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_r16_an_erase_needs_the_approvals_of_the_main_group(vault: VaultHistory) -> None:
     erase = vault.erase(SIGNING)
     assert not verify(vault, erase).voter
@@ -93,6 +94,7 @@ def test_r16_the_key_proof_stops_only_if_the_main_group_is_retired(vault: VaultH
     assert refusal_code(RefusalError, lambda: node.checks.decide(checked, RULES)) == "source_retired"
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_r16_a_node_that_approved_the_promotion_of_its_group_does_not_erase(vault: VaultHistory) -> None:
     approve_on_node(vault, "d", vault.change_role(SIGNING))
     assert refusal_code(RefusalError, lambda: verify(vault, vault.erase(SIGNING))) == "may_be_main"

@@ -158,6 +158,7 @@ def test_r36_a_role_change_in_another_vault_does_not_keep_a_former_main_group_fo
     assert not anchors.was_kept_for_signing(HONEST, GROUP)
 
 
+@pytest.mark.unproved
 def test_r36_a_certificate_that_an_older_node_filed_under_another_vault_does_not_block_its_group(keyed):
     node, certificate = keyed.nodes["a"], keyed.mailbox.groups[GROUP].certificate
     with pytest.raises(RefusalError, match="in another vault"):
@@ -167,6 +168,7 @@ def test_r36_a_certificate_that_an_older_node_filed_under_another_vault_does_not
     assert keyed.epochs()["a"] == 2
 
 
+@pytest.mark.unproved
 def test_r36_shares_that_an_older_node_stored_under_one_group_id_are_all_active(keyed):
     shares = keyed.store("a").shares
     shares.add(replace(shares.active()[0], vault_id="vault-2", epoch=3, session_id="00" * 32))

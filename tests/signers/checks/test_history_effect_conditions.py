@@ -45,6 +45,7 @@ def freeze(node, name="b") -> None:
 
 
 @pytest.mark.parametrize(("state", "stays"), [(PREPARED, False), (FINAL, True)])
+@pytest.mark.unproved
 def test_r40_a_node_without_a_certified_share_forgets_groups_that_its_first_state_lacks(node, state, stays):
     node.hold(ROOT, state=state)
     node.file(UNPROVED)
@@ -52,6 +53,7 @@ def test_r40_a_node_without_a_certified_share_forgets_groups_that_its_first_stat
     assert node.is_filed(UNPROVED) == stays
 
 
+@pytest.mark.unproved
 def test_a_node_forgets_no_set_of_a_proved_group_and_nothing_at_later_entries(node):
     node.file(SIGNING)
     node.add(ROOT, SIGNING, REFRESHED)
@@ -88,6 +90,7 @@ def test_an_erase_retires_its_group_for_good_unless_it_arrives_too_late(node, ti
     assert node.anchors.is_out_of_use(VAULT, "spare") == is_retired
 
 
+@pytest.mark.unproved
 def test_the_groups_of_a_switch_may_sign_unless_they_have_retired_since(node):
     node.add(root := switch(ROOT, UNPROVED), promote(root, ROOT, UNPROVED))
     assert node.anchor.main_group_id == "legacy"
@@ -153,6 +156,7 @@ SUCCESSOR, INVENTED = reshare(None, UNPROVED), new_group(None, ROOT, "legacy", "
         pytest.param([INVENTED, SUCCESSOR], SUCCESSOR, True, id="own set"),
     ],
 )
+@pytest.mark.unproved
 def test_a_holder_ignores_a_set_of_a_switch_that_is_not_in_the_line_of_its_own(node, held, named, filed):
     node.hold(*held)
     node.file(named)
@@ -161,12 +165,14 @@ def test_a_holder_ignores_a_set_of_a_switch_that_is_not_in_the_line_of_its_own(n
     assert all(map(node.is_filed, held))
 
 
+@pytest.mark.unproved
 def test_a_switch_proves_the_main_set_without_a_chain_from_the_nodes_own(node):
     node.hold(ROOT)
     node.add(switch(third := reshare(None, reshare(None, ROOT))))
     assert node.is_filed(third)
 
 
+@pytest.mark.unproved
 def test_a_switch_that_names_the_nodes_own_set_ends_the_authority_of_a_later_set(node):
     node.hold(UNPROVED)
     node.file(SUCCESSOR)
@@ -284,6 +290,7 @@ def test_no_other_erasure_is_cancelled(node, entries):
 
 
 @pytest.mark.parametrize(("state", "revoked"), [(PREPARED, set()), (FINAL, {"old"})])
+@pytest.mark.unproved
 def test_r40_a_node_without_a_certified_share_forgets_unproved_revocations(node, state, revoked):
     node.hold(ROOT, state=state)
     node.anchors.revoke(VAULT, "old")
@@ -314,6 +321,7 @@ def test_a_holder_is_not_told_to_keep_a_dropped_share_that_is_already_erased(nod
     assert not was_told_of_drop(node, REFRESHED)
 
 
+@pytest.mark.unproved
 def test_a_switch_cannot_move_the_nodes_own_set_to_another_group(node):
     node.hold(UNPROVED)
     sets = (ROOT.entry.created_set, replace(UNPROVED.entry.created_set, group_id="other"))

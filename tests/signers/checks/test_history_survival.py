@@ -30,7 +30,7 @@ from tests.signers.proved_vaults import (
 )
 from tests.signers.world import GROUP, VAULT, World
 from wire.holders.manifest import derive_group_id
-from wire.intents.intent import HistoryLink, RetiredSets
+from wire.intents.intent import RetiredSets
 
 __all__ = ["unproved", "world"]
 
@@ -102,7 +102,7 @@ def test_the_people_of_a_recovery_group_never_need_its_service_signer(tmp_path):
         return world.ask.recovery_into(NEW, "abc", SPARE, eligible=ids(world, eligible))
 
     with closing(World(tmp_path / "world", "abcfgv", {"v": "service"})) as world:
-        world.keygen("abc", history=HistoryLink())
+        world.keygen("abc")
         world.run(world.ask.share_to(SPARE, "fgv", role="recovery"))
         complete(world, change_policy(world, required_approvals=3), "ab")
         assert code_after_sync(world, recover("fv"), "f") == "bad_eligible"
@@ -161,7 +161,7 @@ def test_r40_former_main_holders_cannot_retire_a_sleeping_recovery_group_as_a_ma
 def test_r36_the_first_key_of_another_vault_cannot_take_a_derived_id(world):
     def check(group_id):
         roster = world.manifest("fg", vault_id=OTHER_VAULT, group_id=group_id)
-        return code_after_sync(world, world.open_request(manifest=roster, history=HistoryLink()), "f")
+        return code_after_sync(world, world.open_request(manifest=roster), "f")
 
     taken, own = (derive_group_id(each, "main", ids(world, "fg"), "abc") for each in (VAULT, OTHER_VAULT))
     assert [check(each) for each in (taken, own, "group-9")] == ["target_mismatch", "", ""]

@@ -216,7 +216,7 @@ def test_r39_a_recovery_cannot_have_the_live_set_of_another_group_erased(world):
 @pytest.mark.variation
 def test_r39_a_node_that_has_activated_a_set_refuses_another_attempt_of_the_request(make_world):
     world = make_world(*"abc")
-    world.keygen("abc", history=HistoryLink())
+    world.keygen("abc")
     refresh = world.ask.refresh()
     world.approve(refresh)
 

@@ -149,6 +149,7 @@ def test_a_recovery_is_stored_even_if_a_dealer_was_revoked(node):
     assert refusal(node.add, RECOVERY) == ""
 
 
+@pytest.mark.unproved
 def test_only_a_governance_entry_by_an_erased_recovery_group_needs_the_holders_consent(node):
     for group in (SPARE, ROOT):
         record_erased_group(node.store, erase(None, ROOT, group).intent)
@@ -162,6 +163,7 @@ def test_only_a_governance_entry_by_an_erased_recovery_group_needs_the_holders_c
     ("take_part", "code"),
     [(HistoryNode.hold, "bad_decree"), (HistoryNode.join, "bad_decree"), (HistoryNode.file, "")],
 )
+@pytest.mark.unproved
 def test_a_switch_from_another_policy_is_refused_by_a_node_that_has_or_receives_a_share(
     node, take_part, code
 ):
@@ -177,6 +179,7 @@ def test_a_switch_from_another_policy_is_refused_by_a_node_that_has_or_receives_
     ("holders", "source", "code"),
     [("abx", ROOT, "bad_decree"), ("abc", ROOT, ""), ("abx", reshare(None, ROOT), "")],
 )
+@pytest.mark.unproved
 def test_a_switch_is_refused_if_a_later_main_set_has_other_holders(node, holders, source, code):
     node.hold(reshare(None, ROOT, holders))
     assert refusal(node.add, switch(source)) == code
@@ -359,6 +362,7 @@ def test_a_recovery_may_drop_its_own_source(node):
     assert settle(node, recover(ROOT, DROPPED, ROOT, "ax").settling(keeps=(KEPT.entry.created_set,))) == ""
 
 
+@pytest.mark.unproved
 def test_a_set_of_a_switch_is_hearsay_unless_it_is_main_or_held_or_has_an_entry(node):
     node.hold(own := new_group(None, ROOT, "own", "ad"))
     node.add(switch(ROOT, own, LEGACY, SPARE), SPARE)
@@ -372,6 +376,7 @@ def reinstate(node, source, *, is_accepted=False) -> bool:
     return node.checks.history.reinstate(node.anchor, recovery.intent, source.entry.created_set)
 
 
+@pytest.mark.unproved
 def test_a_set_without_an_entry_is_reinstated_unless_the_nodes_share_of_it_is_retired(node):
     node.hold(LEGACY, second := reshare(None, LEGACY))
     node.hold(reshare(None, second), state=PREPARED)
@@ -387,6 +392,7 @@ def test_a_dropped_set_is_reinstated_but_its_share_is_usable_only_after_acceptan
     assert node.share(DROPPED).state == state
 
 
+@pytest.mark.unproved
 def test_an_acceptance_revives_no_share_unless_the_entries_show_that_it_was_dropped(node):
     node.hold(LEGACY)
     node.store.shares.set_dropped(node.share(LEGACY).session_id, True)
@@ -412,6 +418,7 @@ RENAMED = build("Reshare", None, LEGACY, roster("other", "af", "recovery", epoch
         pytest.param(promote(SWITCH, ROOT, REFRESHED), "", id="promotion after a Refresh"),
     ],
 )
+@pytest.mark.unproved
 def test_a_set_without_an_entry_is_never_promoted_and_deals_only_if_named_or_accepted(node, built, code):
     node.add(SWITCH, REFRESHED, SIGNING)
     check = (node.checks.history.check_unproved_sets, node.anchor, built.intent, built.source.certificate)

@@ -422,6 +422,7 @@ def test_the_warning_about_a_lifted_freeze_gives_its_reason(store, reason, shown
     assert warnings(store, change)[0].endswith(shown)
 
 
+@pytest.mark.unproved
 def test_only_the_switch_warns_that_the_history_becomes_proved(store) -> None:
     switching = switch(main := first_key())
     for built, count in ((switching, 1), (change_policy(switching, main), 0)):

@@ -234,6 +234,7 @@ RECOVERY = intent("Recovery", not_before=1, retires=(RetiredSets("a", 1, bytes(3
         ([RECOVERY], "a", {"a": "retired"}),
     ],
 )
+@pytest.mark.unproved
 def test_r16_the_applied_changes_tell_what_became_of_each_former_main_group(changes, first, outcomes) -> None:
     known = replace(anchor(), main_group_id="z", main_since=9)
     assert former_main_group._replay_outcomes(known, changes, first) == outcomes
@@ -253,6 +254,7 @@ def test_r16_an_upgraded_node_reads_the_role_changes_of_each_vault_separately(lo
 @pytest.mark.parametrize(
     ("first_main", "role", "code"), [("", "main", ""), ("b", "main", "source_not_main"), ("b", "signing", "")]
 )
+@pytest.mark.unproved
 def test_r16_a_recovery_group_s_role_change_keeps_only_the_main_group_of_its_time(
     store, monkeypatch, first_main, role, code
 ) -> None:

@@ -192,6 +192,14 @@ def test_a_reshare_completes_if_a_node_is_killed_at_every_commit(
     complete(world, request, roots, victim, erased=ask is refresh)
 
 
+@pytest.mark.usefixtures("both_kinds")
+def test_a_refresh_completes_if_a_holder_is_killed_after_every_commit(keyed: World) -> None:
+    roots, request = keyed.roots("b"), refresh(keyed)
+    keyed.approve(request)
+    assert finish_over_a_kill_at_each_commit(keyed, "a", before=False) > 8
+    complete(keyed, request, roots, "a", erased=True)
+
+
 def complete(world: World, request: Request, roots: set[Any], victim: str, *, erased: bool) -> None:
     target = request.intent.target
     assert request.state == SUCCEEDED

@@ -15,6 +15,8 @@ from tests.signers.history_node import HistoryNode, documents
 from tests.wire.builders import NOW, VAULT, policy
 from tests.wire.history.entry_builders import erase, first_key, new_group, recover, reshare, switch
 
+pytestmark = pytest.mark.unproved
+
 FIRST = first_key()
 SIGNING, SWITCH = new_group(None, FIRST, "signing", "ax"), switch(FIRST)
 

@@ -7,7 +7,6 @@ import pytest
 from signers.checks.history.proved_history import MISSING_ENTRIES
 from signers.workflow.history import history_sync
 from tests.signers.node_records import code_after_sync, logged_codes
-from wire.intents.intent import HistoryLink
 
 
 def test_a_download_continues_although_the_policy_statement_has_not_changed(keyed, monkeypatch):
@@ -31,7 +30,7 @@ def test_an_idle_vault_costs_no_policy_statement_in_later_syncs(keyed, monkeypat
 @pytest.mark.slow
 def test_r38_a_joining_node_accepts_a_request_in_the_sync_that_downloads_its_entries(make_world):
     world = make_world(*"abx")
-    world.keygen("ab", history=HistoryLink())
+    world.keygen("ab")
     world.run(world.ask.refresh())
     assert code_after_sync(world, world.ask.reshare("abx"), "x") == ""
     assert MISSING_ENTRIES in logged_codes(world, "x")

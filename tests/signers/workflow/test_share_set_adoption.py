@@ -17,7 +17,6 @@ from tests.signers.interruptions import approved_refresh, session_states, states
 from tests.signers.node_records import logged_codes
 from tests.signers.tampering import LAST, Answers, sync_until_round
 from tests.signers.world import GROUP, VAULT, World
-from wire.intents.intent import HistoryLink
 
 pytestmark = pytest.mark.slow
 
@@ -227,7 +226,7 @@ def test_a_pure_dealer_that_rejects_before_activated_submits_a_set_statement(mak
     assert [each.node_id for each in world.mailbox.statements] == [world.node_id("a")]
 
 
-@pytest.mark.unproved
+@pytest.mark.usefixtures("both_kinds")
 def test_a_pure_dealer_abandons_the_first_attempt_so_that_the_second_succeeds(make_world: Any) -> None:
     world: World = make_world("a", "b", "c", "x", "y")
     world.keygen(["a", "b", "c"])
@@ -240,11 +239,15 @@ def test_a_pure_dealer_abandons_the_first_attempt_so_that_the_second_succeeds(ma
     assert [each.state for each in world.store("y").shares.of_group("signing-1")] == [ACTIVATED]
     request.ceremony.state = FAILED
     world.mailbox.tamper = None
-    world.mailbox.attempt(request)
-    # The coordinator opens another attempt, though the first could have ended well.
-    request.ceremonies[0].slots.clear()
+    # The coordinator tries again, though the first attempt could have ended well.
+    request.ceremony.slots.clear()
+    if request.intent.history:
+        # A second certificate of one request would be a conflict, so a proved vault needs a new request.
+        world.approve(request := world.ask.share_to("signing-1", ["x", "y"]))
+    else:
+        world.mailbox.attempt(request)
     world.finish(request)
-    assert request.ceremonies[1].state == SUCCEEDED
+    assert request.ceremony.state == SUCCEEDED
     assert world.node_id("a") in [each.node_id for each in world.mailbox.statements]
     assert world.epochs("signing-1") == {"x": 1, "y": 1}
 
@@ -261,7 +264,7 @@ def test_a_node_reports_the_epoch_of_its_final_share_set_to_the_coordinator(worl
 
 def test_r39_a_proved_set_is_not_adopted_after_a_later_set_of_its_group(make_world) -> None:
     world = make_world("a", "b")
-    world.keygen(history=HistoryLink())
+    world.keygen()
     shares = world.store("a").shares
     (old,) = shares.final()
     approved_refresh(world)
@@ -274,7 +277,7 @@ def test_r39_a_proved_set_is_not_adopted_after_a_later_set_of_its_group(make_wor
 
 def test_r38_a_proved_set_becomes_final_with_the_proofs_of_its_last_round(make_world) -> None:
     world = make_world("a", "b")
-    world.keygen(history=HistoryLink())
+    world.keygen()
     world.mailbox.tamper_policies = lambda _, news: news.pop("history")
     world.run(world.ask.refresh())
     assert world.epochs() == {"a": 2, "b": 2}

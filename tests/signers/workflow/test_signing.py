@@ -59,6 +59,7 @@ def test_two_of_three_sign_what_they_approved(keyed: World, batch: SignBatch) ->
         assert root.child_key(item.path, batch.derivation_rule).hex().endswith(made["public_key"])
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_a_running_node_in_two_groups_signs_for_each_with_that_groups_share(keyed: World) -> None:
     before = keyed.ask.sign(TEXT)
     sign(keyed, before, "a", "b")
@@ -272,6 +273,7 @@ def test_r27_a_sign_request_whose_target_differs_from_its_source_is_refused(keye
     assert code_after_sync(keyed, request) in ("wrong_target_set", "epoch_mismatch")
 
 
+@pytest.mark.usefixtures("both_kinds")
 def test_r27_a_set_that_was_superseded_signs_nothing(keyed: World) -> None:
     """The old set is approved, and refreshed before the session starts."""
     request = keyed.ask.sign(TEXT)
