@@ -5,6 +5,7 @@ import type {
   CallOptions,
   ClientOptions,
   CreateOptions,
+  OpenOptions,
   RefreshOptions,
   RestoreOptions,
   WalletInfo,
@@ -28,6 +29,8 @@ export interface Wallet extends WalletInfo {
 }
 
 export interface WalletClient {
+  /** Return the user's first wallet of a chain, and restore or create it if needed. Tabs get the same one. */
+  openWallet(options: OpenOptions & CallOptions): Promise<Wallet>;
   /** Create a wallet, or finish an interrupted creation for the same chain. */
   createWallet(options: CreateOptions & CallOptions): Promise<Wallet>;
   /** Restore a wallet and refresh it, after which the shares of other devices no longer sign. */
@@ -84,6 +87,15 @@ export function createClient(device: Device, onClose = () => {}): WalletClient {
     status: (options) => run("status", options, info.id),
   });
   return {
+    async openWallet(options) {
+      refuseUnknown(options, ["chain", "password", "signal", "onProgress"]);
+      const { chain, password, ...callOptions } = options;
+      const open = await run("findOpenWallet", callOptions, chain);
+      if (open) return toWallet(open);
+      // The user types outside the lock and the time limit. The device then looks again under the lock.
+      const typed = typeof password === "function" ? await password() : password;
+      return toWallet(await run("openWallet", callOptions, chain, typed));
+    },
     createWallet: async (options) => toWallet(await run("createWallet", ...split(options))),
     restoreWallet: async (options) => toWallet(await run("restoreWallet", ...split(options))),
     listWallets: async (options) => (await run("listWallets", options)).map(toWallet),

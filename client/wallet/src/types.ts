@@ -32,6 +32,8 @@ export interface ClientOptions {
   timeoutMs?: number;
 }
 
+/** A function is called only if the password is needed. Its null, as from a cancelled prompt, is refused. */
+export type OpenOptions = { chain: Chain; password: string | (() => string | null | Promise<string | null>) };
 export type CreateOptions = { chain: Chain } & ({ password: string } | { dangerouslySkipBackup: true });
 export type RefreshOptions = { password: string } | { newPassword: string } | { dangerouslySkipBackup: true };
 export type RestoreOptions = { walletId: string; password: string; files?: string[] };

@@ -6,9 +6,10 @@ import subprocess
 from coincurve import PublicKey
 
 from bin._typescript import WALLET, provide_packages
-from bin._wallet_example import NODE
+from bin._wallet_example import NODE, install_wallet
 from chains.wallet_chains import get_wallet_chain, personal_sign_message
 from mpc.message_hash import hash_message
+from tests.live.browser_wallet.project import WalletProject
 from tests.wire.vectors import FILE
 
 
@@ -30,3 +31,13 @@ def test_a_live_signature_recovers_to_the_wallets_address(project, application):
     digest = hash_message("keccak256", personal_sign_message(b"hello"))
     key = PublicKey.from_signature_and_message(bytes(signed["signature"]), digest, hasher=None)
     assert get_wallet_chain("EVM").address(key.format()) == signed["address"]
+
+
+def test_a_page_opens_one_wallet_that_the_signer_has_confirmed(project, application):
+    project.run("opening.mjs", **application)
+
+
+def test_the_adapters_sign_what_viem_signs(tmp_path):
+    project = WalletProject(tmp_path, install_wallet)
+    (tmp_path / "node_modules/viem").symlink_to(provide_packages(WALLET) / "viem")
+    project.run("viem_parity.mjs")

@@ -88,6 +88,10 @@ export function toEip1193Provider(wallet: Wallet, networks: { chain: Chain; tran
         requireOwn(first);
         const data = typeof second === "string" ? parseJson(second) : second;
         requireArgument(field(data, "types"), "The typed data is malformed.");
+        requireArgument(
+          isExact(data),
+          "Write the typed data's numbers from 2^53 on as strings, and no fractions.",
+        );
         requireChain(field(data, "domain", "chainId"), client.chain);
         return account.signTypedData(data as Parameters<typeof account.signTypedData>[0]);
       }
@@ -129,6 +133,12 @@ function quantity(parent: unknown, name: string): bigint | undefined {
     `${name} must be a hex number.`,
   );
   return value === undefined ? undefined : BigInt(asText(value));
+}
+
+/** Return whether all numbers in a value are integers that parsing cannot have rounded. */
+function isExact(value: unknown): boolean {
+  if (typeof value === "number") return Number.isSafeInteger(value);
+  return typeof value !== "object" || Object.values(value ?? {}).every(isExact);
 }
 
 function hexBytes(value: unknown, name: string): Hex {

@@ -11,6 +11,7 @@ import {
   serializeTransaction,
 } from "viem";
 import { toAccount } from "viem/accounts";
+import { hashAuthorization } from "viem/utils";
 import type { Wallet } from "../client.js";
 import { requireArgument } from "../errors.js";
 import type { Signature } from "../mpc/signing.js";
@@ -40,10 +41,18 @@ export function toViemAccount(wallet: Wallet, options?: CallOptions): LocalAccou
       const content = typeof message === "string" ? message : toBytes(message.raw);
       return serializeSignature(toViemSignature(await wallet.signMessage(content, options)));
     },
+    async signAuthorization(request) {
+      const { chainId, nonce } = request;
+      const authorization = { address: request.contractAddress ?? request.address, chainId, nonce };
+      return { ...authorization, ...(await signHash(hashAuthorization(authorization))) };
+    },
     async signTransaction(transaction, settings) {
       const serialize = settings?.serializer ?? serializeTransaction;
-      // EIP-4844: the signature does not cover the blobs that travel beside a transaction.
-      const unsigned = await serialize({ ...transaction, sidecars: false } as typeof transaction);
+      // EIP-4844: the signature does not cover the blobs that travel beside a transaction. viem takes
+      // every transaction that has `sidecars` and no `type` for a blob transaction.
+      const hasBlobs = transaction.blobs || transaction.sidecars;
+      const signed = hasBlobs ? ({ ...transaction, sidecars: false } as typeof transaction) : transaction;
+      const unsigned = await serialize(signed);
       return serialize(transaction, await signHash(keccak256(unsigned)));
     },
   });

@@ -1,10 +1,17 @@
 /** The operations of the public API, with the checks of their arguments. */
 import { readBackup } from "../backups/contents.js";
 import { normalizePassword, parseFile } from "../backups/file_format.js";
-import { refuseUnknown, requireArgument } from "../errors.js";
+import { refuseUnknown, requireArgument, WalletError } from "../errors.js";
 import { at } from "../mpc/collections.js";
 import type { Bytes } from "../mpc/encoding.js";
-import type { CreateOptions, RefreshOptions, RestoreOptions, WalletInfo, WalletStatus } from "../types.js";
+import type {
+  Chain,
+  CreateOptions,
+  RefreshOptions,
+  RestoreOptions,
+  WalletInfo,
+  WalletStatus,
+} from "../types.js";
 import { field, isUuid } from "../wire/json.js";
 import type { Call } from "./call.js";
 import { addressOf, CHAINS, digestPayload, isChain, messagePayload, walletKey } from "./chains.js";
@@ -14,6 +21,7 @@ import { create, refresh } from "./share_change.js";
 import { exportPrivateKey, sign } from "./signing.js";
 
 const MIN_PASSWORD_LENGTH = 12;
+const PASSWORD_RULE = `The password needs at least ${MIN_PASSWORD_LENGTH} characters, and no control characters.`;
 const SKIP_BACKUP = "dangerouslySkipBackup";
 
 function describe({ id, chain, sets }: WalletRecord): WalletInfo {
@@ -27,20 +35,41 @@ function backupPassword(options: object, choices: string[]): string | undefined 
   const given = Object.values(options).filter((value) => value !== undefined);
   requireArgument(given.length === 1, `Pass exactly one of these options: ${choices.join(", ")}.`);
   if (field(options, SKIP_BACKUP) === true) return undefined;
-  const password = field(options, "password") ?? field(options, "newPassword");
-  requireArgument(
+  return requirePassword(field(options, "password") ?? field(options, "newPassword"));
+}
+
+function isPassword(password: unknown): password is string {
+  return (
     typeof password === "string" &&
-      password.isWellFormed() &&
-      [...normalizePassword(password)].length >= MIN_PASSWORD_LENGTH &&
-      !/[\p{Cc}\ufeff\u2028\u2029]/u.test(password),
-    `The password needs at least ${MIN_PASSWORD_LENGTH} characters, and no control characters.`,
+    password.isWellFormed() &&
+    [...normalizePassword(password)].length >= MIN_PASSWORD_LENGTH &&
+    !/[\p{Cc}\ufeff\u2028\u2029]/u.test(password)
   );
+}
+
+function requirePassword(password: unknown): string {
+  requireArgument(isPassword(password), PASSWORD_RULE);
   return password;
+}
+
+function requireChain(chain: unknown): void {
+  requireArgument(isChain(chain), `The chain must be one of: ${Object.keys(CHAINS).join(", ")}.`);
+}
+
+function findWallet(call: Call, chain: Chain): WalletRecord | undefined {
+  requireChain(chain);
+  return call.wallets.find((wallet) => wallet.chain === chain && !wallet.isDraft);
 }
 
 /** These operations change nothing, so they do not wait for the lock. */
 export const QUERIES = {
   listWallets: async (call: Call) => call.wallets.filter(({ isDraft }) => !isDraft).map(describe),
+
+  /** Return the wallet that `openWallet` would return, if that needs no password. */
+  async findOpenWallet(call: Call, chain: Chain) {
+    const wallet = findWallet(call, chain);
+    return wallet && !wallet.isRestored ? describe(wallet) : undefined;
+  },
 
   async listMissingWallets(call: Call): Promise<string[]> {
     const ids = [...(await call.api.activeShareSets()).keys()];
@@ -57,8 +86,23 @@ export const QUERIES = {
 export const OPERATIONS = {
   ...QUERIES,
 
+  async openWallet(call: Call, chain: Chain, given: unknown): Promise<WalletInfo> {
+    const present = findWallet(call, chain);
+    if (present) {
+      if (present.isRestored)
+        await OPERATIONS.refresh(call, present.id, { password: requirePassword(given) });
+      return describe(present);
+    }
+    const password = requirePassword(given);
+    const [walletId] = (await call.api.activeShareSets(chain)).keys();
+    const wallet = await (walletId ? restore(call, { walletId, password }) : create(call, chain, password));
+    if (wallet.chain !== chain)
+      throw new WalletError("bad_backup", "The backup is of another chain's wallet.");
+    return describe(wallet);
+  },
+
   async createWallet(call: Call, { chain, ...options }: CreateOptions) {
-    requireArgument(isChain(chain), `The chain must be one of: ${Object.keys(CHAINS).join(", ")}.`);
+    requireChain(chain);
     return describe(await create(call, chain, backupPassword(options, ["password", SKIP_BACKUP])));
   },
 
@@ -70,6 +114,8 @@ export const OPERATIONS = {
       "Pass the wallet's id and its password.",
     );
     requireArgument(Array.isArray(files), "The option files must be a list of strings.");
+    // This package writes no such backup, but the coordinator could offer one for a cancelled prompt's "".
+    if (!isPassword(password)) throw new WalletError("wrong_password", PASSWORD_RULE);
     return describe(await restore(call, options));
   },
 

@@ -2,6 +2,7 @@
 import { readBackup } from "../backups/contents.js";
 import { type BackupFile, parseFile } from "../backups/file_format.js";
 import { toWalletError, WalletError } from "../errors.js";
+import { at } from "../mpc/collections.js";
 import { equal } from "../mpc/encoding.js";
 import { attempt } from "../mpc/errors.js";
 import type { RestoreOptions } from "../types.js";
@@ -14,16 +15,14 @@ export async function restore(call: Call, { walletId, password, files }: Restore
   const texts = files ?? (await listBackups(call, walletId));
   const parsed = texts.flatMap((text) => attempt(() => parseFile(text)) ?? []);
   const { opened, failure } = await openNewest(call, parsed, walletId, password);
-  const earlierWallets = [...call.wallets];
-  for (const restored of opened) merge(call, restored);
+  // Anybody who knows the password can write a backup. A wallet that is new to this device therefore stays in
+  // memory until the refresh has shown that the pinned wallet signer has the other share.
+  const wallet = call.wallets.find(({ id }) => id === walletId) ?? at(opened, 0);
+  for (const restored of opened) merge(wallet, restored);
   await call.save();
-  const wallet = call.wallet(walletId);
-  return refresh(call, wallet, password).catch(async (error) => {
-    if (toWalletError(error).code !== "no_share") throw error;
-    // The backups are outdated. A wallet that came only from them must not be listed, because it cannot sign.
-    if (wallet.sets.every(({ backup = "" }) => texts.includes(backup))) call.wallets = earlierWallets;
-    await call.save();
-    throw failure;
+  return refresh(call, wallet, password).catch((error) => {
+    // The code no_share means that the backups are outdated.
+    throw toWalletError(error).code === "no_share" ? failure : error;
   });
 }
 
@@ -50,12 +49,7 @@ async function openNewest(call: Call, files: BackupFile[], walletId: string, pas
 }
 
 /** Add a restored set. An old backup must neither remove a newer share nor lift a ban. */
-function merge(call: Call, restored: WalletRecord): void {
-  const wallet = call.wallets.find(({ id }) => id === restored.id);
-  if (!wallet) {
-    call.wallets.push(restored);
-    return;
-  }
+function merge(wallet: WalletRecord, restored: WalletRecord): void {
   if (!equal(wallet.party, restored.party)) {
     throw new WalletError("bad_backup", "The backup is of another key than this device has for the wallet.");
   }

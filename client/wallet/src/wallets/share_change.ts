@@ -75,6 +75,8 @@ async function finishRefresh(call: Call, wallet: WalletRecord, password?: string
   const set = wallet.sets.find((each) => hashOf(each) === hashOf(dealt)) ?? dealt;
   const locations = password ? await backUp(call, wallet, set, password) : [];
   if (set === dealt) wallet.sets.unshift(set);
+  // A restored wallet is first stored here, after the wallet signer has dealt from its share.
+  if (!call.wallets.includes(wallet)) call.wallets.push(wallet);
   eraseSuperseded(wallet, toHex(statementOf(set).context.previousCertificateHash));
   await call.save();
   call.report({ step: "activating" });

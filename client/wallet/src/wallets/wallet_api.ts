@@ -3,7 +3,7 @@ import { base64urlnopad } from "@scure/base";
 import { ceremonyFailed, WalletError } from "../errors.js";
 import { bestEffort, requestJson } from "../http.js";
 import { attempt } from "../mpc/errors.js";
-import type { ClientOptions } from "../types.js";
+import type { Chain, ClientOptions } from "../types.js";
 import { asList, asText, field, isUuid, parseJson } from "../wire/json.js";
 
 export function requireId(value: unknown): string {
@@ -55,8 +55,9 @@ export class WalletApi {
   }
 
   /** Return the id of the active share set of each of the user's wallets, by wallet id. */
-  async activeShareSets(): Promise<Map<string, string>> {
-    const wallets = asList(field(await this.request("users", {}), "verifiedCredentials"));
+  async activeShareSets(chain?: Chain): Promise<Map<string, string>> {
+    const all = asList(field(await this.request("users", {}), "verifiedCredentials"));
+    const wallets = all.filter((wallet) => !chain || listedChain(wallet) === chain);
     const setId = (wallet: unknown) => field(wallet, "walletProperties", "shareSetId");
     return new Map(
       wallets.filter(setId).map((each) => [requireId(field(each, "id")), requireId(setId(each))]),
@@ -90,4 +91,12 @@ export class WalletApi {
     const headers = { ...request.headers, Authorization: `Bearer ${this.token}` };
     return requestJson(`${url}/api/v0/sdk/${environmentId}/${path}`, { ...request, headers }, signal);
   }
+}
+
+/** Return the chain of an entry in the coordinator's list of wallets. */
+function listedChain(wallet: unknown): Chain | undefined {
+  const isTaproot = field(wallet, "walletProperties", "addressType") === "taproot";
+  const bitcoin = isTaproot ? "bitcoin-taproot" : "bitcoin-segwit";
+  const chains: Record<string, Chain> = { eip155: "evm", solana: "solana", bip122: bitcoin };
+  return chains[asText(field(wallet, "chain"))];
 }
