@@ -10,7 +10,18 @@ from django.utils import timezone
 from foundation.app_settings import app_settings
 from tss.ceremonies import attempts, presence, rounds, startup
 from tss.documents import load_participant_names, parse_intent
-from tss.models import Ceremony, CeremonyState, Evidence, Refusal, RequestType, SignedBy, State, TssRequest
+from tss.models import (
+    Approval,
+    Ceremony,
+    CeremonyState,
+    Decision,
+    Evidence,
+    Refusal,
+    RequestType,
+    SignedBy,
+    State,
+    TssRequest,
+)
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, list_erasure_progress, list_other_memberships
 from tss.reports.readiness import BANNED_PEER
 from tss.reports.review_flags import list_review_flags
@@ -100,7 +111,7 @@ def _explain_awaiting(request: TssRequest) -> _StateExplanation:
                 f"{_join_names(open_ids, names) or 'none'}"
             )
             waiting.append(_build_reason("approval_missing", message, open_ids, side=tally.vote.side))
-    waiting += _find_node_problems(request, list(missing), names)
+    waiting += _find_vetoed_id(request) + _find_node_problems(request, list(missing), names)
     if full_nodes := node_capacity.find_full_nodes(request, missing):
         full_ids = [node.pk for node in full_nodes]
         message = (
@@ -134,6 +145,26 @@ def _explain_awaiting(request: TssRequest) -> _StateExplanation:
     approve = f"Approve the request on the holders' nodes: run {signer} requests, then {signer} approve."
     advice = _full_node_advice(full_nodes, names) or _trust_anchor_advice(request, waiting, names)
     return summary, waiting, advice or approve
+
+
+def _find_vetoed_id(request: TssRequest) -> list[WaitReason]:
+    """Return a wait reason if a holder has vetoed another request with this API key and external id (R35)."""
+    if not request.external_id:
+        return []
+    vetoes = Approval.objects.filter(
+        request__organisation=request.organisation_id, request__external_id=request.external_id
+    ).exclude(decision=Decision.APPROVE)
+    api_key = parse_intent(request.intent).requester.api_key
+    for veto in vetoes.exclude(request=request).select_related("request"):
+        if parse_intent(veto.request.intent).requester.api_key == api_key:
+            message = (
+                f"a holder rejected or withdrew request {veto.request_id}, which has the same external_id. A "
+                "node cannot tell a corrected payment from an attempt to undo that decision, so rules for "
+                "listed API clients leave it to a person. To have rules approve it, cancel this request, and "
+                "send the payment with a new external_id"
+            )
+            return [_build_reason("external_id_vetoed", message, request_id=veto.request_id)]
+    return []
 
 
 def _full_node_advice(nodes: list[Node], names: dict[str, str]) -> str:

@@ -122,7 +122,8 @@ def load_requester(store: NodeStore, intent: Intent, linked_keys: Iterable[str] 
     ):
         return VerifiedRequester(
             problem="a holder rejected the same payments or others under this `external_id`, or withdrew an"
-            " approval of them; if the payments are intended, send them with a new `external_id`"
+            " approval of them. This node cannot tell a correction from the coordinator's attempt to undo"
+            " that, so only a person can approve it; send a corrected payment with a new `external_id`"
         )
     # The coordinator chooses the nonce, so it could aim the cancellation of one transfer at another payment.
     if (

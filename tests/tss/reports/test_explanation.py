@@ -269,3 +269,14 @@ def test_request_waits_for_its_certificate_after_the_last_round(coordinator: Sim
     assert waiting_codes(explanation_of(ceremony.request)) == ["certificate"]
     drive_ceremony(ceremony)
     assert explanation_of(ceremony.request)["summary"] == "The request succeeded."
+
+
+@pytest.mark.parametrize("decision", ["reject", "withdraw", "approve"])
+def test_a_payment_under_a_vetoed_id_says_why_it_waits(keyed: SimulatedCoordinator, decision: str) -> None:
+    first = keyed.request(**sign_params(external_id="invoice"))
+    if decision == "withdraw":
+        keyed.signers[0].decide(first)
+    keyed.signers[0].decide(first, decision)
+    same, other = (keyed.request(**sign_params(external_id=name)) for name in ("invoice", "other"))
+    said = ["external_id_vetoed" in waiting_codes(explanation_of(each)) for each in (first, same, other)]
+    assert said == [False, decision != "approve", False]
