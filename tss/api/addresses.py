@@ -61,7 +61,7 @@ class AddressListView(ApiView):
                 type=request.query_value("type").lower(),
                 path=request.query_value("path"),
                 prefix=request.query_value("prefix"),
-                first=request.query_int("from", high=HARDENED - 1, default=0, may_be_empty=False),
+                first=request.query_int("from", high=HARDENED - 1, default=0),
                 count=request.query_int("count", low=1, high=MAX_COUNT, default=DEFAULT_COUNT),
             )
             result = representation.addresses(vault, query)

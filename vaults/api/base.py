@@ -16,7 +16,7 @@ from vaults.api.authentication import get_asgi_request, get_credential
 from vaults.api.body import RequestBody
 from vaults.api.errors import SerializedResponse, as_service_error
 from vaults.api.operations import OperationsMixin
-from vaults.api.query_names import ignores_empty_value, refuse_unknown_parameters
+from vaults.api.query_names import CUSTOMER_FILTERS, refuse_unknown_parameters
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Organisation, Vault
 from vaults.scopes import has_scope
@@ -52,14 +52,13 @@ class ApiRequest:
         """Return the JSON object in the request body, or an empty object if there is no body."""
         return self.body() if self._request._request.body else RequestBody({})
 
-    def query_values(self, name: str, *, may_be_empty: bool = False) -> list[str]:
+    def query_values(self, name: str) -> list[str]:
         """Return the distinct, non-empty values of a filter. A repeated filter matches any.
 
-        Raises ServiceError 2006 for an empty value, because a backend that has lost a customer's id would
-        otherwise get the rows of every customer.
+        Raises ServiceError 2006 if one of `CUSTOMER_FILTERS` is empty.
         """
         values = self._request.query_params.getlist(name)
-        if "" in values and not (may_be_empty or ignores_empty_value(self._request._request, name)):
+        if "" in values and name in CUSTOMER_FILTERS:
             raise invalid(name, "must not be empty; give it a value, or leave the parameter out")
         return list(dict.fromkeys(filter(None, values)))
 
@@ -70,21 +69,16 @@ class ApiRequest:
             raise invalid(name, f"must be one of {', '.join(allowed)}")
         return values
 
-    def query_value(self, name: str, *, may_be_empty: bool = True) -> str:
-        """Return the value of a query parameter, or "". Raises ServiceError 2006 if it has several.
-
-        An empty option, such as a cursor, has its default. A filter needs `may_be_empty=False`.
-        """
-        values = self.query_values(name, may_be_empty=may_be_empty)
+    def query_value(self, name: str) -> str:
+        """Return the value of a query parameter, or "". Raises ServiceError 2006 if it has several."""
+        values = self.query_values(name)
         if len(values) > 1:
             raise invalid(name, "must be given only once")
         return values[0] if values else ""
 
-    def query_int(
-        self, name: str, *, low: int = 0, high: int, default: int, may_be_empty: bool = True
-    ) -> int:
+    def query_int(self, name: str, *, low: int = 0, high: int, default: int) -> int:
         """Return a query parameter as a decimal integer from `low` to `high`. Raises ServiceError 2006."""
-        text = self.query_value(name, may_be_empty=may_be_empty)
+        text = self.query_value(name)
         if not text:
             return default
         # The length is checked first, because int() rejects numbers with thousands of digits.

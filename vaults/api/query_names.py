@@ -1,7 +1,7 @@
 """The handling of query parameters that an endpoint does not have (docs/reference/rest-api.md).
 
 An endpoint under /v2 refuses them, unless it was released without that check. Every API endpoint that accepts
-them names them in a response header. Some empty filters are treated in the same way.
+them names them in a response header.
 """
 
 import re
@@ -68,16 +68,16 @@ _TOLERANT_ROUTES = {
     "/v2/webhooks/events/definitions": "GET",
     "/v2/webhooks/events/trigger": "POST",
 }
-# Programs send these parameters of the tolerant routes empty to mean "any". None of them names a customer.
-_TOLERATED_IF_EMPTY = {
+# The tolerant routes also name these parameters in the header if they are empty, as they did in 0.5.0.
+_NAMED_IF_EMPTY = {
     *("state", "status", "type", "types", "event_type", "vault_type", "sort_by", "direction"),
     *("key_share_holder_group_type", "key_share_holder_group_ids"),
 }
-
-
-def ignores_empty_value(request: HttpRequest, name: str) -> bool:
-    """Return whether the endpoint treats this parameter as absent if it is empty."""
-    return name in _TOLERATED_IF_EMPTY and _is_tolerant(request)
+# These filters must not be empty, or a backend that has lost a customer's id would get other customers' rows.
+CUSTOMER_FILTERS = {
+    *("external_id", "address", "to", "from", "index", "from_index"),
+    *("request_id", "addresses", "wallet_ids"),  # These are in Cobo's API.
+}
 
 
 def refuse_unknown_parameters(request: HttpRequest) -> None:
@@ -102,7 +102,7 @@ def _unused_names(request: HttpRequest) -> list[str]:
     unused = (
         name
         for name, value in pairs
-        if name not in known or (not value and ignores_empty_value(request, name))
+        if name not in known or (not value and name in _NAMED_IF_EMPTY and _is_tolerant(request))
     )
     return list(dict.fromkeys(unused))
 

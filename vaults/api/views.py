@@ -64,9 +64,7 @@ class VaultListView(ApiView):
         types = request.query_choices("vault_type", VaultType.values)
         if not types:
             raise missing("vault_type")
-        # Only user-controlled vaults have a project, so an empty id is true of all the others.
-        text = request.query_value("project_id", may_be_empty=VaultType.USER_CONTROLLED not in types)
-        project = _optional_project(request, text)
+        project = _optional_project(request, request.query_value("project_id"))
         rows = selectors.vaults(organisation=request.organisation, types=types, project=project)
         project_id = project.id if project else None
         scopes = [selectors.vaults_scope(request.organisation.id, type, project_id) for type in types]

@@ -62,7 +62,7 @@ class TokenListView(ApiView):
 class AddressValidityView(ApiView):
     @ApiOperation("wallet.read", "Check the format and the checksum of an address", TAG, _CHECKED)
     def handle_get(self, request: ApiRequest, **ids: str) -> CoboAddressValidity:
-        chain, address = (request.query_value(each.name, may_be_empty=False) for each in _CHECKED)
+        chain, address = (request.query_value(each.name) for each in _CHECKED)
         if not (chain and address):
             raise missing("address" if chain else "chain_id")
         with as_api_errors():

@@ -15,7 +15,7 @@ from wire.signing.transfer_request import parse_address
 
 def parse_chain_id(request: ApiRequest) -> int:
     """Return the chain id, or 0 if there is none."""
-    return request.query_int("chain_id", low=1, high=MAX_SAFE_INTEGER, default=0, may_be_empty=False)
+    return request.query_int("chain_id", low=1, high=MAX_SAFE_INTEGER, default=0)
 
 
 def parse_addresses(request: ApiRequest, name: str) -> list[str]:
@@ -41,7 +41,7 @@ def find_sender(
     request: ApiRequest, vault: Vault, address: bytes | None, field: str, index_name: str
 ) -> accounts.Sender:
     """Return the sender with the address in `field`, the index in the parameter `index_name`, or both."""
-    index = request.query_int(index_name, high=HARDENED - 1, default=-1, may_be_empty=False)
+    index = request.query_int(index_name, high=HARDENED - 1, default=-1)
     if index < 0:
         return accounts.find_sender(vault, address, field)
     return accounts.sender_at(vault, index, address, field)

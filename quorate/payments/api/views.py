@@ -216,10 +216,7 @@ class BalancesView(ApiView):
         ),
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Balances:
-        vault, text = (
-            require_vault(request, ids["vault_id"]),
-            request.query_value("address", may_be_empty=False),
-        )
+        vault, text = require_vault(request, ids["vault_id"]), request.query_value("address")
         chain_id = query.parse_chain_id(request)
         with as_api_errors():
             address = parse_address(text, "address") if text else None

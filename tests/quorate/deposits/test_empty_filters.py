@@ -7,7 +7,8 @@ from tests.quorate.deposits.recorded import allocate, deposit
 pytestmark = pytest.mark.paired
 
 
-def test_an_empty_filter_is_refused(pipeline, vault):
+def test_an_empty_filter_means_any_unless_it_selects_a_customer(pipeline, vault):
+    deposit(allocate(vault, "customer-1"))
     common = "external_id to from state asset chain_id"
     for path, names in {
         "/deposits": f"{common} vault_id transaction_hash internal held",
@@ -21,11 +22,14 @@ def test_an_empty_filter_is_refused(pipeline, vault):
     }.items():
         for name in names.split():
             reply = pipeline.api.get(path, f"{name}=")
-            assert (reply.error, b"must not be empty" in reply.body) == ((400, 2006, name), True), path
+            if name in ("external_id", "to", "from", "address", "index"):
+                assert (reply.error, b"must not be empty" in reply.body) == ((400, 2006, name), True), path
+            else:
+                assert (reply.status, reply.json) == (200, pipeline.api.get(path).json), (path, name)
     for query in ("external_id", "external_id=a&external_id="):
         assert pipeline.api.get("/deposits", query).error == (400, 2006, "external_id")
     reply = pipeline.api.get("/wallets/mpc/vaults", "vault_type=User-Controlled&project_id=")
-    assert reply.error == (400, 2006, "project_id")
+    assert reply.status == 200
 
 
 def test_empty_options_and_the_empty_choices_of_older_programs_are_accepted(pipeline, vault):
