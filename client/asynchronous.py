@@ -19,7 +19,7 @@ from .deposits import (
     get_deposit,
 )
 from .endpoint import ApiEndpoint
-from .payloads import SignParams, erase_request, sign_request
+from .payloads import SignParams, erase_request, key_gen_request, sign_request
 from .responses import (
     AccountBalances,
     Address,
@@ -184,6 +184,12 @@ class AsyncVault:
         return await self._client.run(
             self._client._requests.make_and_wait(self.id, body, key, timeout, self._groups)
         )
+
+    async def generate_key(
+        self, group_id: str, *, history: str = "", description: str = "", idempotency_key: str = ""
+    ) -> "AsyncRequest":
+        body = key_gen_request(group_id, history, description)
+        return await self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
     async def erase(
         self, group_id: str, *, description: str = "", idempotency_key: str = ""

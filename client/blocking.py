@@ -19,7 +19,7 @@ from .deposits import (
     get_deposit,
 )
 from .endpoint import ApiEndpoint
-from .payloads import SignParams, erase_request, sign_request
+from .payloads import SignParams, erase_request, key_gen_request, sign_request
 from .responses import (
     AccountBalances,
     Address,
@@ -238,6 +238,13 @@ class Vault:
         return self._client.run(
             self._client._requests.make_and_wait(self.id, body, key, timeout, self._groups)
         )
+
+    def generate_key(
+        self, group_id: str, *, history: str = "", description: str = "", idempotency_key: str = ""
+    ) -> "Request":
+        """Request the vault's first key from a new Main group. `history` may be "proved" or "unproved"."""
+        body = key_gen_request(group_id, history, description)
+        return self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
     def erase(self, group_id: str, *, description: str = "", idempotency_key: str = "") -> "Request":
         """Request that a group's nodes erase their shares. The Main group approves this on its nodes."""

@@ -74,6 +74,12 @@ def sign_request(wanted: SignParams) -> dict[str, Any]:
     return body | ({"target_group_id": wanted["group"]} if "group" in wanted else {})
 
 
+def key_gen_request(group_id: str, history: str, description: str) -> dict[str, Any]:
+    """Return the body of a KeyGen request."""
+    body = {"type": "KeyGen", "target_group_id": group_id, "description": description}
+    return body | ({"history": history} if history else {})
+
+
 def erase_request(group_id: str, description: str) -> dict[str, Any]:
     """Return the body of an Erase request."""
     return {"type": "Erase", "target_group_id": group_id, "description": description}

@@ -15,6 +15,7 @@ from vaults.responses import (
     SignedDocument,
     Timestamp,
     Uuid,
+    VaultHistory,
     doc,
     one_of,
 )
@@ -114,7 +115,13 @@ class TSSRequest(TypedDict):
     ]
     notes: NotRequired[Annotated[list[str], doc("Only for a Sign request that is created or fetched by id")]]
     warnings: NotRequired[
-        Annotated[list[str], doc("Only for a new PolicyChange: tokens whose decimals cannot be checked")]
+        Annotated[
+            list[str],
+            doc("Only for a new request: why a key is unproved, or tokens whose decimals cannot be checked"),
+        ]
+    ]
+    history: NotRequired[
+        Annotated[VaultHistory, doc("Only for a new KeyGen or Import: the history it starts")]
     ]
     signatures: NotRequired[Annotated[list[Signature], doc("Only for a Sign request fetched by id")]]
     signed: NotRequired[Annotated[list[Signed], doc("Only for a Sign request fetched by id")]]
@@ -123,6 +130,13 @@ class TSSRequest(TypedDict):
 class RequestPage(TypedDict):
     data: list[TSSRequest]
     pagination: Cursors
+
+
+class CreationNotes(TypedDict, total=False):
+    """The fields of a `TSSRequest` that only the response to its creation has."""
+
+    warnings: list[str]
+    history: VaultHistory
 
 
 class Notice(TypedDict):

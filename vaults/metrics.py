@@ -11,6 +11,7 @@ from foundation.app_settings import app_settings
 from product import VERSION
 from vaults import upgrades
 from vaults.models import Node
+from vaults.selectors import retired_nodes
 
 
 def collect() -> Iterator[Metric]:
@@ -20,7 +21,8 @@ def collect() -> Iterator[Metric]:
         "quorate_nodes", "Number of enrolled nodes by kind and online status.", labels=["kind", "online"]
     )
     counts = (
-        Node.objects.order_by()
+        Node.objects.exclude(pk__in=retired_nodes())
+        .order_by()
         .values("kind")
         .annotate(all=Count("pk"), online=Count("pk", filter=Q(last_seen_at__gte=online)))
     )

@@ -143,6 +143,8 @@ class Node(models.Model):
     software = models.CharField(max_length=32, blank=True)
     enrolled_at = models.DateTimeField(default=timezone.now, editable=False)
     last_seen_at = models.DateTimeField(null=True, blank=True)
+    # `vaults.selectors.retired_nodes` says whether the retirement is in effect.
+    retired_at = models.DateTimeField(null=True, blank=True)
 
     def __str__(self) -> str:
         return self.name

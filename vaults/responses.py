@@ -84,6 +84,12 @@ class OutdatedNode(TypedDict):
     software: Annotated[str, doc("The version that the node last reported; empty if it has reported none")]
 
 
+class RetiredNode(TypedDict):
+    tss_node_id: NodeId
+    name: str
+    retired: bool
+
+
 class VaultHistory(TypedDict):
     proved: Annotated[bool, doc("Whether every change of the vault needs proofs of key shares")]
     conflict: Annotated[bool, doc("Whether the coordinator knows changes that contradict each other")]

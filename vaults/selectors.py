@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Collection
 from typing import TypeVar
 
-from django.db.models import Model, Prefetch, Q, QuerySet, Sum
+from django.db.models import Exists, Model, OuterRef, Prefetch, Q, QuerySet, Sum
 
 from foundation.db import Batched, CompiledQuery, run_batched
 from vaults import row_counts
@@ -160,11 +160,25 @@ def service_nodes(*, organisation: Organisation) -> "QuerySet[Node]":
     return rows if organisation.service_signer_enabled else rows.none()
 
 
+def retired_nodes() -> "QuerySet[Node]":
+    """Return the retired nodes of all organisations.
+
+    A stalled ceremony or a restore can still make such a node a holder, and it is then an ordinary node.
+    """
+    seats = Holder.objects.filter(node=OuterRef("pk"), group__retired_at=None)
+    return Node.objects.filter(~Exists(seats), retired_at__isnull=False)
+
+
+def wallet_signers() -> "QuerySet[Node]":
+    """Return the nodes that hold the server shares of embedded wallets (`quorate.waas`)."""
+    return Node.objects.filter(environments__isnull=False)
+
+
 def usable_nodes(*, organisation: Organisation) -> "QuerySet[Node]":
-    """Return the organisation's nodes, and the service signers that it may add to a group."""
+    """Return the organisation's nodes and the service signers, if it may add them to a group."""
     return Node.objects.filter(
         Q(organisation=organisation) | Q(pk__in=service_nodes(organisation=organisation))
-    )
+    ).exclude(pk__in=retired_nodes())
 
 
 def groups_with_nodes(vault: Vault) -> "QuerySet[Group]":

@@ -46,6 +46,7 @@ urlpatterns = [
     path(f"{_ORGANISATION}own-node/", invitations.add_own_node, name="own_node"),
     path(f"{_ORGANISATION}node/", nodes.new_node, name="new_node"),
     path("node/<id:tss_node_id>/owner/", nodes.assign_owner, name="owner"),
+    path("node/<id:tss_node_id>/retire/", nodes.retire, name="retire_node"),
     path("node/<id:tss_node_id>/replace/", replace_node.replace, name="replace"),
     path(f"{_ORGANISATION}keys/", api_keys.api_keys, name="api_keys"),
     path(f"{_ORGANISATION}keys/new/", api_keys.new_key, name="new_key"),

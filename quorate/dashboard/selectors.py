@@ -38,7 +38,7 @@ from tss.representation import tallies_or_empty
 from tss.vote_tally import Tally, get_holder_decisions
 from vaults.models import Group, GroupType, Holder, Node, NodeKind, PolicyAttachment, Vault
 from vaults.representation import is_online
-from vaults.selectors import groups_in_use
+from vaults.selectors import groups_in_use, retired_nodes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 
@@ -245,7 +245,7 @@ def health(viewer: Viewer) -> HealthSummary:
     wallet_signers = viewer.filter_visible(Environment.objects.all(), "organisation").values("signer")
     needed = Q(pk__in=holders.values("node")) | Q(pk__in=wallet_signers)
     # The service signer belongs to no organisation, so it is visible only as a holder.
-    own = viewer.filter_visible(Node.objects.all(), "organisation").values("pk")
+    own = viewer.filter_visible(Node.objects.exclude(pk__in=retired_nodes()), "organisation").values("pk")
     online = Q(last_seen_at__gte=since)
     nodes = Node.objects.filter(needed | Q(pk__in=own)).aggregate(
         needed=Count("pk", filter=needed),
@@ -317,7 +317,7 @@ class NodeListItem:
 
 def list_nodes(viewer: Viewer, limit: int = 500) -> list[NodeListItem]:
     """Return the nodes of the viewer's organisations and the service signers, most recently seen first."""
-    rows = Node.objects.all()
+    rows = Node.objects.exclude(pk__in=retired_nodes())
     if not viewer.is_superuser:
         rows = rows.filter(Q(organisation__in=viewer.organisations) | Q(kind=NodeKind.SERVICE))
     rows = rows.select_related("owner", "organisation").order_by(

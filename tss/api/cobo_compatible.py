@@ -1,6 +1,10 @@
 """API views for TSS requests that are compatible with Cobo's API."""
 
 from tss import responses, selectors, services
+from tss.builders.first_history import (
+    explain_unproved,
+    list_old_nodes,
+)
 from tss.builders.params import COMPATIBLE, RequestParams
 from tss.models import COMPATIBLE_TYPES, RequestType, TssRequest
 from tss.representation import serialize_request
@@ -11,10 +15,11 @@ from vaults.api.pagination import paginate
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.views import require_vault
 from vaults.errors import invalid, missing
-from vaults.responses import Page
+from vaults.responses import Page, VaultHistory
 from vaults.selectors import get_group, parse_id
 from vaults.text_validation import check_text
 from wire.holders.manifest import MAX_PARTICIPANTS
+from wire.intents.intent import KEY_CREATION_TYPES
 
 MAX_DESCRIPTION = 1000
 
@@ -59,8 +64,10 @@ class CompatibleRequestListView(ApiView):
             source_node_ids=source_node_ids,
             description=parse_description(body),
             accept_overlap=body.boolean("accept_overlap"),
+            history=body.optional_text("history"),
         )
-        return serialize_request(services.create_request(params))
+        created = services.create_request(params)
+        return {**serialize_request(created), **describe_first_key(created)}
 
 
 class CompatibleRequestDetailView(ApiView):
@@ -75,6 +82,22 @@ class CompatibleRequestCancelView(ApiView):
         cancelled = services.cancel_request(actor=request.actor, request=_get_request(request, ids))
         # Cobo responds to a cancellation with Success. `state` and every later read show the real status.
         return {**serialize_request(cancelled), "status": "Success"}
+
+
+def describe_first_key(created: TssRequest) -> responses.CreationNotes:
+    """Return whether a new KeyGen or Import is proved, and what prevents that. Other types have no notes."""
+    if created.type not in KEY_CREATION_TYPES:
+        return {}
+    warning = explain_unproved(created)
+    old = list_old_nodes(created.vault.organisation, created.vault) if warning else []
+    history: VaultHistory = {
+        "proved": not warning,
+        "conflict": False,
+        "nodes_to_upgrade": [
+            {"tss_node_id": node.pk, "name": node.name, "software": node.software} for node in old
+        ],
+    }
+    return {"history": history, "warnings": [warning]} if warning else {"history": history}
 
 
 def parse_description(body: RequestBody) -> str:

@@ -1,14 +1,13 @@
 """Native API views, which Cobo's API does not have: requests of every type, and reports on a request."""
 
 import re
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, cast
 
 from foundation.db import Batched, gather, run_batched
 from tss import responses, selectors, services
 from tss.api import filters
-from tss.api.cobo_compatible import parse_description
+from tss.api.cobo_compatible import describe_first_key, parse_description
 from tss.api.key_import import KeyImportBody
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER, HASH_PATTERN, LIST_PARAMETERS
 from tss.builders.params import NATIVE, RequestParams
@@ -99,6 +98,7 @@ class VaultRequestListView(PreparingApiView[list[str]]):
             threshold=body.optional_integer("threshold"),
             policy=body.optional_dict("policy"),
             prove_history=body.boolean("prove_history"),
+            history=body.optional_text("history"),
             original_main=body.optional_text("original_main"),
             batch=_parse_batch(body),
             recipient=body.optional_record("export", ExportRecipient),
@@ -108,13 +108,12 @@ class VaultRequestListView(PreparingApiView[list[str]]):
             names=NATIVE,
         )
         tss_request = services.create_request(params, savepoint=False)
+        notes: responses.CreationNotes = (
+            {"warnings": warnings} if warnings else describe_first_key(tss_request)
+        )
         request.listen(end_wakeup_key(tss_request.pk))
-        request.wait_until_final(_READ_SCOPE, lambda: _read_response(request, tss_request.pk, warnings))
-        return _with_warnings(_serialize_with_notes(tss_request), warnings)
-
-
-def _with_warnings(result: responses.TSSRequest, warnings: Sequence[str]) -> responses.TSSRequest:
-    return {**result, "warnings": list(warnings)} if warnings else result
+        request.wait_until_final(_READ_SCOPE, lambda: _read_response(request, tss_request.pk, notes))
+        return {**_serialize_with_notes(tss_request), **notes}
 
 
 def _parse_batch(body: RequestBody) -> SignBatch | None:
@@ -169,7 +168,7 @@ class RequestDetailView(ApiView):
 
 
 def _read_response(
-    request: ApiRequest, request_id: str, warnings: Sequence[str] = ()
+    request: ApiRequest, request_id: str, notes: responses.CreationNotes | None = None
 ) -> Batched[tuple[responses.TSSRequest, bool]]:
     """Read the request with its signatures, and return its JSON and whether it has ended."""
     tss_request, rows = yield from gather(
@@ -177,7 +176,8 @@ def _read_response(
     )
     ended = tss_request.state not in OPEN_STATES
     if tss_request.type != RequestType.SIGN:
-        return _with_warnings(serialize_request(tss_request), warnings), ended
+        result = serialize_request(tss_request)
+        return {**result, **notes} if notes else result, ended
     stored = signatures.serialize_signatures(tss_request, rows)
     # The decoders in `chains` and `wire` build these entries, and cannot import the response type.
     signed = cast(list[responses.Signed], signatures.assemble_signed_payloads(tss_request, stored))

@@ -5,6 +5,9 @@ from msgspec.json import schema as schema_of
 from mpc.message_hash import MESSAGE_HASHES
 from mpc.signing import MAX_ITEMS, MAX_TWEAKS
 from tss.api.filters import DIRECTIONS, MAX_TEXT, MIN_TEXT, SORT_BY, TIME_FILTERS
+from tss.builders.first_history import (
+    HISTORY_KINDS,
+)
 from tss.models import COMPATIBLE_TYPES, RequestType, State
 from tss.responses import STATUSES, ExternalId, HexString
 from vaults.api.operations import (
@@ -123,6 +126,7 @@ REQUEST_BODIES: dict[str, Schema] = {
             ),
             "description": _DESCRIPTION,
             "accept_overlap": BOOLEAN,
+            "history": choice(*HISTORY_KINDS),
         },
     ),
     "NewRequest": body_object(
@@ -133,6 +137,7 @@ REQUEST_BODIES: dict[str, Schema] = {
             "source_node_ids": _SOURCE_NODE_IDS,
             "description": _DESCRIPTION,
             "accept_overlap": BOOLEAN,
+            "history": choice(*HISTORY_KINDS),
             "holders": array(
                 strict_object({"tss_node_id": NODE_ID}, {"name": TEXT, "signer": BOOLEAN}),
                 maxItems=MAX_PARTICIPANTS,

@@ -3,7 +3,7 @@
 from django.urls import path
 
 import vaults.api.converters  # noqa: F401 - registers <id:...>
-from tss.api import cobo_compatible, groups, native
+from tss.api import cobo_compatible, groups, native, nodes
 
 _REQUESTS = "wallets/mpc/vaults/<id:vault_id>/tss_requests"
 _GROUP = "wallets/mpc/vaults/<id:vault_id>/key_share_holder_groups/<id:key_share_holder_group_id>"
@@ -20,6 +20,7 @@ urlpatterns = [
     path("vaults/<id:vault_id>/backups", groups.VaultBackupsView.as_view()),
     path("vaults/<id:vault_id>/policy", groups.VaultPolicyView.as_view()),
     path("vaults/<id:vault_id>/requests", native.VaultRequestListView.as_view()),
+    path("nodes/<id:tss_node_id>/retire", nodes.NodeRetireView.as_view()),
     path("requests", native.RequestListView.as_view()),
     path(_NATIVE_REQUEST, native.RequestDetailView.as_view()),
     path(f"{_NATIVE_REQUEST}/explain", native.ExplanationView.as_view()),

@@ -4,15 +4,18 @@ from django.utils import timezone
 
 from tss import history, history_sides
 from tss.builders.draft import ActiveShareSet, Draft
+from tss.builders.first_history import (
+    is_unbound,
+    starts_proved,
+)
 from tss.builders.params import RequestParams
 from tss.models import HistoryEntry, Refusal, ReportedSet, RequestType, ShareSet
 from tss.vault_state import GOVERNING_TYPES
-from vaults import selectors, upgrades
+from vaults import selectors
 from vaults.errors import wrong_state
-from vaults.models import Group, GroupStatus
-from vaults.representation import list_nodes_to_upgrade, reads_history, to_milliseconds
+from vaults.models import Group
+from vaults.representation import list_nodes_to_upgrade, to_milliseconds
 from wire.history.state import VaultState
-from wire.holders.manifest import is_bound_group_id
 from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, SHARING_TYPES, HistoryLink, NamedSet
 
 
@@ -35,12 +38,12 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
         _check_every_side_allows(params, draft)
         return None
     if draft.source is None:
-        return HistoryLink() if _can_start_proved(params, draft) else None
+        return HistoryLink() if starts_proved(draft.target, params.history) else None
     if params.prove_history:
         return _build_switch(params)
     if not (tip := bytes.fromhex(params.vault.history_tip)):
         return None
-    if _is_unbound(draft.target):
+    if is_unbound(draft.target):
         raise wrong_state(
             f"The group was created before version {PROVED_HISTORY_SINCE}, so it cannot join a proved "
             "history. Delete the group and create it again.",
@@ -132,22 +135,6 @@ def _load_conflict(params: RequestParams) -> VaultState | None:
     """Return the vault's state if it has a conflict that the request would settle."""
     is_settlement = params.vault.history_conflict and params.type in GOVERNING_TYPES
     return history.load_state(params.vault.pk) if is_settlement else None
-
-
-def _can_start_proved(params: RequestParams, draft: Draft) -> bool:
-    """Return whether every node and group that may join the vault later can be in a proved history."""
-    nodes = selectors.usable_nodes(organisation=params.vault.organisation)
-    waiting = Group.objects.filter(vault=params.vault, retired_at=None).exclude(pk=draft.target.pk)
-    return (
-        upgrades.is_finished(PROVED_HISTORY_SINCE)
-        and all(map(reads_history, nodes.only("software")))
-        and not any(map(_is_unbound, waiting))
-    )
-
-
-def _is_unbound(group: Group) -> bool:
-    """Return whether the group waits for its first shares under an id that an older release chose (R36)."""
-    return group.status == GroupStatus.NEW and not is_bound_group_id(str(group.vault_id), str(group.pk))
 
 
 def _build_switch(params: RequestParams) -> HistoryLink:

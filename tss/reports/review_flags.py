@@ -1,10 +1,13 @@
-"""Warnings for open requests whose requester or approvers have since lost their rights.
+"""Warnings for open requests whose requester or approvers have lost their rights, or whose key is unproved.
 
 A flag revokes nothing. An approval is the signature of a node in the signed roster, and no account change at
 the coordinator can undo it. A user who doubts it must cancel the request or have the holder withdraw.
 """
 
 from tss.approval_cache import get_approvals
+from tss.builders.first_history import (
+    explain_unproved,
+)
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Decision, TssRequest
 from tss.responses import Notice
@@ -15,10 +18,18 @@ from wire.codec.fields import WireError
 
 
 def list_review_flags(request: TssRequest) -> list[Notice]:
-    """Return warnings about the approvers and the requester of an open request. Reads its approvals."""
+    """Return warnings about an open request. Reads its approvals."""
     if request.state not in OPEN_STATES:
         return []
-    return [*_flag_approvers(request), *_flag_requester(request)]
+    return [*_flag_approvers(request), *_flag_requester(request), *_flag_unproved(request)]
+
+
+def _flag_unproved(request: TssRequest) -> list[Notice]:
+    try:
+        warning = explain_unproved(request)
+    except (CanonicalError, WireError):
+        return []
+    return [_build_flag("unproved_key", warning.removesuffix("."))] if warning else []
 
 
 def _flag_approvers(request: TssRequest) -> list[Notice]:

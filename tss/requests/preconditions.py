@@ -11,6 +11,7 @@ from tss.vault_state import MAIN_CHANGING_TYPES, VaultState, load_main_since, lo
 from tss.vote_tally import tally_votes
 from vaults import upgrades
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey
+from vaults.selectors import retired_nodes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.intents.intent import PROVED_HISTORY_SINCE, Intent
@@ -185,6 +186,8 @@ def _find_roster_problem(request: TssRequest, intent: Intent) -> str:
     if not intent.makes_shares:
         return ""
     roster = parse_manifest(request.manifest)
+    if retired := retired_nodes().filter(pk__in=roster.node_ids).first():
+        return f"node {retired.pk} has been retired"
     newest = dict(Node.objects.filter(pk__in=roster.node_ids).values_list("pk", "card_version"))
     for card in roster.holders:
         if newest[card.node_id] > card.version:

@@ -13,6 +13,9 @@ from tss import freezes
 from tss.approval_cache import cache_approvals, cache_voters
 from tss.builders import BUILDERS, Draft, RequestParams, quorum_safety, signing
 from tss.builders.context import CreationContext, lock_and_load_context
+from tss.builders.first_history import (
+    HISTORY_KINDS,
+)
 from tss.builders.history_link import build_history_link, check_history_allows
 from tss.builders.node_versions import (
     FEATURE_VERSIONS,
@@ -51,7 +54,14 @@ from vaults.errors import ErrorCode, ServiceError, invalid, missing, wrong_state
 from vaults.models import Node, NodeKind
 from wire.ceremonies.ceremony_context import allowed_protocols
 from wire.codec.canonical_json import CanonicalError
-from wire.intents.intent import CURVES, SHARING_TYPES, Intent, IntentRequester, intent_digest
+from wire.intents.intent import (
+    CURVES,
+    KEY_CREATION_TYPES,
+    SHARING_TYPES,
+    Intent,
+    IntentRequester,
+    intent_digest,
+)
 from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters, required_votes
 
 # This actor creates the scheduled Refresh requests.
@@ -83,6 +93,10 @@ def create_request(wish: RequestParams, *, savepoint: bool = True) -> TssRequest
             raise invalid(field, f"is not allowed in a request of type {wish.type}")
     if wish.prove_history and wish.type != RequestType.POLICY_CHANGE:
         raise invalid("prove_history", f"is not allowed in a request of type {wish.type}")
+    if wish.history and wish.type not in KEY_CREATION_TYPES:
+        raise invalid("history", f"is not allowed in a request of type {wish.type}")
+    if wish.history not in ("", *HISTORY_KINDS):
+        raise invalid("history", f"must be {' or '.join(HISTORY_KINDS)}")
     with transaction.atomic(savepoint=savepoint):
         return _validate_and_create(wish, lock_and_load_context(wish))
 

@@ -9,6 +9,11 @@ from django.db import transaction
 from django.utils import timezone
 
 from tss.builders import RequestParams
+from tss.builders.first_history import (
+    PROVED,
+    UNPROVED,
+)
+from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.requests.preconditions import is_past_commit_point
 from tss.services.cancel_retry import retry_request
@@ -24,12 +29,19 @@ from wire.typed_input import normalize_text
 
 
 def request_first_key(
-    *, actor: Actor, organisation: Organisation, vault_name: str, nodes: Sequence[Node], threshold: int
+    *,
+    actor: Actor,
+    organisation: Organisation,
+    vault_name: str,
+    nodes: Sequence[Node],
+    threshold: int,
+    history: str = "",
 ) -> TssRequest:
     """Return the KeyGen request for a `threshold`-of-`nodes` key in the named vault, creating it if needed.
 
     An open or successful request is returned unchanged, and a failed request is retried if that can help.
     Raises ServiceError like the API does, and 2029 if the vault already has a key with other holders.
+    `history` is as in `RequestParams`, and an existing request must match it.
     """
     # The input is validated before anything is created.
     check_threshold(len(nodes), threshold)
@@ -39,13 +51,24 @@ def request_first_key(
         actor, _get_or_create_vault(actor, organisation, vault_name), nodes, threshold
     )
     request = _newest_key_gen(group)
-    if request is not None:
-        if request.state in (*OPEN_STATES, State.SUCCEEDED):
-            return request
-        if request.state == State.FAILED:
-            return retry_request(actor=actor, request=request)
+    if request is not None and request.state in (*OPEN_STATES, State.SUCCEEDED, State.FAILED):
+        kind = PROVED if parse_intent(request.intent).history or group.vault.history_tip else UNPROVED
+        if history in ("", kind):
+            return retry_request(actor=actor, request=request) if request.state == State.FAILED else request
+        if request.state != State.FAILED:
+            raise wrong_state(
+                f"The key of request {request.id} is {kind}. Cancel that request if it is still open, or use "
+                "another vault.",
+                "history",
+            )
     return create_request(
-        RequestParams(actor=actor, vault=group.vault, type=RequestType.KEY_GEN, target_group_id=str(group.id))
+        RequestParams(
+            actor=actor,
+            vault=group.vault,
+            type=RequestType.KEY_GEN,
+            target_group_id=str(group.id),
+            history=history,
+        )
     )
 
 

@@ -158,7 +158,8 @@ def is_usable(node: Node, vault: Vault) -> bool:
     """Return whether the node may be a holder in a group of this vault."""
     if node.kind == NodeKind.SERVICE:
         return vault.organisation.service_signer_enabled
-    return node.organisation_id == vault.organisation_id
+    is_retired = node.retired_at is not None and selectors.retired_nodes().contains(node)
+    return node.organisation_id == vault.organisation_id and not is_retired
 
 
 def count_group(group: Group, by: int = 1) -> None:

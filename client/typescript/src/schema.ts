@@ -834,6 +834,7 @@ export type NewRequest = {
   source_node_ids?: Array<string> | null;
   description?: string | null;
   accept_overlap?: boolean | null;
+  history?: "proved" | "unproved" | null;
   holders?: Array<{
     tss_node_id: string;
     name?: string | null;
@@ -935,6 +936,7 @@ export type NewTSSRequest = {
   } | null;
   description?: string | null;
   accept_overlap?: boolean | null;
+  history?: "proved" | "unproved" | null;
 };
 
 export type NewTransfer = {
@@ -1715,6 +1717,12 @@ export type ResendResult = {
   resent: number;
 };
 
+export type RetiredNode = {
+  name: string;
+  retired: boolean;
+  tss_node_id: string;
+};
+
 export type RetryPlan = {
   attempts_left: number;
   dealers: Array<string>;
@@ -1826,6 +1834,8 @@ export type TSSRequest = {
   expires_timestamp: number;
   external_id: string | null;
   failed_node_ids: Array<string>;
+  /** Only for a new KeyGen or Import: the history it starts */
+  history?: VaultHistory;
   /** Only for a Sign request that is created or fetched by id */
   notes?: Array<string>;
   /** The payment that this request speeds up or cancels */
@@ -1871,7 +1881,7 @@ export type TSSRequest = {
   /** The request's page in the web console */
   url: string;
   vault_id: string;
-  /** Only for a new PolicyChange: tokens whose decimals cannot be checked */
+  /** Only for a new request: why a key is unproved, or tokens whose decimals cannot be checked */
   warnings?: Array<string>;
 };
 

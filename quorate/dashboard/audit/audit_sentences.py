@@ -57,6 +57,7 @@ _NODES = {
     "enrolment_code.created": "{actor} created an enrolment code for the node “{name}”",
     "node.enrolled": "{actor} was enrolled",
     "node.enrolment_denied": "{actor} was refused enrolment",
+    "node.retired": "{actor} retired {subject}",
     "node.owner_assigned": "{actor} changed the owner of {subject}",
     "node.card_changed": "{actor} changed its passkeys or its approval method",
     "node.backed_up": "{actor} made a backup",

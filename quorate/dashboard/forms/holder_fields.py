@@ -7,16 +7,22 @@ from typing import Any
 from urllib.parse import urlencode
 
 from django import forms
-from django.db.models import Q
 from django.urls import reverse
+from django.utils.html import escape
 
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.forms.base import MemberContext
 from quorate.dashboard.forms.guided_flow import Obstacle
+from tss.builders.first_history import (
+    PROVED,
+    UNPROVED,
+    UNPROVED_RISK,
+    list_obstacles,
+)
 from vaults.models import Group, Node, NodeKind, Role, Vault
 from vaults.recovery_overlap import describe_overlap
 from vaults.representation import is_online
-from vaults.selectors import service_nodes
+from vaults.selectors import usable_nodes
 from vaults.services import HolderChoice, create_group
 from wire.holders.manifest import MAX_PARTICIPANTS
 
@@ -64,10 +70,7 @@ def offer_nodes(ctx: MemberContext, explain_exclusion: Callable[[Node], str]) ->
 
     A reason is the rest of a sentence that starts with the node's name.
     """
-    organisation = ctx.organisation
-    rows = Node.objects.filter(
-        Q(organisation=organisation) | Q(pk__in=service_nodes(organisation=organisation))
-    )
+    rows = usable_nodes(organisation=ctx.organisation)
     nodes = sorted(rows.select_related("owner"), key=lambda node: (node.organisation_id is None, node.name))
     reasons = {node: explain_exclusion(node) for node in nodes}
     return NodeOffer(
@@ -141,6 +144,24 @@ class HoldersForm(forms.Form):
     def holder_choices(values: dict[str, Any]) -> list[HolderChoice]:
         """Return the selected holders in the form that the services expect."""
         return [HolderChoice(tss_node_id=node_id) for node_id in values["key_share_holders"]]
+
+
+class FirstKeyForm(HoldersForm):
+    """The base form for a vault's first key, which names what keeps its history from being proved."""
+
+    history = forms.ChoiceField(
+        label="Vault history",
+        choices=((PROVED, "Proved (recommended)"), (UNPROVED, "Unproved, so that older nodes can take part")),
+        initial=PROVED,
+        required=False,
+        widget=forms.RadioSelect,
+    )
+
+    def __init__(self, data: Any, offer: NodeOffer, vault: Vault | None) -> None:
+        super().__init__(data, offer)
+        obstacles = list_obstacles(offer.ctx.organisation, vault)
+        # Django does not escape help texts, and this one has the names of nodes.
+        self.fields["history"].help_text = escape(" ".join((*obstacles, UNPROVED_RISK)))
 
 
 def create_chosen_group(ctx: MemberContext, vault: Vault, type: str, values: dict[str, Any]) -> Group:

@@ -23,6 +23,7 @@ from vaults.actors import Actor
 from vaults.errors import ServiceError, invalid, wrong_state
 from vaults.models import Group, GroupType, Member, Node, Role, Vault
 from vaults.scopes import VOTING_ROLES
+from vaults.selectors import retired_nodes
 from vaults.services.group_changes import retire_group
 from vaults.services.vaults import check_threshold
 
@@ -70,7 +71,12 @@ def find_holder_nodes(plan: KeyPlan) -> dict[Member, Node | None]:
     holders = plan.holders.select_related("user", "invitation__code").prefetch_related("user__memberships")
     members = list(holders.order_by("name", "pk"))
     replaced = list_replaced_nodes(plan.vault.organisation_id)
-    nodes = Node.objects.filter(owner__in=members).exclude(pk__in=replaced).select_related("setup")
+    nodes = (
+        Node.objects.exclude(pk__in=retired_nodes())
+        .filter(owner__in=members)
+        .exclude(pk__in=replaced)
+        .select_related("setup")
+    )
     by_owner = {node.owner_id: node for node in nodes.order_by("enrolled_at")}
     return {member: by_owner.get(member.pk) for member in members}
 

@@ -17,6 +17,7 @@ from quorate.waas.models import Environment
 from tss.models import NodeSetup, Participant
 from tss.nodes.backup_status import select_holders_with_backups
 from vaults.models import GroupStatus, Node
+from vaults.selectors import retired_nodes
 from wire.software_version import parse_version
 
 _PAIRING_SINCE = "0.4.0"
@@ -101,7 +102,8 @@ class _PeerDirectory:
         )
         # Service signers belong to no organisation. They matter only where they are in a group.
         rows = (
-            Node.objects.filter(
+            Node.objects.exclude(pk__in=retired_nodes())
+            .filter(
                 Q(organisation__in=organisation_ids)
                 | Q(holders__group__vault__organisation__in=organisation_ids)
             )

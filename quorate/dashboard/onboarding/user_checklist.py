@@ -13,7 +13,7 @@ from quorate.dashboard.onboarding.vault_checklists import list_vault_checklists
 from quorate.dashboard.permissions import Viewer
 from vaults.models import Member, Node, Role
 from vaults.scopes import VOTING_ROLES
-from vaults.selectors import groups_in_use
+from vaults.selectors import groups_in_use, retired_nodes
 
 _JOINED, _PINNED, _PASSKEY = "Node joined", "Other holders pinned", "Passkey linked"
 _NOTIFICATIONS, _BACKUP = "Notifications tested", "Backup made"
@@ -22,7 +22,7 @@ _NOT_REPORTED = "Your node does not report this, because it runs an older releas
 
 def checklist_context(viewer: Viewer) -> dict[str, Any]:
     """Return the context of parts/checklists.html, and of the live updates of parts/onboarding.html."""
-    nodes = load_progress(Node.objects.filter(owner__user=viewer.user))
+    nodes = load_progress(Node.objects.exclude(pk__in=retired_nodes()).filter(owner__user=viewer.user))
     has_key = any(each.backed_up is not None for each in nodes) or (
         groups_in_use().filter(vault__organisation__in=viewer.works_in).exists()
     )

@@ -23,6 +23,7 @@ from quorate.dashboard.organisation.member_fields import ROLE_FIELD, load_member
 from vaults import services
 from vaults.errors import wrong_state
 from vaults.models import Member, Node, Role
+from vaults.selectors import retired_nodes
 
 
 @form_view
@@ -30,7 +31,9 @@ def member_list(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """List the members, with the state of their invitations and the open setup steps of their nodes."""
     ctx = require_member(request, organisation_id)
     nodes = defaultdict(list)
-    for progress in load_progress(Node.objects.filter(owner__organisation=ctx.organisation)):
+    for progress in load_progress(
+        Node.objects.exclude(pk__in=retired_nodes()).filter(owner__organisation=ctx.organisation)
+    ):
         open_steps = [step.title.lower() for step in node_steps(progress) if step.is_open]
         nodes[progress.node.owner_id].append((progress.node.name, open_steps))
     members = Member.objects.filter(organisation=ctx.organisation).select_related("user", "invitation__code")

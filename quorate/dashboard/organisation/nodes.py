@@ -1,8 +1,9 @@
-"""Forms for adding a node with an enrolment code, and for assigning a node's owner."""
+"""Forms for adding a node with an enrolment code, assigning its owner and retiring it."""
 
 from typing import Any
 
 from django import forms
+from django.contrib import messages
 from django.core.exceptions import BadRequest
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
@@ -17,6 +18,8 @@ from quorate.dashboard.forms.base import (
     get_or_404,
     require_member,
 )
+from quorate.dashboard.forms.guided_flow import Obstacle, render_obstacle
+from tss.services.node_retirement import explain_use, retire_node
 from vaults import services
 from vaults.models import Member, Node
 
@@ -88,10 +91,7 @@ def new_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
 
 @form_view
 def assign_owner(request: HttpRequest, tss_node_id: str) -> HttpResponse:
-    node = Node.objects.filter(pk=tss_node_id).exclude(organisation=None).first()
-    if node is None:
-        raise Http404("node")
-    ctx = require_member(request, node.organisation_id)
+    ctx, node = _require_administrator(request, tss_node_id)
     form = NodeOwnerForm(ctx.post_data, ctx, initial={"owner": str(node.owner_id or "")})
     if form.is_valid() and check_recent_login(request, form):
         with as_form_errors(form):
@@ -101,3 +101,33 @@ def assign_owner(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     return ctx.render_form(
         form, title=f"Owner of {node.name}", button="Save", back=reverse("admin:nodes"), needs_recent=True
     )
+
+
+@form_view
+def retire(request: HttpRequest, tss_node_id: str) -> HttpResponse:
+    ctx, node = _require_administrator(request, tss_node_id)
+    form, title, back = forms.Form(ctx.post_data), f"Retire {node.name}", reverse("admin:nodes")
+    if use := explain_use(node):
+        return render_obstacle(ctx, Obstacle(use), title=title, back=back)
+    if form.is_valid() and check_recent_login(request, form):
+        with as_form_errors(form):
+            retire_node(actor=ctx.actor, node=node)
+            messages.success(request, f"The node {node.name} is retired.")
+            return HttpResponseRedirect(back)
+    return ctx.render_form(
+        form,
+        title=title,
+        lead="A retired node leaves the list of nodes and cannot join a group. Its version no longer keeps "
+        "new vaults unproved, and no request waits for it.",
+        caution="This cannot be undone, and it does not erase any old key shares that the node still has.",
+        button="Retire the node",
+        back=back,
+        needs_recent=True,
+    )
+
+
+def _require_administrator(request: HttpRequest, tss_node_id: str) -> tuple[MemberContext, Node]:
+    node = Node.objects.filter(pk=tss_node_id).exclude(organisation=None).first()
+    if node is None:
+        raise Http404("node")
+    return require_member(request, node.organisation_id), node

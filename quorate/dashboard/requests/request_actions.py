@@ -26,6 +26,9 @@ from quorate.dashboard.requests import request_page, summaries
 from quorate.dashboard.vaults.signing_groups import explain_new_signing_group
 from quorate.dashboard.views import get_request_or_404
 from tss import services
+from tss.builders.first_history import (
+    explain_unproved,
+)
 from tss.models import RequestType, TssRequest
 from tss.services.resubmit import check_resubmitted_tokens
 from vaults.errors import ServiceError
@@ -92,6 +95,7 @@ def _preview_context(ctx: MemberContext, new_request: TssRequest) -> dict[str, A
         **(_sign_context(request, is_batch=is_batch) if request.type == RequestType.SIGN else {}),
         "asked": request,
         "signing_changes": list(explain_new_signing_group(request)),
+        "unproved_warning": explain_unproved(request),
         "heading": labels.request_title(request),
         "meaning": summary,
         "members": request_page.named_members(request, summary),

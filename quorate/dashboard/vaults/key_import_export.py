@@ -8,7 +8,7 @@ from django.urls import reverse
 
 from foundation.app_settings import app_settings
 from quorate.dashboard.forms.base import form_view
-from quorate.dashboard.forms.holder_fields import HoldersForm, create_chosen_group, offer_nodes
+from quorate.dashboard.forms.holder_fields import FirstKeyForm, create_chosen_group, offer_nodes
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.dashboard.vaults.vault_state import load_vault_state
@@ -68,10 +68,10 @@ def export_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     )
 
 
-class ImportKeyForm(NodeOutputForm, HoldersForm):
+class ImportKeyForm(NodeOutputForm, FirstKeyForm):
     """The form for importing a key, with the holders and threshold of the new Main group."""
 
-    field_order: tuple[str, ...] = ("printed", "key_share_holders", "threshold", "description")
+    field_order: tuple[str, ...] = ("printed", "key_share_holders", "threshold", "history", "description")
 
 
 @form_view
@@ -88,12 +88,13 @@ def import_key(request: HttpRequest, vault_id: str) -> HttpResponse:
             RequestType.IMPORT,
             target_group_id=str(group.id),
             brought=imported_keys,
+            history=values["history"],
             description=values["description"],
         )
 
     return preview_or_submit(
         ctx,
-        ImportKeyForm(ctx.post_data, offer_nodes(ctx, load_vault_state(ctx, vault).explain_exclusion)),
+        ImportKeyForm(ctx.post_data, offer_nodes(ctx, load_vault_state(ctx, vault).explain_exclusion), vault),
         create,
         title=f"Import a private key into {vault.name}",
         lead="Anyone who has the private key today can still use it after the import. One holder loads the "

@@ -13,7 +13,7 @@ from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_vie
 from quorate.dashboard.forms.guided_flow import BACK_UP, Guide, Obstacle, render_obstacle, run_flow
 from quorate.dashboard.forms.holder_fields import (
     NOT_OFFERED,
-    HoldersForm,
+    FirstKeyForm,
     NodeOffer,
     OverlapCheckedForm,
     create_chosen_group,
@@ -84,14 +84,14 @@ class GroupField(forms.ChoiceField):
         )
 
 
-class NewVaultForm(HoldersForm):
+class NewVaultForm(FirstKeyForm):
     """The form for a new vault, together with the holders of its key."""
 
     name = forms.CharField(label="Name", max_length=30)
     field_order: tuple[str, ...] = ("name", "key_share_holders", "threshold")
 
     def __init__(self, data: Any, offer: NodeOffer, organisation: Organisation) -> None:
-        super().__init__(data, offer)
+        super().__init__(data, offer, None)
         self._organisation = organisation
 
     def clean_name(self) -> str:
@@ -157,7 +157,7 @@ def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id)
     state = load_vault_state(ctx, vault)
     offer = offer_nodes(ctx, state.explain_exclusion)
-    form = HoldersForm(ctx.post_data, offer)
+    form = FirstKeyForm(ctx.post_data, offer, vault)
     return run_flow(
         ctx,
         form,
@@ -184,7 +184,7 @@ def _find_existing_key(state: VaultState) -> Obstacle | None:
 
 
 def _keygen_request_factory(
-    ctx: MemberContext, form: HoldersForm, vault_name: str = ""
+    ctx: MemberContext, form: FirstKeyForm, vault_name: str = ""
 ) -> Callable[[dict[str, Any]], TssRequest]:
     """Return a function that creates the KeyGen request, and the vault if new, from the cleaned data."""
 
@@ -195,6 +195,7 @@ def _keygen_request_factory(
             vault_name=vault_name or values["name"],
             nodes=[form.nodes[node_id] for node_id in values["key_share_holders"]],
             threshold=values["threshold"],
+            history=values["history"],
         )
 
     return create

@@ -6,6 +6,7 @@ from quorate.waas.models import Environment, IssuerKey
 from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Node, Organisation
+from vaults.selectors import retired_nodes
 from vaults.text_validation import validate_name
 from wire.wallets.user_token import Issuer, TokenError
 
@@ -20,6 +21,8 @@ def create_environment(
     name = validate_name(name, field="name", max_length=100)
     if signer.organisation_id not in (None, organisation.pk):
         raise invalid("signer", "belongs to another organisation")
+    if retired_nodes().contains(signer):
+        raise invalid("signer", "is retired")
     with transaction.atomic():
         environment = Environment.objects.create(
             organisation=organisation, name=name, signer=signer, custodial=custodial

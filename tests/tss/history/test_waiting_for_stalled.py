@@ -16,6 +16,8 @@ from tss.models import TssRequest
 from tss.reports.explanation import explain_request
 from tss.requests.stalled import contradicts
 from tss.services.guarded_group_changes import delete_group
+from tss.services.node_retirement import retire_node
+from vaults.selectors import retired_nodes
 from vaults.services import HolderChoice
 from wire.history.state import Entry, compute_state
 
@@ -214,3 +216,20 @@ def test_another_first_key_closes_a_stalled_first_key(coordinator):
     ceremony = stalled_on(coordinator, carol := coordinator.signers[2])
     coordinator.started(coordinator.new_group(signers=coordinator.signers[:2]))
     assert_closed(coordinator, ceremony, carol)
+
+
+def test_a_joining_node_is_given_up_by_retiring_it(keyed):
+    [dave] = keyed.join("Dave")
+    ceremony = stalled_on(keyed, dave, **reshare(keyed.group, dave))
+    retire_node(actor=SYSTEM, node=dave.row)
+    assert try_start(keyed, keyed.approved(**POLICY)) == "Succeeded"
+    assert_closed(keyed, ceremony, dave)
+
+
+def test_a_retired_node_that_completes_its_ceremony_is_an_ordinary_holder(keyed):
+    [dave] = keyed.join("Dave")
+    ceremony = stalled_on(keyed, dave, **reshare(keyed.group, dave))
+    retire_node(actor=SYSTEM, node=dave.row)
+    dave.receive(ceremony)
+    drive_ceremony(ceremony)
+    assert (keyed.group.holders.count(), list(retired_nodes())) == (4, [])

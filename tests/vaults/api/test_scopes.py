@@ -85,6 +85,7 @@ CALLS = {
         f"PUT {GROUP}",
     ),
     "mpc_key_group.delete": (
+        "POST /nodes/{tss_node_id}/retire",
         "POST /requests/{tss_request_id}/cancel",
         f"POST {GROUP}/delete",
         "POST /wallets/mpc/vaults/{vault_id}/tss_requests/{tss_request_id}/cancel",

@@ -8,9 +8,14 @@ from django.utils import timezone
 
 from foundation.app_settings import app_settings
 from tss import services
+from tss.builders.first_history import (
+    HISTORY_KINDS,
+    explain_unproved,
+)
 from tss.models import OPEN_STATES, State, TssRequest
 from vaults.management.command_helpers import as_command_errors, print_json, resolve_organisation, shell_actor
 from vaults.models import EnrolmentCode, Holder, Node, NodeKind, Organisation
+from vaults.selectors import retired_nodes
 from vaults.text_validation import split_commas
 from wire.typed_input import normalize_text
 
@@ -37,6 +42,11 @@ class Command(BaseCommand):
             default="",
             help="The id of the organisation. Optional if there is only one organisation.",
         )
+        parser.add_argument(
+            "--history",
+            choices=HISTORY_KINDS,
+            help="The kind of the vault's history. By default, it is proved unless a node is too old.",
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         organisation = resolve_organisation(options["organisation"])
@@ -48,6 +58,7 @@ class Command(BaseCommand):
                 vault_name=options["vault"],
                 nodes=nodes,
                 threshold=options["threshold"],
+                history=options["history"] or "",
             )
         print_json(
             self.stdout,
@@ -59,6 +70,8 @@ class Command(BaseCommand):
         )
         # These hints go to stderr, because scripts parse stdout. They are not errors, so they are not
         # coloured.
+        if not request.vault.history_tip and (warning := explain_unproved(request)):
+            self.stderr.write(warning)
         for line in _next_steps(request):
             self.stderr.write(line, str)
 
@@ -66,6 +79,7 @@ class Command(BaseCommand):
 def _find_nodes(organisation: Organisation, names: list[str]) -> list[Node]:
     """Return the nodes with these names or ids, in order. Raises CommandError listing all unknown ones."""
     usable = Node.objects.filter(Q(organisation=organisation) | Q(kind=NodeKind.SERVICE))
+    usable = usable.exclude(pk__in=retired_nodes())
     nodes, faults = [], []
     for name in names:
         match [*usable.filter(Q(name__in=(name, normalize_text(name))) | Q(pk=name)).order_by("enrolled_at")]:

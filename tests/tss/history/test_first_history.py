@@ -1,0 +1,133 @@
+"""Whether a first key is proved: the default, the caller's choice, and the retirement of old nodes."""
+
+from io import StringIO
+
+import pytest
+from django.core.management import CommandError, call_command
+
+from foundation.audit.sequencer import current_rows
+from quorate.waas.services.environments import create_environment
+from tests.tss.history.sides import report_version
+from tests.tss.request_helpers import create_member, intent, replace_holder, request_error
+from tests.tss.simulation import SYSTEM, SimulatedSigner
+from tss import services
+from tss.builders.first_history import list_old_nodes
+from tss.models import TssRequest
+from tss.services.node_retirement import retire_node
+from vaults.actors import Actor
+from vaults.errors import ServiceError
+from vaults.services import HolderChoice
+
+
+@pytest.fixture
+def dora(coordinator):
+    """An old node that is in no group."""
+    [signer] = coordinator.join("Dora")
+    report_version("0.4.0", signer)
+    return signer
+
+
+def test_a_replaced_node_does_not_count_and_can_be_retired_once_it_has_left(keyed):
+    (alice, bob, lost), [spare] = keyed.signers, keyed.join("Spare")
+    report_version("0.4.0", lost)
+    assert list_old_nodes(keyed.organisation, None) == [lost.row]
+    replace_holder(keyed, lost, spare)
+    for each in (lost, spare):
+        with pytest.raises(ServiceError, match="in the vault Treasury"):
+            retire_node(actor=SYSTEM, node=each.row)
+    keyed.succeeded(
+        type="Reshare", holders=[HolderChoice(x.node_id) for x in (alice, bob, spare)], threshold=2
+    )
+    request = services.request_first_key(
+        actor=SYSTEM,
+        organisation=keyed.organisation,
+        vault_name="New",
+        nodes=[alice.row, bob.row],
+        threshold=2,
+    )
+    assert intent(request).history is not None
+    retire_node(actor=SYSTEM, node=lost.row)
+    assert lost.row.retired_at
+
+
+def test_a_wallet_signer_counts_only_as_a_holder_and_cannot_be_retired(coordinator, dora):
+    create_environment(actor=SYSTEM, organisation=coordinator.organisation, name="App", signer=dora.row)
+    assert intent(coordinator.request()).history is not None
+    with pytest.raises(ServiceError, match="embedded wallets"):
+        retire_node(actor=SYSTEM, node=dora.row)
+    group = coordinator.new_group(signers=[dora, *coordinator.signers])
+    assert intent(coordinator.request(group)).history is None
+
+
+def test_a_retired_node_does_not_count_and_joins_nothing(coordinator, dora):
+    with pytest.raises(ServiceError, match="Only an administrator"):
+        retire_node(actor=Actor.of_member(create_member(coordinator, "olga", "operator")), node=dora.row)
+    for _ in range(2):
+        retire_node(actor=SYSTEM, node=dora.row)
+    assert current_rows().filter(act="node.retired").count() == 1
+    assert intent(coordinator.request()).history is not None
+    with pytest.raises(ServiceError, match="not available"):
+        coordinator.new_group(signers=[dora, *coordinator.signers])
+    with pytest.raises(ServiceError, match="is retired"):
+        create_environment(actor=SYSTEM, organisation=coordinator.organisation, name="App", signer=dora.row)
+
+
+def test_a_joining_node_is_retired_only_after_its_request_and_gets_no_retry(keyed):
+    [dave] = keyed.join("Dave")
+    holders = [HolderChoice(each.node_id) for each in (*keyed.signers, dave)]
+    ceremony = keyed.started(type="Reshare", holders=holders, threshold=2)
+    with pytest.raises(ServiceError, match=f"open request {ceremony.request_id}"):
+        retire_node(actor=SYSTEM, node=dave.row)
+    dave.abort(ceremony, 0, code="operator", message="stopped")
+    retire_node(actor=SYSTEM, node=dave.row)
+    with pytest.raises(ServiceError, match="has been retired"):
+        services.retry_request(actor=SYSTEM, request=ceremony.request)
+
+
+def test_only_an_old_holder_prevents_a_proof_that_was_asked_for(coordinator, dora):
+    request = services.cancel_request(actor=SYSTEM, request=coordinator.request(history="proved"))
+    assert intent(services.resubmit_request(actor=SYSTEM, request=request)).history is not None
+    group = coordinator.new_group(signers=[dora, *coordinator.signers])
+    error = request_error(coordinator, group=group, history="proved")
+    assert (error.code, error.field, "older: Dora (0.4.0)." in error.message) == (2029, "history", True)
+
+
+def test_the_choice_is_honoured_or_refused(coordinator, beside_0_4_0):
+    assert "upgrade finish" in request_error(coordinator, history="proved").message
+    for params in ({"history": "yes"}, {"history": "proved", "type": "Refresh"}):
+        error = request_error(coordinator, **params)
+        assert (error.code, error.field) == (2006, "history")
+
+
+def test_the_command_warns_and_does_not_return_a_request_of_the_other_kind(coordinator):
+    command = ("create_key", "--vault=New", "--holders=Holder A,Holder B", "--threshold=2")
+    call_command(*command, "--history=unproved", stderr=(hints := StringIO()))
+    assert (intent(TssRequest.objects.get()).history, "version 6" in hints.getvalue()) == (None, True)
+    with pytest.raises(CommandError, match="is unproved"):
+        call_command(*command, "--history=proved")
+
+
+@pytest.mark.parametrize(
+    ("path", "field"),
+    [
+        ("/vaults/{}/requests", "target_group_id"),
+        ("/wallets/mpc/vaults/{}/tss_requests", "target_key_share_holder_group_id"),
+    ],
+)
+def test_the_response_names_the_old_node_until_it_is_retired(tenant, other_tenant, path, field):
+    vault_id = tenant.vault()
+
+    def create(**choice):
+        body = {"type": "KeyGen", field: tenant.group(vault_id), **choice}
+        return tenant.client.post(path.format(vault_id), body).json
+
+    old = SimulatedSigner("Dora")
+    old.enrol(tenant.organisation)
+    report_version("0.4.0", old)
+    created, named = create(), {"tss_node_id": old.node_id, "name": "Dora", "software": "0.4.0"}
+    assert created["history"] == {"proved": False, "conflict": False, "nodes_to_upgrade": [named]}
+    assert "Dora (0.4.0)" in created["warnings"][0]
+    assert create(history="proved")["history"]["proved"]
+    assert other_tenant.client.post(f"/nodes/{old.node_id}/retire", {}).error[1] == 2028
+    assert tenant.client.post(f"/nodes/{old.node_id}/retire", {}).json["retired"]
+    assert create()["history"]["proved"]
