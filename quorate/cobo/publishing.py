@@ -19,7 +19,7 @@ from quorate.deposits.models import ChainCursor, Deposit
 from quorate.deposits.representation import find_transfer
 from quorate.payments.models import Transfer
 from tss.documents import parse_intent
-from tss.requests.lifecycle import batched_request_writes
+from tss.requests.writes import batched_request_writes
 from vaults.errors import duplicate
 from wire.signing.cobo_ids import chain_name, token_name
 from wire.signing.transfer_request import format_amount

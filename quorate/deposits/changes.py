@@ -9,7 +9,7 @@ from foundation.events import outbox
 from quorate.deposits.models import Deposit, DepositState, HoldReason
 from quorate.deposits.representation import serialize_deposit
 from quorate.deposits.responses import Deposit as DepositPayload
-from tss.requests.lifecycle import batched_request_writes
+from tss.requests.writes import batched_request_writes
 
 ROWS_PER_WRITE = 500
 # This is sent with the argument `ids`, at most `ROWS_PER_WRITE`, in the transaction of their change.

@@ -17,7 +17,9 @@ from quorate.payments.models import Attempt, Transfer, TransferState
 from quorate.payments.representation import serialize_transfer
 from tss.errors import StaleRowError
 from tss.models import TssRequest
-from tss.requests.lifecycle import batched_request_writes, record_event, retry_on_conflict
+from tss.requests.lifecycle import record_event
+from tss.requests.locking import retry_on_conflict
+from tss.requests.writes import batched_request_writes
 from vaults.actors import Actor
 
 ACTOR = Actor.system("payments")

@@ -32,7 +32,7 @@ from quorate.payments.whole_balance import with_amount
 from tss.builders import RequestParams
 from tss.builders.params import NATIVE
 from tss.models import RequestType, State, TssRequest
-from tss.requests.lifecycle import batched_request_writes
+from tss.requests.writes import batched_request_writes
 from tss.services import cancel_request, create_request
 from vaults import policies
 from vaults.actors import Actor

@@ -13,7 +13,8 @@ from tss.documents import get_ceremony_context, load_participant_names
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, EvidenceKind, Message
 from tss.proofs import from_base64
-from tss.requests.lifecycle import record_event, retry_on_conflict
+from tss.requests.lifecycle import record_event
+from tss.requests.locking import retry_on_conflict
 from vaults.actors import Actor
 from vaults.models import Node
 from wire.ceremonies.envelope import MAX_ENVELOPE, ROUND_MESSAGE, Envelope

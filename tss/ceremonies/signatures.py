@@ -12,7 +12,7 @@ from tss import responses
 from tss.ceremonies import rounds
 from tss.documents import get_signing_context, load_source_statement, parse_intent
 from tss.models import Ceremony, SigningResult, State, TssRequest
-from tss.requests.lifecycle import defer_insert
+from tss.requests.writes import defer_insert
 from wire.codec.fields import WireError
 
 

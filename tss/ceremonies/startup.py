@@ -31,10 +31,12 @@ from tss.models import (
     TssRequest,
 )
 from tss.requests import entries, expiry, governance_changes
-from tss.requests.lifecycle import defer_insert, record_event, retry_on_conflict, transition
+from tss.requests.lifecycle import record_event, transition
+from tss.requests.locking import retry_on_conflict
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import recount_votes
 from tss.requests.stalled import Stall, list_contradicting
+from tss.requests.writes import defer_insert
 from tss.sync import notify_nodes, push_events
 from tss.vault_state import VaultState, read_vault_state
 from vaults import services as vaults

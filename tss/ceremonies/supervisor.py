@@ -27,14 +27,9 @@ from tss.documents import load_participant_ids, load_participant_names, parse_in
 from tss.errors import ITEM_ERRORS, ItemRefused, StaleRowError
 from tss.models import Ceremony, CeremonyState, State, TssRequest
 from tss.requests import entries, erase_result
-from tss.requests.lifecycle import (
-    defer_sql,
-    defer_update,
-    lock_and_retry,
-    record_event,
-    retry_on_conflict,
-    transition,
-)
+from tss.requests.lifecycle import record_event, transition
+from tss.requests.locking import lock_and_retry, retry_on_conflict
+from tss.requests.writes import defer_sql, defer_update
 from tss.sync import notify_nodes, push_events
 from vaults import services as vaults
 from vaults.actors import Actor

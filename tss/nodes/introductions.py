@@ -9,7 +9,8 @@ import logging
 from tss.errors import ItemRefused
 from tss.models import OPEN_STATES, Introduction, TssRequest, Voter
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
-from tss.requests.lifecycle import record_event, retry_on_conflict
+from tss.requests.lifecycle import record_event
+from tss.requests.locking import retry_on_conflict
 from tss.voting.node_decisions import require_voter, require_voter_card
 from vaults.actors import Actor
 from vaults.models import Node

@@ -7,9 +7,11 @@ from django.utils import timezone
 
 from tss.errors import StaleRowError
 from tss.models import State, TssRequest
-from tss.requests.lifecycle import CANCELLABLE_STATES, batched_request_writes, retry_on_conflict, transition
+from tss.requests.lifecycle import CANCELLABLE_STATES, transition
+from tss.requests.locking import retry_on_conflict
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.requests.replaced_nodes import recount_votes, update_exclusions
+from tss.requests.writes import batched_request_writes
 from tss.sync import notify_nodes
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError

@@ -5,57 +5,29 @@ are written in the same transaction. Exactly one of a concurrent last approval, 
 cancellation and expiry therefore wins, and the others leave no trace.
 """
 
-import uuid
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager
-from contextvars import ContextVar
-from dataclasses import dataclass
-from typing import Any, TypeVar
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from django.db import transaction
-from django.db.models import Model
-from django.utils import timezone
 
 from foundation.db import (
-    Batched,
-    CompiledQuery,
     RawSql,
-    WriteQueue,
     batched_writes,
-    execute_batch,
-    gather,
-    insert_sql,
-    run_batched,
-    update_sql,
 )
 from foundation.events import outbox
 from foundation.runtime import pubsub
-from tss import approval_cache, job_queue, signals
-from tss.errors import StaleRowError
+from tss import job_queue, signals
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
-from tss.representation import compatible_status, serialize_request
-from vaults import services as vaults
+from tss.representation import serialize_request
+from tss.requests.writes import (
+    batch_writes_for,
+    compare_and_swap,
+    defer_insert,
+    defer_sql,
+)
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError, wrong_state
+from vaults.errors import wrong_state
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
-
-__all__ = [
-    "CANCELLABLE_STATES",
-    "TRANSITIONS",
-    "batched_request_writes",
-    "compatible_status",
-    "defer_insert",
-    "defer_sql",
-    "defer_update",
-    "end_wakeup_key",
-    "lock_and_retry",
-    "record_creation",
-    "record_event",
-    "retry_on_conflict",
-    "transition",
-]
-
-T = TypeVar("T")
 
 _BEFORE_RUNNING = frozenset({State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE})
 
@@ -76,22 +48,6 @@ _END_EVENTS = {State.SUCCEEDED: "succeeded"} | dict.fromkeys((State.FAILED, *_BE
 _MAX_REASON = 500
 # Once a request starts or ends, its early messages are either in the mailbox or useless.
 _CLEAR_EARLY_MESSAGES = "UPDATE tss_approval SET early = '' WHERE request_id = %s AND early <> ''"
-# One of k concurrent decisions wins each try, so the last needs k tries. No process runs more than this at
-# once.
-_MAX_TRIES = 64
-_FRESH_REQUESTS = CompiledQuery(
-    lambda requests: TssRequest.objects.select_related("target_group").filter(pk__in=requests)
-)
-_LOCK_REQUESTS = CompiledQuery(
-    lambda requests: (
-        TssRequest.objects.select_for_update(no_key=True)
-        .filter(pk__in=requests)
-        .order_by("pk")
-        .values_list("pk")
-    )
-)
-# This holds the ids of the requests whose rows the current transaction has locked.
-_locked_request_ids: ContextVar[frozenset[str]] = ContextVar("requests held", default=frozenset())
 
 
 def transition(
@@ -122,8 +78,8 @@ def transition(
     attempt = request.attempt + (current is State.FAILED and to is State.APPROVED and not same_attempt)
     if attempt > MAX_ATTEMPTS:  # R20
         raise wrong_state(f"The request has used all of its {MAX_ATTEMPTS} attempts. Create a new request.")
-    with transaction.atomic(savepoint=False), _batch_writes_for(request):
-        _compare_and_swap(
+    with transaction.atomic(savepoint=False), batch_writes_for(request):
+        compare_and_swap(
             request,
             state=to,
             state_reason=reason[:_MAX_REASON],
@@ -165,207 +121,22 @@ def record_creation(request: TssRequest, actor: Actor) -> None:
         _record_audit_event(request, actor, "created", {"type": request.type, "digest": request.digest})
 
 
-def defer_insert(row: Model) -> None:
-    """Queue the INSERT of a row, to be written in one batch with the pending changes of requests."""
-    _CHANGES.add(row)
-
-
-def defer_update(model: type[Model], as_read: Mapping[str, Any], changes: Mapping[str, Any]) -> None:
-    """Queue a compare-and-swap UPDATE of a row that belongs to a request.
-
-    If the row no longer matches `as_read` when the batch is written, `StaleRowError` is raised and the
-    transaction is retried.
-    """
-    _CHANGES.add(_RequiredUpdate(update_sql(model, as_read, changes, "RETURNING 1")))
-
-
-def defer_sql(statement: RawSql) -> None:
-    """Queue an SQL statement, to be run in one batch with the pending changes of requests."""
-    _CHANGES.add(statement)
-
-
 def record_event(*, request: TssRequest, kind: str, actor: Actor, detail: dict[str, Any]) -> TssRequest:
     """Record an event that does not change the request's state, with its webhook and audit events.
 
     It increments the version by compare-and-swap, which serializes concurrent decisions. Raises
     `StaleRowError` if another transaction changed the request first.
     """
-    with transaction.atomic(savepoint=False), _batch_writes_for(request):
-        _compare_and_swap(request)
+    with transaction.atomic(savepoint=False), batch_writes_for(request):
+        compare_and_swap(request)
         _add_timeline_event(request, kind=kind, actor=actor, detail=detail)
         _emit_webhook(request, "updated")
         _record_audit_event(request, actor, kind, {"version": request.version, **detail})
     return request
 
 
-def retry_on_conflict(
-    request_id: str,
-    step: Callable[[TssRequest], T],
-    *,
-    locks: Sequence[RawSql] = (),
-) -> T:
-    """Load the request and run `step` on it in a transaction, retrying whenever `StaleRowError` is raised.
-
-    The `locks` are taken before the request is read. The approvals are loaded with the request; adding an
-    approval changes the version, so they are equally fresh. Raises TssRequest.DoesNotExist, or ServiceError
-    2000 if every try conflicts.
-    """
-
-    def read_and_step() -> T:
-        _, fresh = run_batched(gather(_take_locks(locks), _read_fresh([request_id])))
-        return step(fresh[request_id])
-
-    return _retry_transaction(read_and_step)
-
-
-def lock_and_retry(
-    requests: Collection[TssRequest],
-    step: Callable[..., T],
-    *reads: Callable[[], Batched[Any]],
-    shared_vaults: Collection[uuid.UUID] = (),
-) -> T:
-    """Lock already loaded requests and run `step` in a transaction, retrying like `retry_on_conflict`.
-
-    The requests are reloaded in place, with their approvals and voters. On a database with row locks,
-    concurrent steps on one request wait for each other instead of conflicting. The vaults in `shared_vaults`
-    get a shared lock. The `reads` run under these locks, and their results are the step's arguments.
-
-    The step must not lock a vault exclusively, because other transactions lock the vault before the request.
-    """
-    locks = [statement for each in sorted(shared_vaults) for statement in vaults.lock_vault_shared_sql(each)]
-    ids = sorted({each.pk for each in requests})
-
-    def lock_and_step() -> T:
-        _, _, *loaded = run_batched(
-            gather(_take_locks(locks, ids), _reload_in_place(requests), *(read() for read in reads))
-        )
-        return step(*loaded)
-
-    def clear_cached_approvals() -> None:
-        for each in requests:
-            approval_cache.cache_approvals(each, None)
-
-    return _retry_transaction(lock_and_step, locked_ids=ids, on_rollback=clear_cached_approvals)
-
-
-def _retry_transaction(
-    step: Callable[[], T], *, locked_ids: Collection[str] = (), on_rollback: Callable[[], None] = lambda: None
-) -> T:
-    """Run `step` in a transaction, and retry it whenever it raises `StaleRowError`.
-
-    `locked_ids` are the requests that the step locks first. `on_rollback` runs after each failed transaction.
-    """
-    for _ in range(_MAX_TRIES):
-        token = _locked_request_ids.set(_locked_request_ids.get().union(locked_ids))
-        try:
-            with transaction.atomic(), batched_request_writes():
-                return step()
-        except BaseException as error:
-            on_rollback()
-            if not isinstance(error, StaleRowError):
-                raise
-        finally:
-            _locked_request_ids.reset(token)
-    raise ServiceError(
-        ErrorCode.INTERNAL, "The request is being changed by too many operations at once. Try again."
-    )
-
-
-def _take_locks(vault_locks: Sequence[RawSql], request_ids: Sequence[str] = ()) -> Batched[None]:
-    """Lock the vaults and then the requests. Only later statements see all that the last holder committed."""
-    yield [*vault_locks, _LOCK_REQUESTS.bind(requests=list(request_ids))]
-
-
-def _read_fresh(ids: Collection[str]) -> Batched[dict[str, TssRequest]]:
-    """Read requests by id, with their target groups and approvals. Raises TssRequest.DoesNotExist."""
-    requests = yield from approval_cache.read_with_approvals(_FRESH_REQUESTS, sorted(ids))
-    if len(requests) < len(ids):
-        raise TssRequest.DoesNotExist
-    return {each.pk: each for each in requests}
-
-
-def _reload_in_place(requests: Collection[TssRequest]) -> Batched[None]:
-    """Reload the requests in place, so that all references see them. Raises TssRequest.DoesNotExist."""
-    voters = map(approval_cache.read_voters, requests)
-    fresh, *_ = yield from gather(_read_fresh({each.pk for each in requests}), *voters)
-    for request in requests:
-        vars(request).update(vars(fresh[request.pk]))
-        for approval in approval_cache.get_approvals(request):
-            approval.request = request
-
-
-@dataclass
-class _RequestUpdate:
-    """A pending update of a request, which applies only if the row still has this state and version."""
-
-    request: str
-    state: str
-    version: int
-    changes: dict[str, Any]
-
-
-@dataclass
-class _RequiredUpdate:
-    """A pending statement that must match a row; otherwise `StaleRowError` is raised."""
-
-    statement: RawSql
-
-
-def _compare_and_swap(request: TssRequest, **changes: Any) -> None:
-    """Apply the changes and increment the version. The UPDATE is deferred if the request's row is locked."""
-    changes |= {"version": request.version + 1, "updated_at": timezone.now()}
-    swap = _RequestUpdate(request.pk, request.state, request.version, changes)
-    if request.pk in _locked_request_ids.get():
-        _CHANGES.add(swap)
-    elif not execute_batch(_build_swap_sql(swap))[0]:
-        raise StaleRowError
-    for name, value in changes.items():
-        setattr(request, name, value)
-
-
-@contextmanager
-def batched_request_writes() -> Iterator[None]:
-    """Batch writes, and flush the changes of requests on exit so that later queries see them."""
-    with batched_writes() as outermost:
-        yield
-        if not outermost:
-            _CHANGES.flush()
-
-
-def _batch_writes_for(request: TssRequest) -> AbstractContextManager[object]:
-    """Return the write batch for changing the request. A locked request's writes wait for the outer batch."""
-    return batched_writes() if request.pk in _locked_request_ids.get() else batched_request_writes()
-
-
-def _write_changes(changes: "list[_Change]") -> Batched[None]:
-    """Write the queued changes: one UPDATE per request, one INSERT per model, and other statements."""
-    swaps: dict[str, _RequestUpdate] = {}
-    rows: dict[type[Model], list[Model]] = {}
-    conditions: list[RawSql] = []
-    others: list[RawSql] = []
-    for change in changes:
-        match change:
-            case _RequestUpdate():
-                swaps.setdefault(change.request, change).changes |= change.changes
-            case _RequiredUpdate():
-                conditions.append(change.statement)
-            case RawSql():
-                others.append(change)
-            case _:
-                rows.setdefault(type(change), []).append(change)
-    required = [*map(_build_swap_sql, swaps.values()), *conditions]
-    results = yield [*required, *map(insert_sql, rows.values()), *others]
-    if not all(results[: len(required)]):
-        raise StaleRowError
-
-
-def _build_swap_sql(swap: _RequestUpdate) -> RawSql:
-    where = {"id": swap.request, "state": swap.state, "version": swap.version}
-    return update_sql(TssRequest, where, swap.changes, "RETURNING id")
-
-
 def _add_timeline_event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, Any]) -> None:
-    _CHANGES.add(
+    defer_insert(
         RequestEvent(
             request_id=request.pk,
             version=request.version,
@@ -400,7 +171,3 @@ def _enqueue_start(request: TssRequest) -> None:
     # A request that has started in the same transaction needs no worker.
     if request.state == State.APPROVED:
         job_queue.enqueue_job(job_queue.JobKind.START_CEREMONY, request.id)
-
-
-_Change = _RequestUpdate | _RequiredUpdate | RawSql | Model
-_CHANGES = WriteQueue[_Change](_write_changes, order=0)

@@ -12,7 +12,7 @@ from tss.documents import parse_intent, parse_manifest
 from tss.models import Erasure, HistoryEntry, ShareSet, State, TssRequest
 from tss.representation import milliseconds
 from tss.requests import erase_result, expiry
-from tss.requests.lifecycle import batched_request_writes
+from tss.requests.writes import batched_request_writes
 from tss.restore import confirmations, current_rows, records
 from tss.restore.verification import Upload, load_entry
 from tss.sync import policy_updates

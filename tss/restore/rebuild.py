@@ -11,7 +11,7 @@ from django.db import IntegrityError, transaction
 from tss.errors import ItemRefused, StaleRowError
 from tss.models import HistoryEntry, RequestType, ShareSet, State, TssRequest, UnconfirmedUpload
 from tss.requests import expiry
-from tss.requests.lifecycle import batched_request_writes
+from tss.requests.writes import batched_request_writes
 from tss.restore import attachments, confirmations, proved, records, unproved, verification
 from tss.restore.verification import Upload
 from tss.sync import policy_updates

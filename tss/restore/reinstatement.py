@@ -10,7 +10,7 @@ from tss import history, history_sides
 from tss.documents import parse_manifest
 from tss.models import Erasure, HistoryEntry
 from tss.requests import expiry
-from tss.requests.lifecycle import batched_request_writes
+from tss.requests.writes import batched_request_writes
 from tss.restore import current_rows, proved, records
 from tss.restore.verification import load_entry
 from tss.sync import policy_updates

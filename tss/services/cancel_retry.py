@@ -4,7 +4,8 @@ from django.db import IntegrityError
 from django.utils import timezone
 
 from tss.models import State, TssRequest
-from tss.requests.lifecycle import CANCELLABLE_STATES, retry_on_conflict, transition
+from tss.requests.lifecycle import CANCELLABLE_STATES, transition
+from tss.requests.locking import retry_on_conflict
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.sync import notify_nodes
 from vaults.actors import Actor

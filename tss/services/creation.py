@@ -39,10 +39,11 @@ from tss.models import (
 from tss.models.requests import SHARED_DOCUMENTS
 from tss.models.shared_texts import TextPacker
 from tss.representation import milliseconds
-from tss.requests.lifecycle import batched_request_writes, defer_insert, record_creation
+from tss.requests.lifecycle import record_creation
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import list_excluded
 from tss.requests.stalled import load_stalls
+from tss.requests.writes import batched_request_writes, defer_insert
 from tss.selectors import count_scope
 from tss.services.signed_requests import encode_signed_request
 from tss.sync import notify_nodes, push_events

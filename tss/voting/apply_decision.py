@@ -18,15 +18,10 @@ from tss.documents import parse_intent
 from tss.errors import ITEM_ERRORS, ItemRefused
 from tss.models import Approval, Decision, RequestType, SignedBy, State, TssRequest, Voter
 from tss.representation import milliseconds
-from tss.requests.lifecycle import (
-    CANCELLABLE_STATES,
-    defer_insert,
-    defer_update,
-    lock_and_retry,
-    record_event,
-    transition,
-)
+from tss.requests.lifecycle import CANCELLABLE_STATES, record_event, transition
+from tss.requests.locking import lock_and_retry
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
+from tss.requests.writes import defer_insert, defer_update
 from tss.sync import notify_nodes, push_events
 from tss.vote_tally import tally_votes
 from vaults.actors import Actor

@@ -23,7 +23,8 @@ from tss.models import (
     Voter,
 )
 from tss.requests import expiry
-from tss.requests.lifecycle import record_event, retry_on_conflict
+from tss.requests.lifecycle import record_event
+from tss.requests.locking import retry_on_conflict
 from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.sync import proof_cache
 from tss.voting.apply_decision import VerifiedDecision, count_decisions

@@ -20,7 +20,7 @@ from quorate.payments.models import Attempt, Sweep, SweepSender, Transfer, Trans
 from quorate.payments.preparation import PreparedTransfers
 from quorate.payments.provider import RpcProvider
 from quorate.payments.sweeps import planning
-from tss.requests.lifecycle import batched_request_writes
+from tss.requests.writes import batched_request_writes
 from vaults.actors import Actor
 from vaults.errors import ServiceError, wrong_state
 from vaults.scopes import role_allows

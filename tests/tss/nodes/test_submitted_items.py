@@ -26,7 +26,7 @@ from tests.tss.submitting import SigningTranscript, submit_items, vote
 from tss import services
 from tss.ceremonies import signatures, supervisor
 from tss.models import Approval, Ceremony, Message, SigningResult, TssRequest
-from tss.requests import lifecycle
+from tss.requests import locking
 from tss.voting import apply_decision, node_decisions
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node
@@ -83,7 +83,7 @@ def test_requests_that_are_read_anew_together_get_their_own_approvals(keyed: Sim
 
 def test_a_step_on_a_deleted_request_raises_does_not_exist() -> None:
     with pytest.raises(TssRequest.DoesNotExist):
-        lifecycle.retry_on_conflict("0" * 32, print)
+        locking.retry_on_conflict("0" * 32, print)
 
 
 def test_an_approval_is_refused_if_another_process_just_cancelled_the_request(

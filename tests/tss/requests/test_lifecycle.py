@@ -17,7 +17,8 @@ from tss.errors import StaleRowError
 from tss.job_queue import JobKind
 from tss.models import RequestEvent, State, TssRequest
 from tss.representation import compatible_status, serialize_request
-from tss.requests.lifecycle import TRANSITIONS, lock_and_retry, record_event, retry_on_conflict, transition
+from tss.requests.lifecycle import TRANSITIONS, record_event, transition
+from tss.requests.locking import lock_and_retry, retry_on_conflict
 from vaults.errors import ErrorCode, ServiceError
 
 pytestmark = [pytest.mark.embedded, pytest.mark.slow]

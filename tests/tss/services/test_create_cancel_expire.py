@@ -17,7 +17,7 @@ from tss.documents import parse_intent, parse_manifest
 from tss.job_queue import JobKind
 from tss.models import TssRequest
 from tss.representation import milliseconds, serialize_request
-from tss.requests import expiry, lifecycle
+from tss.requests import expiry, locking
 from tss.services import creation
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -215,7 +215,7 @@ def test_one_request_that_cannot_expire_does_not_stop_the_sweeper(
 ) -> None:
     broken, good = coordinator.request(), coordinator.request(coordinator.new_group())
     TssRequest.objects.update(expires_at=good.created_at)
-    with_fresh = lifecycle.retry_on_conflict
+    with_fresh = locking.retry_on_conflict
 
     def expire(request_id: str, step: Any) -> Any:
         if request_id == broken.id:

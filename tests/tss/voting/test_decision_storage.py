@@ -13,7 +13,8 @@ from tss import job_queue
 from tss.approval_cache import cache_approvals, get_approvals
 from tss.job_queue import JobKind
 from tss.models import Approval, State, TssRequest
-from tss.requests.lifecycle import end_wakeup_key, lock_and_retry, transition
+from tss.requests.lifecycle import end_wakeup_key, transition
+from tss.requests.locking import lock_and_retry
 from tss.voting import node_decisions
 from vaults.errors import ErrorCode, ServiceError
 from wire.ceremonies.ceremony_context import MAX_ATTEMPTS
