@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from chains.amounts import format_amounts
+from chains.amounts import Amounts, format_amounts
 from chains.decoders.effects import (
     OperationEffect,
     TextEffect,
@@ -34,79 +34,90 @@ def explain_refusal(rules: Sequence[SpendingLimits], request: RuleInput) -> Refu
 
     Its code is `NOT_NOW` if one of the rules will allow the request later.
     """
-    candidates, rules = rules, [rule for rule in rules if rule.allows_effects(request)]
-    if not rules and (refusal := explain_call_or_login(candidates, request)):
+    matching = [rule for rule in rules if rule.allows_effects(request)]
+    if not matching and (refusal := explain_call_or_login(rules, request)):
         return refusal
     is_sweep = request.requester.is_sweep or request.intent.gas_for
-    if is_sweep and not any(rule.collect_to or rule.accepts_requester(request) for rule in rules):
+    if is_sweep and not any(rule.collect_to or rule.accepts_requester(request) for rule in matching):
         return _no_rule(
             "this part of a sweep: a rule needs the destination in `collect_to`, and a `gas_per_address` that"
             " covers each address's gas of the last 24 hours"
         )
     # The amounts and recipients depend on the rule's `calls` and `collect_to`.
-    views = [rule.view(request) for rule in rules or candidates]
+    views = [rule.view(request) for rule in matching or rules]
     view = next((view for view in views if view.paid is not None), request)
-    paid, for_texts = view.paid, all(rule.pays_nothing for rule in candidates)
-    request = request.with_calls(view.calls)
-    if (
-        request.is_gap_filler
-        and paid is not None
-        and not any(rule.accepts_requester(request) for rule in rules)
-    ):
+    request, paid = request.with_calls(view.calls), view.paid
+    if accepting := [rule for rule in matching if rule.accepts_requester(request)]:
+        return _explain_limits(accepting, request, paid)
+    if request.is_gap_filler and paid is not None:
         return _no_rule(
             "this empty transaction to the sender itself: for gap fillers, set `fill_gaps = true` in a rule,"
             f' or add a rule with action = "ask"; this node has verified {request.requester}'
         )
-    if not rules and for_texts:
+    return _explain_requester(request) if matching else _explain_effects(rules, request, paid)
+
+
+def _explain_requester(request: RuleInput) -> RefusalError:
+    hint = " through Cobo's API, which needs `cobo_api = true`" if request.requester.is_cobo else ""
+    return _no_rule(f"this request from its requester{hint}; this node has verified {request.requester}")
+
+
+def _explain_effects(
+    rules: Sequence[SpendingLimits], request: RuleInput, paid: Amounts | None
+) -> RefusalError:
+    """Return the RefusalError for a request that does something which none of `rules` allows."""
+    if all(rule.pays_nothing for rule in rules):
         return _no_rule("anything other than plain text messages")
-    if rules and not any(rule.accepts_requester(request) for rule in rules):
-        hint = " through Cobo's API, which needs `cobo_api = true`" if request.requester.is_cobo else ""
-        return _no_rule(f"this request from its requester{hint}; this node has verified {request.requester}")
-    rules = [rule for rule in rules if rule.accepts_requester(request)]
-    recipients = (
-        _join_names(
-            [_describe_recipient(request.book, *destination) for destination in request.recipients]
-            + [*request.contract_names]
-        )
-        or "this vault"
-    )
-    if not rules and request.unlisted_reason:
+    if request.unlisted_reason:
         return _no_rule(f"this request, because {request.unlisted_reason}")
-    names = {name for rule in candidates for name in rule.to or ()}
-    if not rules and (paymaster := request.find_unnamed_paymaster(names)):
+    names = {name for rule in rules for name in rule.to or ()}
+    if paymaster := request.find_unnamed_paymaster(names):
         return _no_rule(
             f"the paymaster {paymaster}, whose charges no limit counts: to allow it, add its name to `to`"
         )
-    if not rules and paid is None and (operation := _find_unknown_amount(request)):
+    if paid is None and (operation := _find_unknown_amount(request)):
         return _no_rule(
             f"this {operation.action}, because its token is unknown: set the `asset` of contract"
             f" {operation.contract} in the vault's address book"
         )
-    if not rules and paid is None:
+    if paid is None:
         return _no_rule(
             "this request, which does more than pay assets that are listed in the vault's address book"
         )
-    if not rules and request.unknown_safes:
+    recipients = _name_recipients(request)
+    if request.unknown_safes:
         safes = _join_names(request.unknown_safes)
         return _no_rule(
             f"payments to {recipients} through {account_kind(request.unknown_safes[0])} {safes}, which is"
             " not in the vault's address book"
         )
-    if not rules:
-        return _no_rule(f"payments to {recipients}")
+    return _no_rule(f"payments to {recipients}")
+
+
+def _explain_limits(
+    rules: Sequence[SpendingLimits], request: RuleInput, paid: Amounts | None
+) -> RefusalError:
+    """Return the RefusalError for a request that `rules` allow except for its amounts, fees or time."""
     within_amounts = [rule for rule in rules if rule.allows_amounts(request)]
     if not within_amounts and paid is not None:
-        largest = {symbol: max(rule.max_amount(symbol) for rule in rules) for symbol in paid}
-        # If no single amount is above its largest limit, then different rules allow different assets. All
-        # amounts are named.
-        above = {symbol: amount for symbol, amount in paid.items() if amount > largest[symbol]} or paid
-        most = format_amounts({symbol: largest[symbol] for symbol in above})
-        fees = " (including fees)" if request.book.fee_symbols(above) else ""
-        return _no_rule(f"paying {format_amounts(above)}{fees} to {recipients}: the highest limit is {most}")
-    if not any(rule.allows_all_fees(request) for rule in within_amounts):
+        return _explain_amounts(rules, request, paid)
+    if not (within_fees := [rule for rule in within_amounts if rule.allows_all_fees(request)]):
         return _fee_refusal(within_amounts[0], request)
-    within_amounts = [rule for rule in within_amounts if rule.allows_all_fees(request)]
-    rule = min(within_amounts, key=lambda rule: rule.earliest_time(request))
+    return _explain_wait(min(within_fees, key=lambda rule: rule.earliest_time(request)), request)
+
+
+def _explain_amounts(rules: Sequence[SpendingLimits], request: RuleInput, paid: Amounts) -> RefusalError:
+    largest = {symbol: max(rule.max_amount(symbol) for rule in rules) for symbol in paid}
+    # If no single amount is above its largest limit, then different rules allow different assets. All
+    # amounts are named.
+    above = {symbol: amount for symbol, amount in paid.items() if amount > largest[symbol]} or paid
+    most = format_amounts({symbol: largest[symbol] for symbol in above})
+    fees = " (including fees)" if request.book.fee_symbols(above) else ""
+    recipients = _name_recipients(request)
+    return _no_rule(f"paying {format_amounts(above)}{fees} to {recipients}: the highest limit is {most}")
+
+
+def _explain_wait(rule: SpendingLimits, request: RuleInput) -> RefusalError:
     if request.follows_automatic_filler and rule.earliest_time(request) <= request.now:
         return RefusalError(
             NOT_NOW, "this node has just signed a gap filler for the same nonce, so its holder must decide"
@@ -131,6 +142,11 @@ def explain_older_version(rules: Sequence[SpendingLimits], older: RuleInput, ver
         f" do not know: review the rules and write version = {older.version + 1} or higher, or add a rule"
         ' with action = "ask"'
     )
+
+
+def _name_recipients(request: RuleInput) -> str:
+    names = [_describe_recipient(request.book, *destination) for destination in request.recipients]
+    return _join_names([*names, *request.contract_names]) or "this vault"
 
 
 def _describe_recipient(book: AddressBook, chain: str, to: str, token: str, memos: tuple[str, ...]) -> str:
