@@ -8,9 +8,8 @@ from django.db.models import Exists, Max, OuterRef, QuerySet
 from django.utils import timezone
 
 from foundation.events import outbox
-from tss.documents import parse_intent
 from tss.models import Freeze, Refusal, RequestType, ShareSet, State, TssRequest
-from tss.proofs import load_certificate_chain, load_governance_changes, to_base64
+from tss.proofs import load_certificate_chain, to_base64
 from tss.vault_state import select_active_freezes
 from vaults.models import GroupType, Holder, HolderStatus, Node, Vault
 from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, Intent
@@ -37,13 +36,6 @@ def is_reported_by_nodes(vault: Vault) -> bool:
     changes = TssRequest.objects.filter(vault=vault, type=RequestType.POLICY_CHANGE, state=State.SUCCEEDED)
     since = changes.aggregate(latest=Max("updated_at"))["latest"] or vault.created_at
     return Refusal.objects.filter(request__vault=vault, code="frozen", request__created_at__gt=since).exists()
-
-
-def were_lifted_by_name(vault: Vault) -> bool:
-    """Return whether a policy change of the vault names freezes, which nodes before 0.4.0 cannot read."""
-    return Freeze.objects.filter(vault=vault).exists() and any(
-        parse_intent(change.intent).lifts for change in load_governance_changes(vault.pk)
-    )
 
 
 def select_freezing_nodes(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":

@@ -15,7 +15,7 @@ from django.db.models import Exists, OuterRef, Q
 
 from tss.documents import parse_intent, parse_policy
 from tss.history_sides import map_dealings, walk_back
-from tss.models import HistoryEntry, ShareSet
+from tss.models import HistoryEntry
 from vaults.models import Vault
 from wire.history.entry import CompletedRequest
 from wire.history.state import Entry, VaultState, compute_state
@@ -103,13 +103,6 @@ def load_dealings(vault_id: uuid.UUID, set_hashes: Iterable[str]) -> list[dict[s
     """Return the wire form of the entries that created these share sets."""
     rows = HistoryEntry.objects.filter(vault=vault_id, set_hash__in=set(set_hashes) - {""})
     return list(map(json.loads, rows.order_by("pk").values_list("content", flat=True)))
-
-
-def load_live_sets(vault_id: uuid.UUID) -> tuple[NamedSet, ...]:
-    """Return the active share set of each group in use, as the switch to a proved history names them."""
-    sets = ShareSet.objects.filter(group__vault=vault_id, group__retired_at=None, active=True)
-    rows = sets.order_by("pk").values_list("group", "epoch", "certificate_hash")
-    return tuple(NamedSet(str(group), epoch, bytes.fromhex(digest)) for group, epoch, digest in rows)
 
 
 def select_unproved(digest_path: str) -> Q:

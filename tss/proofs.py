@@ -4,7 +4,6 @@ A node does not trust any of this because it comes from the coordinator. It veri
 pinned trust anchor (R3, R12).
 """
 
-import uuid
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -13,11 +12,11 @@ from typing import Any
 import msgspec
 
 from tss.approval_cache import get_approvals
-from tss.documents import parse_certificate, parse_intent, parse_manifest
+from tss.documents import parse_certificate, parse_intent
 from tss.errors import ItemRefused
-from tss.history import load_chain, load_dealings, load_disputed, select_unproved
+from tss.history import load_chain, load_dealings, load_disputed
 from tss.models import RequestType, ShareSet, TssRequest
-from tss.vault_state import select_governance_changes
+from tss.unproved_gate import open_unproved_past
 from vaults.models import Node
 from vaults.representation import reads_history
 from wire.intents.intent import HistoryLink, Intent
@@ -70,11 +69,12 @@ def build_documents(
     docs/reference/protocol.md, section 5.
     """
     link, since = parse_intent(request.intent).history, verified.changes_until
-    changes = []
+    changes: list[dict[str, Any]] = []
     if request.source_group_id and last_change and last_change >= since:
-        unproved = add_confirmation(load_governance_changes(request.vault_id, since))
+        if past := open_unproved_past(request.vault, parse_intent(request.intent)):
+            changes += past.serialize_changes(past.list_changes(since), confirm=True)
         tip = link.after if link else bytes.fromhex(request.vault.history_tip)
-        changes = [*map(serialize_governance_change, unproved), *load_chain(request.vault_id, tip, since)]
+        changes += load_chain(request.vault_id, tip, since)
     elif link and not verified:
         # `last_change` does not cover the first key, which is the root of a new vault's history.
         changes = load_chain(request.vault_id, link.after, since)
@@ -87,11 +87,10 @@ def build_documents(
 
 def build_historic_documents(request: TssRequest) -> dict[str, Any]:
     """Return all documents of a successful request, without the governance changes that came after it."""
-    ended, link = _succeeded_at(request), parse_intent(request.intent).history
-    unproved = [each for each in load_governance_changes(request.vault_id) if _succeeded_at(each) <= ended]
+    past, link = open_unproved_past(request.vault), parse_intent(request.intent).history
+    unproved = past.serialize_changes(past.list_changes(until=request), confirm=False) if past else ()
     chain = load_chain(request.vault_id, link.after, NOTHING_VERIFIED.changes_until) if link else []
-    changes = [*map(serialize_governance_change, unproved), *chain]
-    return _assemble_documents(request, changes, NOTHING_VERIFIED)
+    return _assemble_documents(request, [*unproved, *chain], NOTHING_VERIFIED)
 
 
 def _assemble_documents(
@@ -118,11 +117,6 @@ def _has_gap(chain: Iterable[bytes], verified: VerifiedHistory) -> bool:
     certificates = list(map(parse_certificate, chain))
     known = {"", *verified.sets, *(each.hash().hex() for each in certificates)}
     return any(each.statement.context.previous_certificate_hash.hex() not in known for each in certificates)
-
-
-def serialize_governance_change(request: TssRequest) -> dict[str, Any]:
-    """Return the documents by which a node verifies an unproved request that has succeeded."""
-    return {**serialize_documents(request), "certificate": _load_result(request)}
 
 
 def keep_readable(changes: list[dict[str, Any]], node: Node) -> list[dict[str, Any]]:
@@ -186,58 +180,9 @@ def from_base64(text: str) -> bytes:
         raise ItemRefused("malformed", "the value is not valid Base64") from None
 
 
-def load_governance_changes(
-    vault_id: uuid.UUID, since: datetime = NOTHING_VERIFIED.changes_until
-) -> list[TssRequest]:
-    """Return the unproved requests that changed the vault's policy or Main group, oldest first (R12, R16)."""
-    succeeded = select_governance_changes(vault_id).filter(select_unproved("digest"), updated_at__gte=since)
-    changes = [
-        request
-        for request in succeeded.prefetch_related("approvals", "events")
-        if _succeeded_at(request) >= since and not is_in_place_recovery(parse_intent(request.intent))
-    ]
-    return sorted(changes, key=lambda request: (_succeeded_at(request), request.pk))
-
-
-def add_confirmation(changes: list[TssRequest]) -> list[TssRequest]:
-    """Return the changes, followed by the request that created the Main group's last unproved share set.
-
-    That request is added only if the group's holders or threshold differ from those of the last change.
-
-    A node that already knows the new holders accepts a change of the old ones only with this proof that the
-    new holders act under it (`signers/checks/unproved/governance_changes.py`). Older nodes skip the request.
-    """
-    if not changes or changes[-1].type != RequestType.POLICY_CHANGE:
-        return changes
-    sets = ShareSet.objects.filter(
-        select_unproved("ceremony__request__digest"), group=changes[-1].source_group_id
-    )
-    current = sets.select_related("ceremony__request").order_by("-epoch").first()
-    if current is None:
-        return changes
-    old, new = parse_manifest(changes[-1].source_manifest), parse_manifest(current.manifest)
-    if (old.threshold, old.node_ids) == (new.threshold, new.node_ids):
-        return changes
-    return [*changes, current.ceremony.request]
-
-
-def _succeeded_at(request: TssRequest) -> datetime:
-    """Return the time of the request's last transition, which for a successful request is its success."""
-    return max(event.time for event in request.events.all() if event.kind == "transition")
-
-
 def is_in_place_recovery(intent: Intent) -> bool:
     """Return whether the intent is a Recovery of the existing Main group, which stays the Main group."""
     return intent.type == RequestType.RECOVERY and bool(intent.target.certificate_hash)
-
-
-def _load_result(change: TssRequest) -> str:
-    """Return the certificate that the request created, or the proof of an Erase, in Base64, or ""."""
-    if change.type == RequestType.ERASE:
-        return to_base64(bytes(change.erasure.proof))
-    rows = ShareSet.objects.filter(ceremony__request=change)
-    certificate = rows.values_list("certificate", flat=True).first()
-    return to_base64(bytes(certificate)) if certificate else ""
 
 
 def serialize_documents(request: TssRequest) -> dict[str, Any]:

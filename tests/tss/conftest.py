@@ -12,10 +12,11 @@ from tests.tss.push_network import PushNetwork, text_batch
 from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import wants_proved_history
 from tests.tss.simulation import SimulatedCoordinator
+from tests.tss.unproved_guard import unproved_guard
 from tests.vaults.conftest import documented_parameters, other_tenant, service_node, tenant
 from vaults.models import Group
 
-__all__ = ["documented_parameters", "other_tenant", "service_node", "tenant"]
+__all__ = ["documented_parameters", "other_tenant", "service_node", "tenant", "unproved_guard"]
 
 
 @pytest.fixture(autouse=True)

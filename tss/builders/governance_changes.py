@@ -7,13 +7,14 @@ from dataclasses import replace
 
 from tss import freezes
 from tss.builders.draft import Draft
-from tss.builders.node_versions import all_can_read_named_freezes, check_all_can_read
+from tss.builders.node_versions import check_all_can_read
 from tss.builders.params import RequestParams
 from tss.builders.quorum_safety import check_enough_approvers
 from tss.builders.rosters import get_holder_info
 from tss.builders.source_holders import get_expected_keys, require_active_set, select_all_voters
 from tss.documents import parse_manifest
 from tss.models import ShareSet
+from tss.unproved_gate import open_unproved_past
 from vaults import policies
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupType
@@ -86,7 +87,8 @@ def build_policy_change(params: RequestParams) -> Draft:
     except WireError as error:
         raise invalid(error.field, error.message) from None
     is_proved = params.prove_history or bool(params.vault.history_tip)
-    by_name = not lifts_unknown_freeze and (is_proved or all_can_read_named_freezes(params.vault))
+    past = None if is_proved else open_unproved_past(params.vault)
+    by_name = not lifts_unknown_freeze and (past is None or past.can_name_freezes())
     check_all_can_read(params.vault, policy)
     # Nothing may keep a conflict from being settled under the numbers that the policy already has.
     if not (changes_no_rule and params.vault.history_conflict):

@@ -10,13 +10,13 @@ from tss.builders.first_history import (
 )
 from tss.builders.params import RequestParams
 from tss.models import HistoryEntry, Refusal, ReportedSet, RequestType, ShareSet
+from tss.unproved_gate import open_unproved_past
 from tss.vault_state import GOVERNING_TYPES
-from vaults import selectors
 from vaults.errors import wrong_state
 from vaults.models import Group
-from vaults.representation import list_nodes_to_upgrade, to_milliseconds
+from vaults.representation import to_milliseconds
 from wire.history.state import VaultState
-from wire.intents.intent import MAX_NAMED_SETS, PROVED_HISTORY_SINCE, SHARING_TYPES, HistoryLink, NamedSet
+from wire.intents.intent import PROVED_HISTORY_SINCE, SHARING_TYPES, HistoryLink, NamedSet
 
 
 def check_history_allows(params: RequestParams) -> None:
@@ -39,8 +39,8 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
         return None
     if draft.source is None:
         return HistoryLink() if starts_proved(draft.target, params.history) else None
-    if params.prove_history:
-        return _build_switch(params)
+    if params.prove_history and (past := open_unproved_past(params.vault)):
+        return past.build_switch()
     if not (tip := bytes.fromhex(params.vault.history_tip)):
         return None
     if is_unbound(draft.target):
@@ -135,24 +135,6 @@ def _load_conflict(params: RequestParams) -> VaultState | None:
     """Return the vault's state if it has a conflict that the request would settle."""
     is_settlement = params.vault.history_conflict and params.type in GOVERNING_TYPES
     return history.load_state(params.vault.pk) if is_settlement else None
-
-
-def _build_switch(params: RequestParams) -> HistoryLink:
-    """Return the link of the PolicyChange that switches the vault to a proved history."""
-    if old := list_nodes_to_upgrade(selectors.groups_with_nodes(params.vault)):
-        names = ", ".join(f"{each['name']} ({each['software'] or 'unknown'})" for each in old)
-        raise wrong_state(
-            f"software_too_old: A proved history needs version {PROVED_HISTORY_SINCE} or newer on the nodes "
-            f"of the Main and Signing groups. Upgrade the nodes of these holders: {names}.",
-            "prove_history",
-        )
-    sets = history.load_live_sets(params.vault.pk)
-    if len(sets) > MAX_NAMED_SETS:
-        raise wrong_state(
-            f"The vault has more than {MAX_NAMED_SETS} groups with key shares. Delete the unused groups.",
-            "prove_history",
-        )
-    return HistoryLink(sets=sets)
 
 
 def _list_overruled(params: RequestParams, state: VaultState) -> tuple[bytes, ...]:

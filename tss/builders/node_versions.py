@@ -183,14 +183,6 @@ def supports_erase(node: Node, *, proved: bool = False) -> bool:
     )
 
 
-def all_can_read_named_freezes(vault: Vault) -> bool:
-    """Return whether all coordinators and the nodes of all groups in use can read named freezes."""
-    versions = _select_holders_in_use(vault).values_list("node__software", flat=True)
-    return upgrades.is_finished(NAMED_FREEZES_SINCE) and all(
-        parse_version(version) >= parse_version(NAMED_FREEZES_SINCE) for version in versions
-    )
-
-
 def _select_holders_in_use(vault: Vault) -> QuerySet[Holder]:
     return Holder.objects.filter(group__vault=vault, group__retired_at=None, status=HolderStatus.VALID)
 

@@ -5,28 +5,26 @@ took them away. From those, a node learns of Recovery groups, and that it has be
 """
 
 import json
-import uuid
-from collections.abc import Collection
 from typing import Any
 
 from tss import proofs
-from tss.documents import parse_intent
-from tss.history import select_unproved
-from tss.models import Erasure, HistoryEntry, RequestType, ShareSet, TssRequest
+from tss.models import HistoryEntry
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.nodes.held_vaults import require_held_vault
+from tss.unproved_gate import open_unproved_past
+from vaults.models import Vault
 from wire.codec.canonical_json import Json
 from wire.node_api.node_api_limits import MAX_HISTORIC_REQUESTS, MAX_LISTED_ENTRIES
 
-_UNPROVED_TYPES = (RequestType.KEY_GEN_FROM_KEY_GROUP, RequestType.RESHARE, RequestType.RECOVERY)
 # A node asks again for the entries that did not fit.
 _MAX_RESPONSE_BYTES = 8 << 20
 
 
-def list_digests(vault_id: uuid.UUID) -> list[str]:
+def list_digests(vault: Vault) -> list[str]:
     """Return the digests of the unproved requests and then the ids of the entries, each oldest first."""
-    entries = HistoryEntry.objects.filter(vault=vault_id).order_by("pk").values_list("entry_id", flat=True)
-    return [*_list_unproved(vault_id), *entries][-MAX_LISTED_ENTRIES:]
+    entries = HistoryEntry.objects.filter(vault=vault).order_by("pk").values_list("entry_id", flat=True)
+    past = open_unproved_past(vault)
+    return [*(past.list_digests() if past else ()), *entries][-MAX_LISTED_ENTRIES:]
 
 
 def handle_entries(request: NodeRequest) -> dict[str, Json]:
@@ -39,10 +37,12 @@ def handle_entries(request: NodeRequest) -> dict[str, Json]:
         vault_id = fields.text("vault_id", max_length=64)
         digests = [each.hex() for each in fields.hex_list("digests", 32, max_length=MAX_HISTORIC_REQUESTS)]
     vault = require_held_vault(node, vault_id)
-    unproved, bytes_left = set(_list_unproved(vault.pk)), _MAX_RESPONSE_BYTES
+    past = open_unproved_past(vault)
+    unproved, bytes_left = set(past.list_digests() if past else ()), _MAX_RESPONSE_BYTES
     entries: list[Json] = []
     for digest in dict.fromkeys(digests):
-        if (entry := _load_entry(vault.pk, digest, unproved)) is None:
+        entry = past.serialize_request(digest) if past and digest in unproved else _load_entry(vault, digest)
+        if entry is None:
             continue
         bytes_left -= proofs.measure_change(entry)
         if entries and bytes_left < 0:
@@ -51,25 +51,6 @@ def handle_entries(request: NodeRequest) -> dict[str, Json]:
     return {"entries": entries}
 
 
-def _list_unproved(vault_id: uuid.UUID) -> list[str]:
-    sets = ShareSet.objects.filter(
-        select_unproved("ceremony__request__digest"),
-        group__vault=vault_id,
-        ceremony__request__type__in=_UNPROVED_TYPES,
-    )
-    erasures = Erasure.objects.filter(select_unproved("request__digest"), group__vault=vault_id)
-    rows = [
-        *sets.order_by("pk").values_list("created_at", "ceremony__request__digest"),
-        *erasures.order_by("pk").values_list("request__updated_at", "request__digest"),
-    ]
-    return [digest for _, digest in sorted(rows, key=lambda row: row[0])]
-
-
-def _load_entry(vault_id: uuid.UUID, digest: str, unproved: Collection[str]) -> dict[str, Any] | None:
-    if digest not in unproved:
-        rows = HistoryEntry.objects.filter(vault=vault_id, entry_id=digest)
-        return next(map(json.loads, rows.values_list("content", flat=True)), None)
-    request = TssRequest.objects.get(digest=digest)
-    # The node verifies an unproved request back to its trust anchor.
-    chain = proofs.load_certificates_for([parse_intent(request.intent)])
-    return {**proofs.serialize_governance_change(request), "named": list(map(proofs.to_base64, chain))}
+def _load_entry(vault: Vault, entry_id: str) -> dict[str, Any] | None:
+    rows = HistoryEntry.objects.filter(vault=vault, entry_id=entry_id)
+    return next(map(json.loads, rows.values_list("content", flat=True)), None)

@@ -3,6 +3,7 @@
 The coordinator only relays here: every node verifies the response against its own trust anchor.
 """
 
+from itertools import islice
 from typing import Any
 
 from django.db import transaction
@@ -15,6 +16,7 @@ from tss.nodes import entries, erase_delivery
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.nodes.held_vaults import require_held_vault
 from tss.sync import policy_updates
+from tss.unproved_gate import open_unproved_past
 from vaults import services as vaults
 from vaults.errors import invalid
 from vaults.models import Node, Vault
@@ -61,7 +63,7 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
     }
     if page and (erasures := erase_delivery.list_vault_erasures(node, vault)):
         response["erasures"] = erasures
-    if reads_history(node) and (digests := entries.list_digests(vault.pk)):
+    if reads_history(node) and (digests := entries.list_digests(vault)):
         response["history"] = digests
     return response
 
@@ -97,7 +99,8 @@ def _find_missed_changes(
     node: Node, vault: Vault, statement: policy_statement.SignedPolicyStatement
 ) -> list[dict[str, Any]]:
     """Return the changes from the first one that the node has not applied: a page, and one more if any."""
-    unproved = proofs.load_governance_changes(vault.pk)
+    past = open_unproved_past(vault)
+    unproved = past.list_changes() if past else []
     # The vault's row was read before the node's announcement was cleared, so its tip may be outdated.
     tip = history.load_tip(vault.pk) if reads_history(node) else b""
     chain = history.load_chain(vault.pk, tip, proofs.NOTHING_VERIFIED.changes_until)
@@ -110,8 +113,8 @@ def _find_missed_changes(
     # A statement does not show whether the node has these entries, and the missed one needs them.
     while first > len(unproved) and _leaves_no_trace(intents[first - 1]):
         first -= 1
-    requests = proofs.add_confirmation(unproved[first:])[: _MAX_CHANGES + 1]
-    missed = [*map(proofs.serialize_governance_change, requests), *chain[max(0, first - len(unproved)) :]]
+    older = past.serialize_changes(unproved[first:], confirm=True) if past else ()
+    missed = [*islice(older, _MAX_CHANGES + 1), *chain[max(0, first - len(unproved)) :]]
     return missed[: _MAX_CHANGES + 1]
 
 

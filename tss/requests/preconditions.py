@@ -2,12 +2,12 @@
 
 import uuid
 
-from tss import history
 from tss.documents import parse_intent, parse_manifest
 from tss.freezes import is_stopped_by_freeze
 from tss.models import CeremonyState, RequestType, ShareSet, State, TssRequest
 from tss.requests.stalled import find_unfinished_dealing
-from tss.vault_state import MAIN_CHANGING_TYPES, VaultState, load_main_since, load_vault_state
+from tss.unproved_gate import open_unproved_past
+from tss.vault_state import VaultState, load_vault_state
 from tss.vote_tally import tally_votes
 from vaults import upgrades
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey
@@ -162,19 +162,21 @@ def _find_history_problem(request: TssRequest, intent: Intent, vault: VaultState
     if link is None and vault.history_tip:
         return "the vault has switched to a proved history since the request was created"
     if link is None:
-        is_late = intent.type in MAIN_CHANGING_TYPES and intent.not_before <= load_main_since(
-            request.vault_id
-        )
-        return "the vault's Main group has changed since the request was created" if is_late else ""
+        return _find_unproved_problem(request, intent)
     if link.after.hex() != vault.history_tip:
         return "the vault's policy or Main group has changed since the request was created"
     if not link.after and not upgrades.is_finished(PROVED_HISTORY_SINCE):
         return "the coordinator's operator is preparing a rollback to a release without proved histories"
-    if link.sets and set(link.sets) != set(history.load_live_sets(request.vault_id)):
-        return "the key shares of one of the vault's groups have changed since the request was created"
+    if link.sets and (problem := _find_unproved_problem(request, intent)):
+        return problem
     if vault.history_conflict and not link.settles:
         return "the vault's history has a conflict, which must be settled first"
     return ""
+
+
+def _find_unproved_problem(request: TssRequest, intent: Intent) -> str:
+    past = open_unproved_past(request.vault, intent)
+    return past.find_problem(intent) if past else ""
 
 
 def _find_roster_problem(request: TssRequest, intent: Intent) -> str:

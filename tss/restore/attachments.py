@@ -7,7 +7,7 @@ book in the first upload, and with some of the descriptors in each.
 from collections.abc import Mapping
 
 from tss.errors import ItemRefused
-from tss.restore.verification import Upload
+from tss.upload import Upload
 from vaults import policies
 from vaults.models import PolicyAttachment, Vault
 from wire.policy.address_book import list_descriptor_hashes

@@ -9,7 +9,7 @@ from django.db import transaction
 from tss.errors import ItemRefused
 from tss.models import OPEN_STATES, Decision, RequestEvent, State, TssRequest, UnconfirmedUpload
 from tss.requests.lifecycle import record_event
-from tss.restore.verification import Upload
+from tss.upload import Upload
 from tss.vote_tally import get_holder_decisions, tally_votes
 from vaults import services as vaults
 from vaults.actors import Actor

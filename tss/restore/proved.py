@@ -14,15 +14,17 @@ from tss.representation import milliseconds
 from tss.requests import erase_result, expiry
 from tss.requests.writes import batched_request_writes
 from tss.restore import confirmations, current_rows, records
-from tss.restore.verification import Upload, load_entry
+from tss.restore.verification import load_entry
 from tss.sync import policy_updates
+from tss.unproved_gate import open_unproved_past
+from tss.upload import Upload
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import Group, GroupType, Vault
 from wire.history.state import Entry, Side, VaultState
 from wire.intents import erase_proof
-from wire.intents.intent import CONVERTED, ERASE, EXPORT, RECOVERY, REFRESH, ROLE_CHANGE, NamedSet
+from wire.intents.intent import CONVERTED, ERASE, EXPORT, REFRESH, ROLE_CHANGE, NamedSet
 
 
 def restore_entry(vault: Vault, upload: Upload) -> None:
@@ -35,7 +37,8 @@ def restore_entry(vault: Vault, upload: Upload) -> None:
         confirmations.require_confirmation(upload, None, doubt)
     if intent.extends_chain and not _is_continued(vault, intent.digest()):
         confirmations.check_not_ended_otherwise(upload)
-        _check_deciders_not_erased(vault, upload)
+        if past := open_unproved_past(vault):
+            past.check_deciders_not_erased(upload)
     history.store_entry(vault.pk, upload.completed)
     if intent.type == EXPORT:
         vaults.mark_exported(vault)
@@ -77,17 +80,6 @@ def _is_continued(vault: Vault, digest: bytes) -> bool:
     rows = HistoryEntry.objects.filter(vault=vault, content__contains=digest.hex())
     intents = (parse_intent(json.loads(text)["intent"]) for text in rows.values_list("content", flat=True))
     return any(each.type != REFRESH and Entry(each).link.after == digest for each in intents)
-
-
-def _check_deciders_not_erased(vault: Vault, upload: Upload) -> None:
-    """Require a confirmation if an unproved Erase ended the deciders, because no conflict would show that."""
-    source = upload.completed.intent.source
-    if source is None or source.role != "recovery" or not records.can_store_group(vault, source.group_id):
-        return
-    if Erasure.objects.filter(history.select_unproved("request__digest"), group__pk=source.group_id).exists():
-        main = current_rows.find_main(vault)
-        doubt = "a Recovery group that was to be erased has decided the change"
-        confirmations.require_confirmation(upload, parse_manifest(main.manifest) if main else None, doubt)
 
 
 class _Follower:
@@ -175,13 +167,8 @@ class _Follower:
 
         `late` has the successors found so far. There can be many if the switch was withheld.
         """
-        intent = parse_intent(TssRequest.objects.get(ceremonies__share_set=key).intent)
-        continues = intent.target.certificate_hash in {live.certificate_hash, *late}
-        # Former holders of a Recovery group may have invented a Recovery for a database that did not know of
-        # their replacement. Nodes upload a true one again, which then needs a confirmation.
-        is_doubted = intent.type == RECOVERY and not history.load_tip(self._vault.pk)
-        is_named = live in self._side.chain[0].link.sets
-        return intent.history is None and is_named and continues and not is_doubted
+        past = open_unproved_past(self._vault) if live in self._side.chain[0].link.sets else None
+        return past is not None and past.is_late_dealing(key, {live.certificate_hash, *late})
 
     def _record(self, dealings: list[Entry]) -> None:
         """Record the requests and share sets of this side that have no rows yet, oldest first."""

@@ -12,9 +12,10 @@ from tss.errors import ItemRefused, StaleRowError
 from tss.models import HistoryEntry, RequestType, ShareSet, State, TssRequest, UnconfirmedUpload
 from tss.requests import expiry
 from tss.requests.writes import batched_request_writes
-from tss.restore import attachments, confirmations, proved, records, unproved, verification
-from tss.restore.verification import Upload
+from tss.restore import attachments, confirmations, proved, records, verification
 from tss.sync import policy_updates
+from tss.unproved_gate import open_unproved_past
+from tss.upload import Upload
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Vault
@@ -83,10 +84,12 @@ def _restore_locked(vault: Vault, upload: Upload) -> None:
         raise ItemRefused(
             "not_yet", "the coordinator has all messages of the ceremony and will publish the result shortly"
         )
-    if completed.intent.history is None:
-        unproved.restore_unproved(vault, upload)
-    else:
+    if completed.intent.history is not None:
         proved.restore_entry(vault, upload)
+    elif past := open_unproved_past(vault, completed.intent):
+        past.restore(upload)
+    else:
+        raise ItemRefused("unproved_request", "the vault has had a proved history since its first key")
     UnconfirmedUpload.objects.filter(digest=completed.digest).delete()
     policy_updates.announce_governance_change(vault.pk)
     expiry.recheck_requests(vault)

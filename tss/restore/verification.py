@@ -5,12 +5,11 @@ the database, as a node ties it to its trust anchor (R3).
 """
 
 import json
-from dataclasses import dataclass
 
 from tss.documents import load_certificate, parse_manifest
 from tss.errors import ItemRefused
 from tss.models import HistoryEntry, ShareSet
-from vaults.actors import Actor
+from tss.upload import Upload
 from vaults.models import Group, Node, Vault
 from vaults.selectors import parse_id
 from wire.codec.canonical_json import Json
@@ -18,19 +17,6 @@ from wire.codec.fields import FieldReader
 from wire.history.entry import CompletedRequest, EntryError, verify_completed
 from wire.intents.intent import ERASE, ExpectedKey
 from wire.policy.address_book import MAX_CONTRACTS
-
-
-@dataclass(frozen=True)
-class Upload:
-    """A verified request, with the node that uploaded it and the unverified texts of its attachments."""
-
-    node: Node
-    completed: CompletedRequest
-    attachments: tuple[str, ...]
-
-    @property
-    def actor(self) -> Actor:
-        return Actor.of_node(self.node)
 
 
 def parse_upload(node: Node, value: Json) -> Upload:

@@ -9,7 +9,6 @@ from functools import partial
 from django.db import IntegrityError, transaction
 
 from foundation.db import RawSql, execute_deferred, insert_sql
-from tss import freezes
 from tss.approval_cache import cache_approvals, cache_voters
 from tss.builders import BUILDERS, Draft, RequestParams, quorum_safety, signing
 from tss.builders.context import CreationContext, lock_and_load_context
@@ -47,6 +46,7 @@ from tss.requests.writes import batched_request_writes, defer_insert
 from tss.selectors import count_scope
 from tss.services.signed_requests import encode_signed_request
 from tss.sync import notify_nodes, push_events
+from tss.unproved_gate import open_unproved_past
 from tss.vault_state import MAIN_CHANGING_TYPES, load_main_since
 from tss.vote_tally import count_minimum_voters
 from vaults import row_counts, upgrades
@@ -271,7 +271,10 @@ def _build_request(
         intent, feature = replace(intent, gas_for=params.gas_for), pick_newest(feature, GAS_MARK)
     # A node that joins the vault verifies all its policy changes.
     if draft.lifts is not None or (
-        source and intent.makes_shares and freezes.were_lifted_by_name(params.vault)
+        source
+        and intent.makes_shares
+        and (past := open_unproved_past(params.vault))
+        and past.has_named_freezes()
     ):
         feature = pick_newest(feature, NAMED_FREEZES)
     newest = pick_newest(feature, PROVED_HISTORY) if intent.history else feature

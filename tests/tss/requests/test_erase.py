@@ -38,6 +38,7 @@ from tss.reports.explanation import explain_request
 from tss.reports.timeline import build_timeline
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.services.guarded_group_changes import delete_group
+from tss.unproved.changes import serialize_governance_change
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Group, Node, Vault
@@ -422,7 +423,7 @@ def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
     for node in coordinator.nodes.values():
         node.sync_once(0)
     change = TssRequest.objects.get(pk=change.pk)
-    withheld = HistoryDocuments.from_json(proofs.serialize_governance_change(change), "change")
+    withheld = HistoryDocuments.from_json(serialize_governance_change(change), "change")
     transaction.savepoint_rollback(dump)
     alice.lift_restriction(alice.store.pending_changes.get(change.digest))
     # As when the RoleChange has expired: from then on, nodes agree to erase the group.

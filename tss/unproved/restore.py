@@ -10,15 +10,17 @@ from django.utils import timezone
 
 from mpc.errors import MPCError
 from mpc.succession import check_succession
-from tss import history, history_sides, proofs
+from tss import history, history_sides
 from tss.documents import load_certificate, parse_intent, parse_manifest, parse_policy
 from tss.errors import ItemRefused
-from tss.models import ShareSet, TssRequest
+from tss.models import Erasure, ShareSet, TssRequest
 from tss.representation import milliseconds
 from tss.requests import erase_result
 from tss.restore import confirmations, current_rows, proved, records
 from tss.restore.confirmations import require_confirmation
-from tss.restore.verification import Upload, load_entry
+from tss.restore.verification import load_entry
+from tss.unproved.changes import load_governance_changes
+from tss.upload import Upload
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from wire.history.entry import CompletedRequest
 from wire.history.state import Governance, VaultState, apply
@@ -56,6 +58,26 @@ def restore_unproved(vault: Vault, upload: Upload) -> None:
         _restore_without_switch(vault, upload)
 
 
+def check_deciders_not_erased(vault: Vault, upload: Upload) -> None:
+    """Require a confirmation if an unproved Erase ended the deciders, because no conflict would show that."""
+    source = upload.completed.intent.source
+    if source is None or source.role != "recovery" or not records.can_store_group(vault, source.group_id):
+        return
+    if Erasure.objects.filter(history.select_unproved("request__digest"), group__pk=source.group_id).exists():
+        main = current_rows.find_main(vault)
+        doubt = "a Recovery group that was to be erased has decided the change"
+        require_confirmation(upload, parse_manifest(main.manifest) if main else None, doubt)
+
+
+def is_late_dealing(vault: Vault, share_set_id: int, predecessors: set[bytes]) -> bool:
+    """Return whether a stored set is an unproved successor of a set with one of these hashes (R26)."""
+    intent = parse_intent(TssRequest.objects.get(ceremonies__share_set=share_set_id).intent)
+    # Former holders of a Recovery group may have invented a Recovery for a database that did not know of
+    # their replacement. Nodes upload a true one again, which then needs a confirmation.
+    is_doubted = intent.type == RECOVERY and not history.load_tip(vault.pk)
+    return intent.history is None and intent.target.certificate_hash in predecessors and not is_doubted
+
+
 def _check_form(vault: Vault, intent: Intent) -> None:
     """Raise ItemRefused unless the request's type allows its groups and sets, in any state (R16, R26)."""
     source, target = intent.source, intent.target
@@ -88,7 +110,7 @@ def _check_form(vault: Vault, intent: Intent) -> None:
 def _restore_without_switch(vault: Vault, upload: Upload) -> None:
     intent, main = upload.completed.intent, _require_main(vault)
     source = _require_named_sets(vault, upload.completed)
-    changes = [parse_intent(each.intent) for each in proofs.load_governance_changes(vault.pk)]
+    changes = [parse_intent(each.intent) for each in load_governance_changes(vault.pk)]
     current = parse_policy(vault.policy).hash()
     known = {current, *(each for change in changes for each in (change.policy_hash, change.new_policy_hash))}
     if intent.policy_hash not in known:
@@ -164,7 +186,7 @@ def _restore_after_switch(vault: Vault, upload: Upload, state: VaultState) -> No
         raise ItemRefused("unproved_request", "the vault has had a proved history since its first key")
     named = {each for switch in switches for each in switch.named}
     live = {group_id for side in state.sides for group_id in side.sets}
-    changes = [parse_intent(each.intent) for each in proofs.load_governance_changes(vault.pk)]
+    changes = [parse_intent(each.intent) for each in load_governance_changes(vault.pk)]
     policies = {each for switch in switches for each in _list_policies(changes, switch.policy.hash())}
     policies |= {switch.policy.predecessor for switch in switches}
     used = _list_used_sets(vault, state, switches, named)
