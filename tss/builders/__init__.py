@@ -1,11 +1,16 @@
 """Request builders: one function per request type, which validates a `RequestParams` and returns a `Draft`.
 
-The package also holds what the builders share: rosters, source holders, quorum checks and node versions.
+A request is built in one direction: `context` reads the vault, a builder drafts the request, `intents` turns
+the draft into the intent, and `rows` turns both into unsaved rows.
 """
 
 from collections.abc import Callable
+from functools import partial
+
+from django.db import transaction
 
 from mpc._aliases import add_deprecated_aliases
+from tss.builders.context import CreationContext, lock_and_load_context
 from tss.builders.draft import Draft
 from tss.builders.erase import build_erase
 from tss.builders.governance_changes import build_policy_change, build_role_change
@@ -21,7 +26,7 @@ from tss.builders.params import RequestParams
 from tss.builders.signing import build_sign
 from tss.models import RequestType
 
-BUILDERS: dict[RequestType, Callable[[RequestParams], Draft]] = {
+_BY_TYPE: dict[RequestType, Callable[[RequestParams, CreationContext], Draft]] = {
     RequestType.KEY_GEN: build_key_gen,
     RequestType.KEY_GEN_FROM_KEY_GROUP: build_key_gen_from_key_group,
     RequestType.RECOVERY: build_recovery,
@@ -33,6 +38,22 @@ BUILDERS: dict[RequestType, Callable[[RequestParams], Draft]] = {
     RequestType.ROLE_CHANGE: build_role_change,
     RequestType.POLICY_CHANGE: build_policy_change,
     RequestType.ERASE: build_erase,
+}
+
+
+def build_draft(params: RequestParams, context: CreationContext) -> Draft:
+    """Validate the parameters against the vault, and return the draft. Raises ServiceError."""
+    return _BY_TYPE[RequestType(params.type)](params, context)
+
+
+def _load_and_build(type: RequestType, params: RequestParams) -> Draft:
+    with transaction.atomic():
+        return _BY_TYPE[type](params, lock_and_load_context(params))
+
+
+# These public builders read the vault themselves.
+BUILDERS: dict[RequestType, Callable[[RequestParams], Draft]] = {
+    type: partial(_load_and_build, type) for type in _BY_TYPE
 }
 
 __all__ = ["BUILDERS", "Draft", "RequestParams"]

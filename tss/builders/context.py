@@ -3,42 +3,94 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, NamedTuple
+from functools import cached_property
+from typing import Any
 
 from django.db.models import Count, F, Func, IntegerField, Q, QuerySet
 
 from foundation.db import Batched, CompiledQuery, gather, run_batched
+from tss import history
+from tss.builders.draft import ActiveShareSet
 from tss.builders.params import RequestParams
+from tss.documents import parse_manifest
 from tss.models import ProvedSet, RequestType, ShareSet
 from tss.proofs import VerifiedHistory
+from tss.unproved_gate import UnprovedPast, open_unproved_past
 from tss.vault_state import VaultState, read_vault_state
-from vaults.models import Group, GroupStatus, GroupType, Holder
+from vaults.errors import wrong_state
+from vaults.models import Group, GroupStatus, GroupType, Holder, Vault
 from vaults.selectors import parse_id
 from vaults.services import lock_vault, lock_vault_shared_sql
 from wire.ceremonies.share_set_statement import ERASED
-
-
-class SigningRows(NamedTuple):
-    """The vault's Main and Signing groups, with the active set and the holders of the group that signs."""
-
-    groups: Sequence[Group] = ()
-    active_sets: Sequence[ShareSet] = ()
-    holders: Sequence[Holder] = ()
+from wire.history.state import VaultState as HistoryState
 
 
 @dataclass(frozen=True)
 class CreationContext:
-    """The locked vault of a new request.
+    """The vault of a new request, as every step of the creation sees it.
 
-    `unerased_sets` has the manifest of each share set, and how many holders have erased it. For a Sign, it
-    has only the sets in use. `histories` has what each node has verified, by node id. `signing` is empty
-    unless the request is a Sign.
+    * `groups`, `active_sets`, `holders`: the groups that are not retired, with their rows. A Sign has only
+      the Main and Signing groups, and the rows of the group that signs.
+    * `unerased_sets`: the manifest of each share set, and how many holders have erased it. A Sign has only
+      the sets in use.
+    * `histories`: what each node has verified, by node id.
     """
 
-    vault: VaultState
+    vault: Vault
+    state: VaultState
+    groups: Sequence[Group]
+    active_sets: Sequence[ShareSet]
+    holders: Sequence[Holder]
     unerased_sets: Sequence[tuple[str, int]]
     histories: Mapping[str, VerifiedHistory]
-    signing: SigningRows
+
+    @property
+    def main(self) -> Group | None:
+        """Return the active Main group, or None if the vault has no key yet."""
+        mains = (each for each in self.groups if each.type == GroupType.MAIN)
+        return next((each for each in mains if each.status == GroupStatus.VALID), None)
+
+    @property
+    def tip(self) -> bytes:
+        return bytes.fromhex(self.state.history_tip)
+
+    @cached_property
+    def history(self) -> HistoryState | None:
+        """Return the state that the entries prove. Few requests need it, so it is loaded on first use."""
+        return history.load_state(self.vault.pk)
+
+    @property
+    def conflict(self) -> HistoryState | None:
+        """Return `history` if it has a conflict."""
+        return self.history if self.state.history_conflict else None
+
+    @cached_property
+    def unproved(self) -> UnprovedPast | None:
+        """Return the additional rules if the vault has a key, but no proved history yet."""
+        return None if self.tip else open_unproved_past(self.vault)
+
+    def target(self, params: RequestParams) -> Group:
+        """Return the target group. Raises like `RequestParams.target`."""
+        return self._find_group(params.target_group_id) or params.target()
+
+    def source(self, params: RequestParams) -> Group:
+        """Return the source group. Raises like `RequestParams.source`."""
+        return self._find_group(params.source_group_id) or params.source()
+
+    def list_holders(self, group: Group) -> list[Holder]:
+        """Return the group's holders in index order, with their nodes loaded."""
+        return [each for each in self.holders if each.group_id == group.pk]
+
+    def require_active_set(self, group: Group, field: str) -> ActiveShareSet:
+        """Return the group's active share set. Raises ServiceError 2029 for `field` if there is none."""
+        share_set = next((each for each in self.active_sets if each.group_id == group.pk), None)
+        if group.status != GroupStatus.VALID or share_set is None:
+            raise wrong_state(f"The group has no active key shares (its status is {group.status}).", field)
+        return ActiveShareSet(group, share_set, parse_manifest(group.manifest), self.list_holders(group))
+
+    def _find_group(self, group_id: str) -> Group | None:
+        key = parse_id(group_id)
+        return next((each for each in self.groups if each.pk == key), None)
 
 
 def lock_and_load_context(params: RequestParams) -> CreationContext:
@@ -57,8 +109,8 @@ def lock_and_load_context(params: RequestParams) -> CreationContext:
 
     if not is_sign:
         lock_vault(params.vault)
-    (unerased_sets, proved_sets), vault, signing = run_batched(
-        gather(lock_and_read_sets(), read_vault_state(vault_id), _read_signing_rows(params))
+    (unerased_sets, proved_sets), vault, (groups, active_sets, holders) = run_batched(
+        gather(lock_and_read_sets(), read_vault_state(vault_id), _read_groups(params))
     )
     params.vault.policy = vault.policy
     params.vault.history_tip, params.vault.history_conflict = vault.history_tip, vault.history_conflict
@@ -66,24 +118,21 @@ def lock_and_load_context(params: RequestParams) -> CreationContext:
     for node_id, certificate_hash, until in proved_sets:
         by_node.setdefault(node_id, []).append((certificate_hash, until))
     histories = {node_id: VerifiedHistory.of(rows) for node_id, rows in by_node.items()}
-    return CreationContext(vault, unerased_sets, histories, signing)
+    return CreationContext(params.vault, vault, groups, active_sets, holders, unerased_sets, histories)
 
 
-def load_signing_rows(params: RequestParams) -> SigningRows:
-    """Load the rows for a draft of a Sign request, without locking the vault."""
-    return run_batched(_read_signing_rows(params))
-
-
-def _read_signing_rows(params: RequestParams) -> Batched[SigningRows]:
-    if params.type != RequestType.SIGN:
-        return SigningRows()
+def _read_groups(params: RequestParams) -> Batched[list[list[Any]]]:
+    """Read the context's `groups`, `active_sets` and `holders`."""
     vault, named = params.vault.pk, [key] if (key := parse_id(params.target_group_id)) else []
-    rows = yield [
-        _GROUPS.bind(vault=vault),
-        _ACTIVE_SET.bind(vault=vault, named=named),
-        _HOLDERS.bind(vault=vault, named=named),
-    ]
-    return SigningRows(*rows)
+    if params.type != RequestType.SIGN:
+        return (yield [query.bind(vault=vault) for query in (_ALL_GROUPS, _ALL_ACTIVE_SETS, _ALL_HOLDERS)])
+    return (
+        yield [
+            _GROUPS.bind(vault=vault),
+            _ACTIVE_SET.bind(vault=vault, named=named),
+            _HOLDERS.bind(vault=vault, named=named),
+        ]
+    )
 
 
 def _select_groups(vault: Any) -> "QuerySet[Group]":
@@ -111,6 +160,15 @@ def _select_sets_in_use(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
     return sets.values_list("manifest", Func(template="0", output_field=IntegerField()))
 
 
+_ALL_GROUPS = CompiledQuery(lambda vault: Group.objects.filter(vault=vault, retired_at=None))
+_ALL_ACTIVE_SETS = CompiledQuery(lambda vault: ShareSet.objects.filter(group__vault=vault, active=True))
+_ALL_HOLDERS = CompiledQuery(
+    lambda vault: (
+        Holder.objects.filter(group__vault=vault, group__retired_at=None)
+        .select_related("node", "replacement")
+        .order_by("index")
+    )
+)
 _GROUPS = CompiledQuery(_select_groups)
 _ACTIVE_SET = CompiledQuery(
     lambda vault, named: ShareSet.objects.filter(group=_select_signing_group(vault, named), active=True)

@@ -2,10 +2,11 @@
 
 from django.db.models import Q
 
+from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, Draft
 from tss.builders.node_versions import supports_erase
 from tss.builders.params import RequestParams
-from tss.builders.source_holders import get_expected_keys, load_holders, require_active_set, select_all_voters
+from tss.builders.source_holders import get_expected_keys, select_all_voters
 from tss.documents import parse_manifest
 from tss.models import OPEN_STATES, Decision, RequestType, ShareSet, TssRequest
 from tss.requests.stalled import find_unfinished_dealing
@@ -13,16 +14,16 @@ from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupType
 
 
-def build_erase(params: RequestParams) -> Draft:
+def build_erase(params: RequestParams, context: CreationContext) -> Draft:
     """Draft an Erase of a Signing, Recovery or former Main group, which may be deleted already."""
-    group, main = params.target(retired_too=True), params.active_main()
+    group, main = params.target(retired_too=True), context.main
     if main is None:
         raise wrong_state("The vault has no active Main group.")
     if group.pk == main.pk:
         raise invalid(
             params.names.target, "the Main group cannot be erased; make another group the Main group first"
         )
-    if params.source_group_id and params.source().pk != main.pk:
+    if params.source_group_id and context.source(params).pk != main.pk:
         raise invalid(
             params.names.source,
             "must be the Main group, because only the Main group can approve an Erase request",
@@ -34,20 +35,22 @@ def build_erase(params: RequestParams) -> Draft:
         )
     if problem := find_unfinished_dealing(group):
         raise wrong_state(f"The group cannot be erased yet: {problem}.", params.names.target)
-    erased_set = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest), load_holders(group))
+    # The context has no rows of a deleted group.
+    holders = list(group.holders.select_related("node").order_by("index"))
+    erased_set = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest), holders)
     return Draft(
         target=group,
         manifest=erased_set.manifest,
         seats={},
         held=erased_set,
-        source=select_all_voters(require_active_set(main, params.names.source), params),
+        source=select_all_voters(context.require_active_set(main, params.names.source), params, context),
         expected=get_expected_keys(erased_set),
         retires=(erased_set.retired(),),
         # An older node cannot read the request. It receives the Erase once it is upgraded.
         told={
             holder.node_id: holder.name
             for holder in erased_set.holders
-            if supports_erase(holder.node, proved=bool(params.vault.history_tip))
+            if supports_erase(holder.node, proved=bool(context.tip))
         },
         remaining_recovery=_find_remaining_recovery(group) if erased_set.manifest.role == "recovery" else b"",
     )

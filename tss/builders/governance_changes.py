@@ -6,15 +6,14 @@ These requests run no ceremony. Nodes learn of an approved change from the docum
 from dataclasses import replace
 
 from tss import freezes
+from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.builders.node_versions import check_all_can_read
 from tss.builders.params import RequestParams
 from tss.builders.quorum_safety import check_enough_approvers
 from tss.builders.rosters import get_holder_info
-from tss.builders.source_holders import get_expected_keys, require_active_set, select_all_voters
+from tss.builders.source_holders import get_expected_keys, select_all_voters
 from tss.documents import parse_manifest
-from tss.models import ShareSet
-from tss.unproved_gate import open_unproved_past
 from vaults import policies
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupType
@@ -24,7 +23,7 @@ from wire.policy.required_approvals import check_can_be_changed
 from wire.policy.vault_policy import VaultPolicy
 
 
-def build_role_change(params: RequestParams) -> Draft:
+def build_role_change(params: RequestParams, context: CreationContext) -> Draft:
     """Draft the promotion of a Signing group to Main group (R16).
 
     A threshold of the old Main group and a threshold of the promoted group must approve. If the old Main
@@ -32,17 +31,17 @@ def build_role_change(params: RequestParams) -> Draft:
     """
     if params.original_main not in (RETIRED, CONVERTED):
         raise invalid("original_main", f"must be {RETIRED} or {CONVERTED}")
-    group = params.target()
+    group = context.target(params)
     if group.type != GroupType.SIGNING:
         raise invalid(params.names.target, "only a Signing group can become the Main group")
-    active_set = require_active_set(group, params.names.target)
+    active_set = context.require_active_set(group, params.names.target)
     check_enough_approvers(active_set.manifest, params)
-    deciding = params.source() if params.source_group_id else _require_main_group(params)
+    deciding = context.source(params) if params.source_group_id else _require_main_group(context)
     if deciding.type not in (GroupType.MAIN, GroupType.RECOVERY):
         raise invalid(
             params.names.source, "must be the Main group, or a Recovery group if the Main group is lost"
         )
-    source = select_all_voters(require_active_set(deciding, params.names.source), params)
+    source = select_all_voters(context.require_active_set(deciding, params.names.source), params, context)
     return Draft(
         target=group,
         manifest=active_set.manifest,
@@ -54,7 +53,7 @@ def build_role_change(params: RequestParams) -> Draft:
     )
 
 
-def build_policy_change(params: RequestParams) -> Draft:
+def build_policy_change(params: RequestParams, context: CreationContext) -> Draft:
     """Draft a change of the vault's policy, which the Main group approves under the current policy (R12)."""
     if params.policy is None and not params.prove_history:
         raise missing("policy")
@@ -64,18 +63,18 @@ def build_policy_change(params: RequestParams) -> Draft:
         raise invalid(
             f"policy.{unknown[0]}", f"is not a policy field; the fields are {', '.join(policies.RULES)}"
         )
-    main = _require_main_group(params)
-    if params.target_group_id and params.target().pk != main.pk:
+    main = _require_main_group(context)
+    if params.target_group_id and context.target(params).pk != main.pk:
         raise invalid(
             params.names.target,
             "must be the Main group, because only the Main group can approve a policy change",
         )
-    active_set = require_active_set(main, params.names.target)
+    active_set = context.require_active_set(main, params.names.target)
     policy = policies.apply_changes(params.vault_policy, changes, predecessor=params.vault_policy.hash())
     unchanged = replace(params.vault_policy, predecessor=params.vault_policy.hash())
     active = freezes.list_active_freezes(params.vault.pk)
     # A request can name only the freezes that the coordinator knows, so any other must be lifted by its age.
-    has_other_purpose = params.prove_history or params.vault.history_conflict
+    has_other_purpose = params.prove_history or context.state.history_conflict
     changes_no_rule = policy.hash() == unchanged.hash()
     lifts_unknown_freeze = changes_no_rule and not active and not has_other_purpose
     # A mere switch or settlement lifts nothing, because a conflict is a good reason to freeze a vault.
@@ -86,13 +85,12 @@ def build_policy_change(params: RequestParams) -> Draft:
         check_can_be_changed(policy)
     except WireError as error:
         raise invalid(error.field, error.message) from None
-    is_proved = params.prove_history or bool(params.vault.history_tip)
-    past = None if is_proved else open_unproved_past(params.vault)
+    past = None if params.prove_history else context.unproved
     by_name = not lifts_unknown_freeze and (past is None or past.can_name_freezes())
     check_all_can_read(params.vault, policy)
     # Nothing may keep a conflict from being settled under the numbers that the policy already has.
-    if not (changes_no_rule and params.vault.history_conflict):
-        _check_numbers(params, policy, active_set.manifest.participants)
+    if not (changes_no_rule and context.state.history_conflict):
+        _check_numbers(params, context, policy, active_set.manifest.participants)
     if policy.attachment_hashes != params.vault_policy.attachment_hashes:
         policies.store_new_attachments(params.vault, policy)
     return Draft(
@@ -100,7 +98,7 @@ def build_policy_change(params: RequestParams) -> Draft:
         manifest=active_set.manifest,
         seats={},
         held=active_set,
-        source=select_all_voters(active_set, params),
+        source=select_all_voters(active_set, params, context),
         expected=get_expected_keys(active_set),
         new_policy=policy.encode().decode(),
         new_policy_hash=policy.hash(),
@@ -108,7 +106,9 @@ def build_policy_change(params: RequestParams) -> Draft:
     )
 
 
-def _check_numbers(params: RequestParams, policy: VaultPolicy, holders: int) -> None:
+def _check_numbers(
+    params: RequestParams, context: CreationContext, policy: VaultPolicy, holders: int
+) -> None:
     """Raise ServiceError if the Main group or a Recovery group cannot give the policy's approvals."""
     for name in ("required_approvals", "export_approvals"):
         if getattr(policy, name) <= holders:
@@ -118,14 +118,13 @@ def _check_numbers(params: RequestParams, policy: VaultPolicy, holders: int) -> 
             f"must be at most {holders}, the number of holders in the Main group; "
             "with a higher number, requests could never be approved",
         )
-    _check_recovery_stays_possible(params, policy.required_approvals)
+    _check_recovery_stays_possible(params, context, policy.required_approvals)
 
 
-def _check_recovery_stays_possible(params: RequestParams, approvals: int) -> None:
+def _check_recovery_stays_possible(params: RequestParams, context: CreationContext, approvals: int) -> None:
     """Raise ServiceError 2006 if the change raises the required approvals above a Recovery group's size."""
-    groups = Group.objects.filter(vault=params.vault, type=GroupType.RECOVERY, retired_at=None)
-    for text in ShareSet.objects.filter(group__in=groups, active=True).values_list("manifest", flat=True):
-        roster = parse_manifest(text)
+    groups = {each.pk for each in context.groups if each.type == GroupType.RECOVERY}
+    for roster in (parse_manifest(each.manifest) for each in context.active_sets if each.group_id in groups):
         if params.vault_policy.required_approvals <= roster.participants < approvals:
             raise invalid(
                 "policy.required_approvals",
@@ -134,8 +133,8 @@ def _check_recovery_stays_possible(params: RequestParams, approvals: int) -> Non
             )
 
 
-def _require_main_group(params: RequestParams) -> Group:
-    main = params.active_main()
+def _require_main_group(context: CreationContext) -> Group:
+    main = context.main
     if main is None:
         raise wrong_state("The vault has no active Main group.")
     return main

@@ -1,29 +1,32 @@
 """A new request's place in the history of its vault: a root, a successor or a settlement (R38, R39)."""
 
+from dataclasses import replace
+
 from django.utils import timezone
 
-from tss import history, history_sides
-from tss.builders.draft import ActiveShareSet, Draft
+from tss import history_sides
+from tss.builders.context import CreationContext
+from tss.builders.draft import Draft
 from tss.builders.first_history import (
     is_unbound,
     starts_proved,
 )
 from tss.builders.params import RequestParams
+from tss.builders.source_holders import count_approvals_to_settle
 from tss.models import HistoryEntry, Refusal, ReportedSet, RequestType, ShareSet
-from tss.unproved_gate import open_unproved_past
 from tss.vault_state import GOVERNING_TYPES
 from vaults.errors import wrong_state
-from vaults.models import Group
 from vaults.representation import to_milliseconds
 from wire.history.state import VaultState
 from wire.intents.intent import PROVED_HISTORY_SINCE, SHARING_TYPES, HistoryLink, NamedSet
+from wire.policy.vault_policy import VaultPolicy
 
 
-def check_history_allows(params: RequestParams) -> None:
+def check_history_allows(params: RequestParams, context: CreationContext) -> None:
     """Raise ServiceError 2029 if the state of the vault's history rules out the request."""
-    if params.prove_history and params.vault.history_tip:
+    if params.prove_history and context.tip:
         raise wrong_state("The vault's history is already proved.", "prove_history")
-    if params.vault.history_conflict and params.type not in (*GOVERNING_TYPES, RequestType.SIGN):
+    if context.state.history_conflict and params.type not in (*GOVERNING_TYPES, RequestType.SIGN):
         raise wrong_state(
             "The vault's history has a conflict, because its holders have approved changes that contradict "
             f"each other. Nodes refuse a request of type {params.type} until the conflict is settled. To "
@@ -32,16 +35,16 @@ def check_history_allows(params: RequestParams) -> None:
         )
 
 
-def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | None:
+def build_history_link(params: RequestParams, context: CreationContext, draft: Draft) -> HistoryLink | None:
     """Return the intent's `history`, or None if the request is not proved. Raises ServiceError 2029."""
     if params.type == RequestType.SIGN:
-        _check_every_side_allows(params, draft)
+        _check_every_side_allows(context.conflict, params.vault_policy, draft)
         return None
     if draft.source is None:
         return HistoryLink() if starts_proved(draft.target, params.history) else None
-    if params.prove_history and (past := open_unproved_past(params.vault)):
-        return past.build_switch()
-    if not (tip := bytes.fromhex(params.vault.history_tip)):
+    if params.prove_history and context.unproved:
+        return context.unproved.build_switch()
+    if not context.tip:
         return None
     if is_unbound(draft.target):
         raise wrong_state(
@@ -50,51 +53,44 @@ def build_history_link(params: RequestParams, draft: Draft) -> HistoryLink | Non
             params.names.target,
         )
     if params.type == RequestType.ROLE_CHANGE:
-        _check_has_proved_shares(params, draft.target)
-    if (state := _load_conflict(params)) is None:
-        starts_line = _starts_line(params, draft.source.active_set.reference().named_set)
-        return HistoryLink(after=tip, starts_line=starts_line, repairs=_list_repairs(params, draft))
-    approvals = count_approvals_to_settle(params, draft.source.active_set)
-    lapsed = state.lapsed_erases(draft.source.active_set.manifest.group_id, to_milliseconds(timezone.now()))
+        _check_has_proved_shares(context.history, draft, params.names.target)
+    source = draft.source.active_set
+    link = HistoryLink(
+        after=context.tip, repairs=_list_repairs(draft) if params.type in SHARING_TYPES else ()
+    )
+    if context.conflict is None:
+        is_in_place = params.type in (RequestType.REFRESH, RequestType.RESHARE)
+        return replace(link, starts_line=is_in_place and _starts_line(context, source.reference().named_set))
+    lapsed = context.conflict.lapsed_erases(source.manifest.group_id, to_milliseconds(timezone.now()))
     # If only the tip or share sets are in dispute, the settlement confirms the tip.
-    settles = sorted({*_list_overruled(params, state), *lapsed}) or [tip]
-    return HistoryLink(
-        after=tip,
+    settles = sorted({*_list_overruled(context, context.conflict), *lapsed}) or [context.tip]
+    return replace(
+        link,
         settles=tuple(settles),
-        approvals=approvals,
-        keeps=_list_kept(params, state),
-        repairs=_list_repairs(params, draft),
+        approvals=count_approvals_to_settle(source, params, context),
+        keeps=_list_kept(context, context.conflict),
     )
 
 
-def count_approvals_to_settle(params: RequestParams, source: ActiveShareSet) -> int:
-    """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
-    state, tip = _load_conflict(params), bytes.fromhex(params.vault.history_tip)
-    # If too few holders are left for a side's number, their nodes ask them to accept the lower one.
-    changes_rules = params.counted_type == RequestType.POLICY_CHANGE
-    left = sum(changes_rules or each.can_approve for each in source.holders)
-    return state.approvals_to_settle(tip, source.manifest.role, left) if state else 0
-
-
-def _check_has_proved_shares(params: RequestParams, group: Group) -> None:
+def _check_has_proved_shares(state: VaultState | None, draft: Draft, field: str) -> None:
     """Raise ServiceError 2029 unless an entry proves the shares of a group that is to become Main."""
-    if (state := history.load_state(params.vault.pk)) is None:
+    if state is None:
         return
     proved = {
         *history_sides.map_dealings(state),
         *(x.chain[0].intent.target.certificate_hash for x in state.sides),
     }
-    if bytes.fromhex(group.share_sets.latest("epoch").certificate_hash) not in proved:
+    if draft.target_reference().certificate_hash not in proved:
         raise wrong_state(
             "The group's key shares are older than the vault's proved history, so nodes cannot tell that "
             "they still exist. Run a Refresh or a Reshare of the group first.",
-            params.names.target,
+            field,
         )
 
 
-def _list_repairs(params: RequestParams, draft: Draft) -> tuple[str, ...]:
+def _list_repairs(draft: Draft) -> tuple[str, ...]:
     """Return the staying holders whose nodes have reported that they lack the share to be replaced."""
-    if draft.held is None or params.type not in SHARING_TYPES:
+    if draft.held is None:
         return ()
     old = draft.held.manifest
     behind = ReportedSet.objects.filter(group=draft.target, epoch__lt=old.epoch).values_list("node")
@@ -108,21 +104,20 @@ def _list_repairs(params: RequestParams, draft: Draft) -> tuple[str, ...]:
     return tuple(each for each in draft.manifest.node_ids if each in lacking and each in old.node_ids)
 
 
-def _starts_line(params: RequestParams, source: NamedSet) -> bool:
+def _starts_line(context: CreationContext, source: NamedSet) -> bool:
     """Return whether the request replaces a set that has no entry, and that the switch does not name."""
-    entries = HistoryEntry.objects.filter(vault=params.vault, set_hash=source.certificate_hash.hex())
-    if params.type not in (RequestType.REFRESH, RequestType.RESHARE) or entries.exists():
+    entries = HistoryEntry.objects.filter(vault=context.vault, set_hash=source.certificate_hash.hex())
+    if entries.exists():
         return False
-    state = history.load_state(params.vault.pk)
+    state = context.history
     return state is not None and source not in state.sides[0].chain[0].link.sets
 
 
-def _check_every_side_allows(params: RequestParams, draft: Draft) -> None:
+def _check_every_side_allows(state: VaultState | None, policy: VaultPolicy, draft: Draft) -> None:
     """Raise ServiceError 2029 for a Sign whose policy and share set a side of a conflict does not allow."""
-    state = history.load_state(params.vault.pk) if params.vault.history_conflict else None
     if state is None or draft.source is None:
         return
-    used = (params.vault_policy.hash(), draft.source.active_set.reference().certificate_hash)
+    used = (policy.hash(), draft.source.active_set.reference().certificate_hash)
     if not all(used in side.usable for side in state.sides):
         raise wrong_state(
             "The vault's history has a conflict, and its sides disagree on the vault policy or on this "
@@ -131,16 +126,10 @@ def _check_every_side_allows(params: RequestParams, draft: Draft) -> None:
         )
 
 
-def _load_conflict(params: RequestParams) -> VaultState | None:
-    """Return the vault's state if it has a conflict that the request would settle."""
-    is_settlement = params.vault.history_conflict and params.type in GOVERNING_TYPES
-    return history.load_state(params.vault.pk) if is_settlement else None
-
-
-def _list_overruled(params: RequestParams, state: VaultState) -> tuple[bytes, ...]:
+def _list_overruled(context: CreationContext, state: VaultState) -> tuple[bytes, ...]:
     """Return the entries in dispute that are not on the database's side."""
-    kept = {bytes.fromhex(params.vault.history_tip)}
-    main = params.active_main()
+    kept = {context.tip}
+    main = context.main
     # An Erase stands unless the vault would be left without its Main group.
     kept |= {
         digest
@@ -150,11 +139,9 @@ def _list_overruled(params: RequestParams, state: VaultState) -> tuple[bytes, ..
     return tuple(sorted((state.conflict & state.entries.keys()) - kept))
 
 
-def _list_kept(params: RequestParams, state: VaultState) -> tuple[NamedSet, ...]:
+def _list_kept(context: CreationContext, state: VaultState) -> tuple[NamedSet, ...]:
     """Return the database's live set for each group that has rival sets on its side."""
-    hashes = ShareSet.objects.filter(group__vault=params.vault).values_list("certificate_hash", flat=True)
-    chosen = history_sides.choose_side(
-        state, bytes.fromhex(params.vault.history_tip), set(map(bytes.fromhex, hashes))
-    )
+    hashes = ShareSet.objects.filter(group__vault=context.vault).values_list("certificate_hash", flat=True)
+    chosen = history_sides.choose_side(state, context.tip, set(map(bytes.fromhex, hashes)))
     groups = {each for side in state.sides if side.tip == chosen.tip for each in side.rivals.values()}
     return tuple(chosen.sets[each] for each in sorted(groups))

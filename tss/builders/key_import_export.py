@@ -1,19 +1,20 @@
 """Builders for the import and export of whole private keys (R8, R11, R19)."""
 
+from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.builders.keygen_reshare import build_key_gen
 from tss.builders.params import RequestParams
 from tss.builders.rosters import get_holder_info
-from tss.builders.source_holders import get_expected_keys, require_active_set, select_all_voters
+from tss.builders.source_holders import get_expected_keys, select_all_voters
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Node, NodeKind
 
 
-def build_import(params: RequestParams) -> Draft:
+def build_import(params: RequestParams, context: CreationContext) -> Draft:
     """Draft the import of private keys by one holder of a New Main group. Every holder must approve."""
     if params.brought is None:
         raise missing("import")
-    draft = build_key_gen(params)
+    draft = build_key_gen(params, context)
     if params.brought.importer.node_id not in draft.manifest.node_ids:
         raise invalid("import.node_id", "must be a holder of the group that receives the key")
     _refuse_service_node(params.brought.importer.node_id, "import.node_id")
@@ -22,7 +23,7 @@ def build_import(params: RequestParams) -> Draft:
     )
 
 
-def build_export(params: RequestParams) -> Draft:
+def build_export(params: RequestParams, context: CreationContext) -> Draft:
     """Draft the export of the private keys to one recipient. All holders of the Main group may vote."""
     if params.recipient is None:
         raise missing("export")
@@ -32,21 +33,21 @@ def build_export(params: RequestParams) -> Draft:
             "is not the recipient's signature for this vault; run `export offer` on the recipient's node",
         )
     _refuse_service_node(params.recipient.node_id, "export.node_id")
-    main = params.active_main()
+    main = context.main
     if main is None:
         raise wrong_state("The vault has no key yet.")
-    if params.source_group_id or (params.target_group_id and params.target().pk != main.pk):
+    if params.source_group_id or (params.target_group_id and context.target(params).pk != main.pk):
         raise invalid(
             params.names.target,
             "only the Main group can export the private keys; name no other target group and no source group",
         )
-    active_set = require_active_set(main, params.names.target)
+    active_set = context.require_active_set(main, params.names.target)
     return Draft(
         target=main,
         manifest=active_set.manifest,
         seats=get_holder_info(active_set.holders),
         held=active_set,
-        source=select_all_voters(active_set, params),
+        source=select_all_voters(active_set, params, context),
         expected=get_expected_keys(active_set),
     )
 

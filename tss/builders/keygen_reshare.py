@@ -1,5 +1,6 @@
 """Builders for the requests that create shares of a new or an existing key (R6, R21, R26, R29)."""
 
+from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, Draft
 from tss.builders.params import RequestParams
 from tss.builders.quorum_safety import check_enough_approvers, check_overlap
@@ -15,9 +16,7 @@ from tss.builders.rosters import (
 from tss.builders.source_holders import (
     choose_source_holders,
     get_expected_keys,
-    load_holders,
     rank_all_holders,
-    require_active_set,
 )
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, TssRequest
@@ -26,18 +25,18 @@ from vaults.models import Group, GroupStatus, GroupType, RootKey
 from wire.intents.intent import NodeReplacement
 
 
-def build_key_gen(params: RequestParams) -> Draft:
+def build_key_gen(params: RequestParams, context: CreationContext) -> Draft:
     """Draft the generation of a new key for a New Main group. All its holders must approve."""
     if params.source_group_id or params.source_node_ids is not None:
         raise invalid(
             params.names.source_object,
             "must be omitted, because key generation creates a new key and has no source group",
         )
-    group = params.target()
+    group = context.target(params)
     field = params.names.target
     if group.type != GroupType.MAIN:
         raise invalid(field, "must be a Main group, because only a Main group can receive a new key")
-    if params.active_main() not in (None, group):
+    if context.main not in (None, group):
         raise wrong_state("The vault already has an active Main group.", field)
     if group.status != GroupStatus.NEW:
         raise wrong_state(
@@ -53,49 +52,49 @@ def build_key_gen(params: RequestParams) -> Draft:
     manifest = build_first_roster(group)
     check_service_signer(manifest, params)
     check_enough_approvers(manifest, params)
-    return Draft(target=group, manifest=manifest, seats=get_holder_info(load_holders(group)))
+    return Draft(target=group, manifest=manifest, seats=get_holder_info(context.list_holders(group)))
 
 
-def build_key_gen_from_key_group(params: RequestParams) -> Draft:
+def build_key_gen_from_key_group(params: RequestParams, context: CreationContext) -> Draft:
     """Draft a request that gives a New Signing or Recovery group shares of the Main group's key."""
-    source = _require_source_group(params, GroupType.MAIN)
-    group = params.target()
+    source = _require_source_group(params, context, GroupType.MAIN)
+    group = context.target(params)
     if group.type == GroupType.MAIN:
         raise invalid(params.names.target, "must be a Signing group or a Recovery group")
     if group.status != GroupStatus.NEW:
         raise wrong_state(
             f"The group already has key shares (its status is {group.status}).", params.names.target
         )
-    active_set = require_active_set(source, params.names.source)
+    active_set = context.require_active_set(source, params.names.source)
     manifest = build_first_roster(group)
     if group.type == GroupType.RECOVERY:
-        check_overlap(manifest, params)
+        check_overlap(manifest, context.main, params)
         check_enough_approvers(manifest, params)
     check_service_signer(manifest, params)
     check_shared_nodes(manifest, [], params)
     return Draft(
         target=group,
         manifest=manifest,
-        seats=get_holder_info(load_holders(group)),
-        source=choose_source_holders(active_set, params),
+        seats=get_holder_info(context.list_holders(group)),
+        source=choose_source_holders(active_set, params, context),
         expected=get_expected_keys(active_set),
     )
 
 
-def build_recovery(params: RequestParams) -> Draft:
+def build_recovery(params: RequestParams, context: CreationContext) -> Draft:
     """Draft a request by which a Recovery group restores the Main group.
 
     The target is either the current Main group with its lost holders replaced, or a New Main group.
     """
-    source_group = _require_source_group(params, GroupType.RECOVERY)
-    group, main, field = params.target(), params.active_main(), params.names.target
+    source_group = _require_source_group(params, context, GroupType.RECOVERY)
+    group, main, field = context.target(params), context.main, params.names.target
     if group.type != GroupType.MAIN:
         raise invalid(field, "must be a Main group, because a Recovery request restores the Main group")
-    active_set = require_active_set(source_group, params.names.source)
-    current_set = require_active_set(group, field) if group == main else None
+    active_set = context.require_active_set(source_group, params.names.source)
+    current_set = context.require_active_set(group, field) if group == main else None
     replaces: tuple[NodeReplacement, ...] = ()
     if current_set is None:
-        manifest, target_holders = build_first_roster(group), get_holder_info(load_holders(group))
+        manifest, target_holders = build_first_roster(group), get_holder_info(context.list_holders(group))
     else:
         manifest, target_holders, replaces = build_roster_with_replacements(current_set)
         if not replaces:
@@ -112,16 +111,16 @@ def build_recovery(params: RequestParams) -> Draft:
         manifest=manifest,
         seats=target_holders,
         held=current_set,
-        source=choose_source_holders(active_set, params),
+        source=choose_source_holders(active_set, params, context),
         expected=get_expected_keys(active_set),
         replaces=replaces,
-        retires=(require_active_set(main, field).retired(),) if main else (),
+        retires=(context.require_active_set(main, field).retired(),) if main else (),
         # R17: all holders of the Main group are notified, including the lost holder.
-        told={holder.node_id: holder.name for holder in load_holders(main)} if main else {},
+        told={holder.node_id: holder.name for holder in context.list_holders(main)} if main else {},
     )
 
 
-def build_refresh(params: RequestParams) -> Draft:
+def build_refresh(params: RequestParams, context: CreationContext) -> Draft:
     """Draft a key share refresh with the same holders and threshold. Every holder must approve."""
     if params.holders or params.threshold is not None:
         raise invalid(
@@ -133,7 +132,7 @@ def build_refresh(params: RequestParams) -> Draft:
             params.names.source_nodes,
             "must be omitted, because every holder takes part in a key share rotation",
         )
-    active_set = _require_target_share_set(params)
+    active_set = _require_target_share_set(params, context)
     leaving = [holder.name for holder in active_set.holders if holder.replacement_id]
     if leaving:
         raise wrong_state(
@@ -171,12 +170,12 @@ def _check_no_recovery_waits(active_set: ActiveShareSet, params: RequestParams) 
             )
 
 
-def build_reshare(params: RequestParams) -> Draft:
+def build_reshare(params: RequestParams, context: CreationContext) -> Draft:
     """Draft a change of the holders or the threshold of a group that has shares."""
-    active_set = _require_target_share_set(params)
+    active_set = _require_target_share_set(params, context)
     manifest, target_holders, replaces = build_reshare_roster(active_set, params)
     if active_set.group.type == GroupType.RECOVERY:
-        check_overlap(manifest, params)
+        check_overlap(manifest, context.main, params)
     if active_set.group.type != GroupType.SIGNING:
         check_enough_approvers(manifest, params)
     check_service_signer(manifest, params)
@@ -186,32 +185,32 @@ def build_reshare(params: RequestParams) -> Draft:
         manifest=manifest,
         seats=target_holders,
         held=active_set,
-        source=choose_source_holders(active_set, params),
+        source=choose_source_holders(active_set, params, context),
         expected=get_expected_keys(active_set),
         replaces=replaces,
         retires=(active_set.retired(),),
     )
 
 
-def _require_source_group(params: RequestParams, type: GroupType) -> Group:
+def _require_source_group(params: RequestParams, context: CreationContext, type: GroupType) -> Group:
     """Return the source group, which must have the given type and must differ from the target group."""
     if not params.source_group_id:
         raise missing(params.names.source_object)
-    source = params.source()
+    source = context.source(params)
     field = params.names.source
-    if source.pk == params.target().pk:
+    if source.pk == context.target(params).pk:
         raise invalid(field, "must be different from the target group")
     if source.type != type:
         raise invalid(field, f"must be a {type} for a request of type {params.type}")
     return source
 
 
-def _require_target_share_set(params: RequestParams) -> ActiveShareSet:
+def _require_target_share_set(params: RequestParams, context: CreationContext) -> ActiveShareSet:
     """Return the target group's active share set, for a request whose source is the target group itself."""
-    group = params.target()
-    if params.source_group_id and params.source().pk != group.pk:
+    group = context.target(params)
+    if params.source_group_id and context.source(params).pk != group.pk:
         raise invalid(
             params.names.source,
             f"must be omitted or the same as the target group for a request of type {params.type}",
         )
-    return require_active_set(group, params.names.target)
+    return context.require_active_set(group, params.names.target)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from tss.builders.params import RequestParams
 from tss.documents import parse_manifest
 from vaults.errors import invalid
-from vaults.models import Node, NodeKind
+from vaults.models import Group, Node, NodeKind
 from vaults.recovery_overlap import overlap_warning
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
@@ -37,13 +37,12 @@ def count_operators_needed(
     )
 
 
-def check_overlap(manifest: Manifest, params: RequestParams) -> None:
+def check_overlap(manifest: Manifest, main: Group | None, params: RequestParams) -> None:
     """Raise ServiceError 2006 if the roster overlaps too much with the Main group, unless that is accepted.
 
     The check made at the group's creation is repeated, because the holders or the Main group may have
     changed.
     """
-    main = params.active_main()
     if main is None or params.accept_overlap:
         return
     if problem := overlap_warning(manifest, parse_manifest(main.manifest)):

@@ -1,26 +1,24 @@
 """Builder for Sign, which uses a group's existing shares and creates none (R8, R18, R27)."""
 
-from collections.abc import Sequence
-
 from mpc.errors import InvalidParameters
 from mpc.schemes import check_item
-from tss.builders.context import SigningRows, load_signing_rows
+from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, Draft
 from tss.builders.params import RequestParams
 from tss.builders.rosters import get_holder_info
-from tss.builders.source_holders import build_active_set, choose_source_holders, get_expected_keys
+from tss.builders.source_holders import choose_source_holders, get_expected_keys
 from tss.documents import parse_certificate
 from vaults.errors import as_api_errors, invalid, missing, wrong_state
 from vaults.models import Group
 from vaults.policies import require_book
-from vaults.selectors import parse_id, signing_groups
+from vaults.selectors import signing_groups
 from wire.ceremonies.ceremony_context import hash_batch_items
 from wire.intents.payloads import decode_batch
 from wire.intents.sign_batch import SignBatch
 from wire.signing.batch_input import find_root_key, resolve_batch
 
 
-def build_sign(params: RequestParams, rows: SigningRows | None = None) -> Draft:
+def build_sign(params: RequestParams, context: CreationContext) -> Draft:
     """Draft a Sign request for a Signing group, or for the Main group if the vault has no Signing group."""
     if params.batch is None:
         raise missing("sign")
@@ -30,9 +28,8 @@ def build_sign(params: RequestParams, rows: SigningRows | None = None) -> Draft:
             f"must be omitted for a Sign request; name the group that signs in {params.names.target}",
         )
     require_book(params.vault_policy)
-    rows = rows or load_signing_rows(params)
-    group = _choose_signing_group(params, rows.groups)
-    active_set = build_active_set(group, rows.active_sets, rows.holders, params.names.target)
+    group = _choose_signing_group(params, context)
+    active_set = context.require_active_set(group, params.names.target)
     expected = get_expected_keys(active_set)
     with as_api_errors():
         batch = resolve_batch(params.batch, expected)
@@ -42,7 +39,9 @@ def build_sign(params: RequestParams, rows: SigningRows | None = None) -> Draft:
         manifest=active_set.manifest,
         seats=get_holder_info(active_set.holders),
         held=active_set,
-        source=choose_source_holders(active_set, params, decode_batch(batch, find_root_key(expected, batch))),
+        source=choose_source_holders(
+            active_set, params, context, decode_batch(batch, find_root_key(expected, batch))
+        ),
         expected=expected,
         batch=batch,
     )
@@ -58,12 +57,11 @@ def _check_items(active_set: ActiveShareSet, batch: SignBatch) -> None:
             raise invalid(f"sign.items[{position}].{error.field}", error.detail) from None
 
 
-def _choose_signing_group(params: RequestParams, groups: Sequence[Group]) -> Group:
+def _choose_signing_group(params: RequestParams, context: CreationContext) -> Group:
     """Return the group that the caller named, or else the only group that can sign."""
-    candidates = signing_groups(groups)
+    candidates = signing_groups(context.groups)
     if params.target_group_id:
-        key = parse_id(params.target_group_id)
-        group = next((each for each in groups if each.pk == key), None) or params.target()
+        group = context.target(params)
         if group not in candidates:
             message = (
                 "This group cannot sign. Choose a Signing group that has key shares. The Main group signs "

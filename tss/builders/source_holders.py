@@ -1,39 +1,22 @@
-"""The source of a request: a group's active share set, and the holders that may vote and deal (R21)."""
+"""The source of a request: the holders of a share set that may vote and deal (R21)."""
 
 from collections.abc import Iterable, Sequence
 
+from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, SourceHolders
-from tss.builders.history_link import count_approvals_to_settle
 from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
 from tss.builders.params import RequestParams
-from tss.documents import parse_certificate, parse_manifest
-from tss.models import ShareSet
+from tss.documents import parse_certificate
 from tss.requests.replaced_nodes import REPLACING_TYPES
+from tss.vault_state import GOVERNING_TYPES
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
-from vaults.models import Group, GroupStatus, Holder, HolderStatus, Node, NodeKind
+from vaults.models import Holder, HolderStatus, Node, NodeKind
 from vaults.representation import is_online
 from wire.holders.manifest import Manifest
 from wire.intents.intent import POLICY_CHANGE, SHARING_TYPES, SIGN, ExpectedKey
 from wire.intents.payloads import DecodedPayload
 from wire.policy.required_approvals import is_capped, source_approvals_needed
-
-
-def require_active_set(group: Group, field: str) -> ActiveShareSet:
-    """Return the active share set of a Valid group. Raises ServiceError 2029 for `field` if there is none."""
-    return build_active_set(
-        group, ShareSet.objects.filter(group=group, active=True), load_holders(group), field
-    )
-
-
-def build_active_set(
-    group: Group, active_sets: Iterable[ShareSet], holders: Sequence[Holder], field: str
-) -> ActiveShareSet:
-    """Return the group's active share set from loaded rows. Raises like `require_active_set`."""
-    share_set = next((each for each in active_sets if each.group_id == group.pk), None)
-    if group.status != GroupStatus.VALID or share_set is None:
-        raise wrong_state(f"The group has no active key shares (its status is {group.status}).", field)
-    return ActiveShareSet(group, share_set, parse_manifest(group.manifest), holders)
 
 
 def get_expected_keys(active_set: ActiveShareSet) -> tuple[ExpectedKey, ...]:
@@ -42,18 +25,15 @@ def get_expected_keys(active_set: ActiveShareSet) -> tuple[ExpectedKey, ...]:
     return tuple(ExpectedKey(key.curve, key.root_key, key.chain_code) for key in statement.curves)
 
 
-def load_holders(group: Group) -> list[Holder]:
-    """Return the group's holders in index order, with their nodes loaded."""
-    return list(Holder.objects.filter(group=group).select_related("node", "replacement").order_by("index"))
-
-
 def rank_all_holders(active_set: ActiveShareSet) -> SourceHolders:
     """Return all holders in order of preference: the service signer, then routine signers, then by index."""
     order = sorted(active_set.holders, key=lambda h: (h.node.kind != NodeKind.SERVICE, not h.signer, h.index))
     return SourceHolders(active_set, order)
 
 
-def select_all_voters(active_set: ActiveShareSet, params: RequestParams) -> SourceHolders:
+def select_all_voters(
+    active_set: ActiveShareSet, params: RequestParams, context: CreationContext
+) -> SourceHolders:
     """Return all holders of the set as the source, for a request on which every holder may vote.
 
     Raises ServiceError 2006 if the caller named source holders, and 2025 or 2029 if the vote could never be
@@ -66,8 +46,8 @@ def select_all_voters(active_set: ActiveShareSet, params: RequestParams) -> Sour
         )
     source = rank_all_holders(active_set)
     valid = _exclude_replaced(source)
-    _check_enough_holders(valid, params)
-    if params.type == POLICY_CHANGE and params.vault.history_tip:
+    _check_enough_holders(valid, params, context)
+    if params.type == POLICY_CHANGE and context.tip:
         # A service signer that is being replaced must not block the change that makes its vote needless.
         # The roster decides, because a restored database may not know the node's kind.
         people = {card.node_id for card in active_set.manifest.holders if card.kind != "service"}
@@ -77,7 +57,10 @@ def select_all_voters(active_set: ActiveShareSet, params: RequestParams) -> Sour
 
 
 def choose_source_holders(
-    active_set: ActiveShareSet, params: RequestParams, payloads: Sequence[DecodedPayload] = ()
+    active_set: ActiveShareSet,
+    params: RequestParams,
+    context: CreationContext,
+    payloads: Sequence[DecodedPayload] = (),
 ) -> SourceHolders:
     """Return the holders that the caller named, else those that are online, or all if too few are online.
 
@@ -86,15 +69,16 @@ def choose_source_holders(
     """
     if params.source_node_ids is not None:
         named = SourceHolders(active_set, _validate_named_holders(active_set, params, params.source_node_ids))
-        _check_enough_holders(named, params, payloads)
+        _check_enough_holders(named, params, context, payloads)
         return named
     source = _exclude_replaced(rank_all_holders(active_set))
-    _check_enough_holders(source, params, payloads)
+    _check_enough_holders(source, params, context, payloads)
     online_holders = [holder for holder in source.eligible if is_online(holder.node)]
     able = [holder for holder in online_holders if not (holder.needs_refresh and params.type == SIGN)]
     return (
         SourceHolders(active_set, online_holders)
-        if len(_exclude_own_nodes(able, params)) >= _count_required_approvals(active_set, params, payloads)
+        if len(_exclude_own_nodes(able, params))
+        >= _count_required_approvals(active_set, params, context, payloads)
         else source
     )
 
@@ -141,17 +125,28 @@ def _validate_named_holders(
 
 
 def _count_required_approvals(
-    active_set: ActiveShareSet, params: RequestParams, payloads: Sequence[DecodedPayload]
+    active_set: ActiveShareSet,
+    params: RequestParams,
+    context: CreationContext,
+    payloads: Sequence[DecodedPayload],
 ) -> int:
     roster = active_set.manifest
     software = FEATURE_VERSIONS[find_required_decoding(active_set, params, payloads)]
     needed = source_approvals_needed(
         params.counted_type, roster.threshold, roster.participants, params.vault_policy, payloads, software
     )
-    needed = cap_approvals(
-        needed, params.type, roster, active_set.holders, is_proved=bool(params.vault.history_tip)
-    )
-    return max(needed, count_approvals_to_settle(params, active_set))
+    needed = cap_approvals(needed, params.type, roster, active_set.holders, is_proved=bool(context.tip))
+    return max(needed, count_approvals_to_settle(active_set, params, context))
+
+
+def count_approvals_to_settle(source: ActiveShareSet, params: RequestParams, context: CreationContext) -> int:
+    """Return how many of the source group's holders must approve a settlement, or 0 for other requests."""
+    if params.type not in GOVERNING_TYPES or context.conflict is None:
+        return 0
+    # If too few holders are left for a side's number, their nodes ask them to accept the lower one.
+    changes_rules = params.counted_type == POLICY_CHANGE
+    left = sum(changes_rules or each.can_approve for each in source.holders)
+    return context.conflict.approvals_to_settle(context.tip, source.manifest.role, left)
 
 
 def cap_approvals(
@@ -171,10 +166,16 @@ def _exclude_own_nodes(holders: Sequence[Holder], params: RequestParams) -> list
 
 
 def _check_enough_holders(
-    source: SourceHolders, params: RequestParams, payloads: Sequence[DecodedPayload] = ()
+    source: SourceHolders,
+    params: RequestParams,
+    context: CreationContext,
+    payloads: Sequence[DecodedPayload] = (),
 ) -> None:
     """Raise ServiceError if too few holders could approve, not counting the requester's own nodes."""
-    needed, available = _count_required_approvals(source.active_set, params, payloads), len(source.eligible)
+    needed, available = (
+        _count_required_approvals(source.active_set, params, context, payloads),
+        len(source.eligible),
+    )
     message = f"needs the approval of {needed} holders of the source group"
     if available < needed and params.source_node_ids is not None:
         raise invalid(

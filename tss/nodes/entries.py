@@ -11,7 +11,7 @@ from tss import proofs
 from tss.models import HistoryEntry
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.nodes.held_vaults import require_held_vault
-from tss.unproved_gate import open_unproved_past
+from tss.unproved_gate import UnprovedPast, open_unproved_past
 from vaults.models import Vault
 from wire.codec.canonical_json import Json
 from wire.node_api.node_api_limits import MAX_HISTORIC_REQUESTS, MAX_LISTED_ENTRIES
@@ -41,8 +41,7 @@ def handle_entries(request: NodeRequest) -> dict[str, Json]:
     unproved, bytes_left = set(past.list_digests() if past else ()), _MAX_RESPONSE_BYTES
     entries: list[Json] = []
     for digest in dict.fromkeys(digests):
-        entry = past.serialize_request(digest) if past and digest in unproved else _load_entry(vault, digest)
-        if entry is None:
+        if (entry := _load_entry(vault, digest, past if digest in unproved else None)) is None:
             continue
         bytes_left -= proofs.measure_change(entry)
         if entries and bytes_left < 0:
@@ -51,6 +50,8 @@ def handle_entries(request: NodeRequest) -> dict[str, Json]:
     return {"entries": entries}
 
 
-def _load_entry(vault: Vault, entry_id: str) -> dict[str, Any] | None:
+def _load_entry(vault: Vault, entry_id: str, past: UnprovedPast | None) -> dict[str, Any] | None:
+    if past is not None:
+        return past.serialize_request(entry_id)
     rows = HistoryEntry.objects.filter(vault=vault, entry_id=entry_id)
     return next(map(json.loads, rows.values_list("content", flat=True)), None)

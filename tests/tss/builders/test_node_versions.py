@@ -46,7 +46,7 @@ def newer_protocol(monkeypatch: pytest.MonkeyPatch) -> None:
     """A second version of BIP 340's protocol, which nodes know since 0.9.0."""
     monkeypatch.setitem(node_versions.FEATURE_VERSIONS, NEW, "0.9.0")
     monkeypatch.setattr(
-        "tss.services.creation.allowed_protocols",
+        "tss.builders.intents.allowed_protocols",
         lambda type, batch=None: (NEW, OLD) if batch else allowed_protocols(type),
     )
 

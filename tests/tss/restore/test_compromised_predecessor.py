@@ -25,6 +25,7 @@ from tests.tss.restore.helpers import (
 )
 from tests.tss.simulation import SYSTEM, SimulatedSigner
 from tss import services
+from tss.builders import intents
 from tss.models import ShareSet, TssRequest
 from tss.services import creation
 from vaults import services as vaults
@@ -91,7 +92,7 @@ def test_nodes_can_prove_every_refresh_that_they_have_adopted(any_vault, monkeyp
 def test_odd_ids_dates_descriptions_and_requesters_are_restored(any_vault, monkeypatch):
     member = create_member(any_vault, "owner")
     Node.objects.update(owner=member)
-    dump, real = transaction.savepoint(), creation.Intent
+    dump, real = transaction.savepoint(), intents.Intent
 
     def falsify(**fields):
         changes = {
@@ -104,7 +105,7 @@ def test_odd_ids_dates_descriptions_and_requesters_are_restored(any_vault, monke
         return real(**fields | changes)
 
     with monkeypatch.context() as patch:
-        patch.setattr(creation, "Intent", falsify)
+        patch.setattr(intents, "Intent", falsify)
         patch.setattr(creation, "_generate_id", lambda now: "../a?b")
         odd = refresh(any_vault)
         patch.setattr(creation, "_generate_id", lambda now: "9" * 32)

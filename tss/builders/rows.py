@@ -1,0 +1,124 @@
+"""The unsaved rows of a new request and of its voters."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from tss.builders.draft import Draft
+from tss.builders.node_versions import (
+    RequestVoters,
+)
+from tss.builders.params import RequestParams
+from tss.builders.source_holders import is_own_node
+from tss.models import (
+    TssRequest,
+    Voter,
+)
+from tss.representation import milliseconds
+from tss.requests.replaced_nodes import list_excluded
+from tss.vote_tally import count_minimum_voters
+from vaults.actors import Actor
+from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
+from vaults.models import NodeKind
+from wire.codec.canonical_json import CanonicalError
+from wire.intents.intent import (
+    Intent,
+    intent_digest,
+)
+from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_voters
+
+
+def build_request_row(
+    params: RequestParams, draft: Draft, intent: Intent, votes: Sequence[RequiredVote], now: datetime
+) -> TssRequest:
+    """Return the request's row. Raises ServiceError 2006, or 2029 if it needs a replaced node's vote."""
+    source = draft.source
+    try:
+        encoded = intent.encode()
+    except CanonicalError as error:
+        raise invalid("description", error.message) from None
+    request = TssRequest(
+        id=intent.request_id,
+        organisation_id=params.vault.organisation_id,
+        vault=params.vault,
+        target_group=draft.target,
+        source_group=source.active_set.group if source else None,
+        source_node_ids=list(params.source_node_ids or ()),
+        type=params.type,
+        description=params.description,
+        requester_member=params.actor.member,
+        replaces=params.replaces,
+        external_id=params.external_id,
+        intent=encoded.decode(),
+        digest=intent_digest(encoded).hex(),
+        manifest=draft.manifest.encode().decode(),
+        source_manifest=source.active_set.group.manifest if source else "",
+        policy=params.vault.policy,
+        new_policy=draft.new_policy,
+        approvals_needed=count_minimum_voters(votes),
+        protocol_minimum=count_minimum_voters([_without_policy(vote, intent) for vote in votes]),
+        created_at=now,
+        updated_at=now,
+        expires_at=now + timedelta(milliseconds=intent.expires - milliseconds(now)),
+    )
+    request.excluded_nodes = " ".join(sorted(_find_excluded(request, draft, votes, params.names.target)))
+    return request
+
+
+def _find_excluded(request: TssRequest, draft: Draft, votes: Sequence[RequiredVote], field: str) -> set[str]:
+    """Return the voters whose approvals do not count. Raises ServiceError 2029 if too few others remain."""
+    source = draft.source
+    seats = [holder for held in (draft.held, source and source.active_set) if held for holder in held.holders]
+    excluded = list_excluded(request, seats).intersection(all_voters(votes))
+    if any(len(set(vote.node_ids) - excluded) < vote.needed for vote in votes if excluded):
+        raise wrong_state(
+            f"The request needs the approval of node {min(excluded)}, which is replaced in this vault. "
+            "Replace it in this group too.",
+            field,
+        )
+    return excluded
+
+
+def build_voter_rows(
+    request: TssRequest, actor: Actor, draft: Draft, request_voters: RequestVoters
+) -> list[Voter]:
+    """Return an unsaved `Voter` for each holder that votes or is notified.
+
+    Raises ServiceError 2025 if only the requester's own nodes would vote.
+    """
+    sides = {
+        side: {node_id for vote in request_voters.votes if vote.side == side for node_id in vote.node_ids}
+        for side in (SOURCE, TARGET)
+    }
+    nodes = request_voters.nodes
+    # R14: another person must consent, and the service signer is not a person.
+    others = [
+        nodes[node_id]
+        for node_id in all_voters(request_voters.votes)
+        if nodes[node_id].kind != NodeKind.SERVICE and not is_own_node(nodes[node_id], actor)
+    ]
+    if actor.member is not None and not others:
+        raise ServiceError(
+            ErrorCode.FORBIDDEN,
+            "All holders who could approve this request belong to the requester. At least one other person "
+            "must approve it.",
+        )
+    return [
+        Voter(
+            request_id=request.pk,
+            node=nodes[node_id],
+            name=request_voters.names[node_id],
+            source=node_id in sides[SOURCE],
+            target=node_id in sides[TARGET],
+            counts_as_source=node_id in sides[SOURCE] and not is_own_node(nodes[node_id], actor),
+            signer=node_id in draft.seats and draft.seats[node_id].signer,
+        )
+        for node_id in dict.fromkeys((*all_voters(request_voters.votes), *draft.told))
+    ]
+
+
+def _without_policy(vote: RequiredVote, intent: Intent) -> RequiredVote:
+    """Return the vote with only the approvals that the protocol needs, ignoring the vault's policy."""
+    if vote.side == SOURCE and intent.source is not None:
+        return replace(vote, needed=intent.source.threshold)
+    return vote
