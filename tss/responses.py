@@ -133,7 +133,7 @@ class RequestPage(TypedDict):
 
 
 class CreationNotes(TypedDict, total=False):
-    """The fields of a `TSSRequest` that only the response to its creation has."""
+    """The fields of a `TSSRequest` that its requester should read before the vote."""
 
     warnings: list[str]
     history: VaultHistory

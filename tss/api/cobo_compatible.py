@@ -6,7 +6,7 @@ from tss.builders.first_history import (
     list_old_nodes,
 )
 from tss.builders.params import COMPATIBLE, RequestParams
-from tss.models import COMPATIBLE_TYPES, RequestType, TssRequest
+from tss.models import COMPATIBLE_TYPES, OPEN_STATES, RequestType, TssRequest
 from tss.representation import serialize_request
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.body import RequestBody
@@ -43,9 +43,7 @@ class CompatibleRequestListView(ApiView):
             raise invalid("key_share_holder_group_id", "must be a UUID")
         group = get_group(vault=vault, group_id=group_id)
         rows = selectors.select_compatible_requests(vault=vault, group_id=group.id)
-        return paginate(
-            rows, request, total=selectors.count_compatible_requests(group.id), shape=serialize_request
-        )
+        return paginate(rows, request, total=selectors.count_compatible_requests(group.id), shape=_serialize)
 
     @ApiOperation("mpc_key_group.create", "Create a TSS request", "TSS requests", body=ref("NewTSSRequest"))
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
@@ -66,14 +64,13 @@ class CompatibleRequestListView(ApiView):
             accept_overlap=body.boolean("accept_overlap"),
             history=body.optional_text("history"),
         )
-        created = services.create_request(params)
-        return {**serialize_request(created), **describe_first_key(created)}
+        return _serialize(services.create_request(params))
 
 
 class CompatibleRequestDetailView(ApiView):
     @ApiOperation("mpc_key_group.read", "Get a TSS request", "TSS requests")
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.TSSRequest:
-        return serialize_request(_get_request(request, ids))
+        return _serialize(_get_request(request, ids))
 
 
 class CompatibleRequestCancelView(ApiView):
@@ -85,8 +82,8 @@ class CompatibleRequestCancelView(ApiView):
 
 
 def describe_first_key(created: TssRequest) -> responses.CreationNotes:
-    """Return whether a new KeyGen or Import is proved, and what prevents that. Other types have no notes."""
-    if created.type not in KEY_CREATION_TYPES:
+    """Return whether an open KeyGen or Import is proved, and what prevents that, or else nothing."""
+    if created.type not in KEY_CREATION_TYPES or created.state not in OPEN_STATES:
         return {}
     warning = explain_unproved(created)
     old = list_old_nodes(created.vault.organisation, created.vault) if warning else []
@@ -104,6 +101,11 @@ def parse_description(body: RequestBody) -> str:
     """Validate and return the description of a new request. Raises ServiceError 2006."""
     text = body.optional_text("description")
     return check_text(text, field="description", max_length=MAX_DESCRIPTION)
+
+
+def _serialize(row: TssRequest) -> responses.TSSRequest:
+    """Serialize a request. As in Cobo's API, creating, reading and listing it return the same object."""
+    return {**serialize_request(row), **describe_first_key(row)}
 
 
 def _parse_source(body: RequestBody, type: str) -> tuple[str, list[str] | None]:

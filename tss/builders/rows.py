@@ -1,6 +1,5 @@
 """The unsaved rows of a new request and of its voters."""
 
-from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -29,7 +28,7 @@ from wire.policy.required_approvals import SOURCE, TARGET, RequiredVote, all_vot
 
 
 def build_request_row(
-    params: RequestParams, draft: Draft, intent: Intent, votes: Sequence[RequiredVote], now: datetime
+    params: RequestParams, draft: Draft, intent: Intent, votes: tuple[RequiredVote, ...], now: datetime
 ) -> TssRequest:
     """Return the request's row. Raises ServiceError 2006, or 2029 if it needs a replaced node's vote."""
     source = draft.source
@@ -65,7 +64,9 @@ def build_request_row(
     return request
 
 
-def _find_excluded(request: TssRequest, draft: Draft, votes: Sequence[RequiredVote], field: str) -> set[str]:
+def _find_excluded(
+    request: TssRequest, draft: Draft, votes: tuple[RequiredVote, ...], field: str
+) -> set[str]:
     """Return the voters whose approvals do not count. Raises ServiceError 2029 if too few others remain."""
     source = draft.source
     seats = [holder for held in (draft.held, source and source.active_set) if held for holder in held.holders]

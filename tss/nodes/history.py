@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from tss.errors import ItemRefused
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.restore import rebuild, verification
+from tss.upload import Upload
 from vaults.models import Node
 from wire.codec.canonical_json import CanonicalError, Json
 from wire.codec.fields import WireError
@@ -42,7 +43,7 @@ def _restore_all(node: Node, requests: Sequence[Json]) -> dict[int, ItemRefused]
 
     A refused request is tried again after each success, because nodes may not know the right order.
     """
-    refusals, uploads = dict[int, ItemRefused](), dict[int, verification.Upload]()
+    refusals, uploads = dict[int, ItemRefused](), dict[int, Upload]()
     for position, value in enumerate(requests):
         with _collect_refusal(refusals, position):
             uploads[position] = verification.parse_upload(node, value)

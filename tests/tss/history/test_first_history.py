@@ -6,6 +6,7 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from foundation.audit.sequencer import current_rows
+from product import VERSION
 from quorate.waas.services.environments import create_environment
 from tests.tss.history.sides import report_version
 from tests.tss.request_helpers import create_member, intent, replace_holder, request_error
@@ -16,6 +17,7 @@ from tss.models import TssRequest
 from tss.services.node_retirement import retire_node
 from vaults.actors import Actor
 from vaults.errors import ServiceError
+from vaults.models import Node
 from vaults.services import HolderChoice
 
 
@@ -121,6 +123,7 @@ def test_the_response_names_the_old_node_until_it_is_retired(tenant, other_tenan
         body = {"type": "KeyGen", field: tenant.group(vault_id), **choice}
         return tenant.client.post(path.format(vault_id), body).json
 
+    Node.objects.update(software=VERSION)
     old = SimulatedSigner("Dora")
     old.enrol(tenant.organisation)
     report_version("0.4.0", old)

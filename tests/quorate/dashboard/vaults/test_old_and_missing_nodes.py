@@ -24,14 +24,14 @@ def test_the_form_the_preview_and_the_request_name_an_old_node(coordinator, ada)
 def test_only_an_administrator_retires_a_node_and_only_an_unused_one(coordinator, ada, olga):
     [spare] = coordinator.join("Dora")
     unused, used = (reverse("desk:retire_node", args=[x.node_id]) for x in (spare, coordinator.signers[0]))
-    assert unused in page(ada, "nodes").text
+    assert unused in ada.get(reverse("admin:nodes")).text
     assert "cannot be undone" in ada.get(unused).text
     assert [each.status_code for each in (olga.post(unused), ada.post(used), ada.post(unused))] == [
         403,
         400,
         302,
     ]
-    assert spare.node_id not in page(ada, "nodes").text
+    assert spare.node_id not in ada.get(reverse("admin:nodes")).text
 
 
 def test_a_waiting_change_names_the_missing_holder_and_the_ways_out(keyed, ada):
