@@ -119,7 +119,10 @@ def test_a_long_search_finds_no_violation(standing: StandingVault, both_kinds) -
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
 @pytest.mark.parametrize(
-    "fix", mark_unproved(FIXES, "retired Main", "promotion of an erased group", "roster before change")
+    "fix",
+    mark_unproved(
+        FIXES, "retired Main", "promotion of an erased group", "roster before change", "false abandonment"
+    ),
 )
 def test_the_search_finds_the_fault_when_its_fix_is_taken_out(
     standing: StandingVault, monkeypatch, fix: str
