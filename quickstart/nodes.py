@@ -17,7 +17,7 @@ from wire.intents.intent import REQUEST_TYPES, SIGN
 DEMO_POLICY = """\
 # DEMO POLICY, written by the quickstart. With action = "auto", the node approves requests without asking.
 # Never use these rules for a key that holds funds.
-version = 4
+version = 6
 demo = true
 passkey_alone = ["KeyGen", "Refresh"]
 
@@ -30,6 +30,8 @@ action = "{action}"
 """
 # People who experiment often send payloads that cannot be decoded.
 _SIGN_ANYTHING = "bare_digests = true\n"
+# Nobody watches the demo's nodes, so a Refresh must not wait for a person.
+_REFRESH_OFTEN = "refreshes_per_day = 100000\n"
 
 
 class DemoNodeError(Exception):
@@ -87,6 +89,7 @@ class DemoNode:
         """
         types = [type for type in REQUEST_TYPES if not signing or type != SIGN]
         policy = DEMO_POLICY.format(types=json.dumps(types), action=action)
+        policy += _REFRESH_OFTEN if action == "auto" else ""
         policy += signing.format(action=action) or _SIGN_ANYTHING
         # A running node reloads the file, and would refuse one that is half written.
         write_atomically(self.folder / "policy.toml", policy)

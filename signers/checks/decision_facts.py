@@ -6,6 +6,7 @@ client's signature, and can deliver an approval after it was withdrawn. The node
 * for ever, each Erase, RoleChange and PolicyChange that it has approved;
 * for ever, each governance change that its holder has accepted despite a withdrawal;
 * for ever, the external id of each vetoed request;
+* for a day, each Refresh that a rule has approved;
 * for `PAYMENT_MEMORY_MS`, each payment that its holder approved or that was vetoed, with its requester.
 """
 
@@ -35,6 +36,7 @@ from wire.intents.intent import (
     MAX_LIFETIME_MS,
     POLICY_CHANGE,
     RECOVERY,
+    REFRESH,
     Intent,
 )
 from wire.intents.payloads import DecodedPayload
@@ -65,6 +67,8 @@ def record_approval(store: NodeStore, intent: Intent, origin: str, time: int) ->
         store.facts.add(Fact(subject, digest, intent.request_id, time, intent.encode().decode()))
         if intent.type == ERASE:
             record_erased_group(store, intent)
+    elif intent.type == REFRESH and origin == RULE:
+        store.facts.add(Fact(_refresh_subject(intent), digest, intent.request_id, time, "", time + DAY_MS))
     elif origin != RULE:
         requester, until = load_requester(store, intent), time + PAYMENT_MEMORY_MS
         for key, transactions in _slots_by_payment(intent).items():
@@ -213,6 +217,19 @@ def explain_decided_payment(store: NodeStore, intent: Intent, requester: Verifie
                     " whether it was paid."
                 )
     return ""
+
+
+def count_automatic_refreshes(store: NodeStore, intent: Intent, now: int) -> int:
+    """Return how many other Refreshes of the group rules approved in 24 hours, or 0 for another request.
+
+    Approvals count whether or not they are used, so every backup with the new share also has the count.
+    """
+    facts = store.facts.about(_refresh_subject(intent), now) if intent.type == REFRESH else ()
+    return sum(fact.digest != intent.digest().hex() for fact in facts)
+
+
+def _refresh_subject(intent: Intent) -> str:
+    return f"automatic Refresh {intent.vault_id} {intent.target.group_id}"
 
 
 def _change_subject(intent: Intent, type: str) -> str:

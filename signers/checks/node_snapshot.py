@@ -12,7 +12,7 @@ from signers.checks.governance.freeze_checks import load_not_frozen_times
 from signers.checks.governance.pending_restrictions import PendingState
 from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.history.removed_holders import list_removed_since_approval
-from signers.checks.holders.roster_warnings import list_roster_warnings
+from signers.checks.holders.roster_warnings import list_returning_nodes, list_roster_warnings
 from signers.checks.payments import gap_fillers
 from signers.checks.payments.requesters import load_requester
 from signers.checks.payments.sweeps import load_daily_gas
@@ -76,6 +76,9 @@ class NodeSnapshot:
     history: HistoryStatus | None = None
     # These are the request's receivers of whose removal the node has learned since its holder approved.
     removed_receivers: Sequence[str] = ()
+    # These receivers have held a share of the vault, and prove none. The values are their names.
+    returning: Mapping[str, str] = field(default_factory=dict)
+    automatic_refreshes: int = 0
     # These are the nodes that the holder has unpinned, if the request gives shares or the key to anybody.
     unpinned: frozenset[str] = frozenset()
     # This says why the node could not sign. It is None for an attempt, which opens the share itself.
@@ -124,6 +127,8 @@ def take_snapshot(
         signing_obstacle=None if request.attempt else find_signing_obstacle(store, intent),
         not_frozen_at=load_not_frozen_times(store, intent, rules),
         accepted=intent.history is not None and decision_facts.is_accepted(store, intent),
+        returning=list_returning_nodes(store, intent, request.manifest),
+        automatic_refreshes=decision_facts.count_automatic_refreshes(store, intent, now),
         unpinned=store.pins.removed() if intent.makes_shares or intent.export else frozenset(),
         history=store.history.status(vault_id),
         removed_receivers=list_removed_since_approval(store, intent, request.manifest)
@@ -137,7 +142,7 @@ def _load_rule_input(store: NodeStore, request: CheckedRequest, rules: LocalPoli
     intent, digest, card = request.intent, request.digest.hex(), store.card()
     decision = store.requests.own_decision(digest, card.node_id)
     spent = []
-    if intent.sign is not None and any(rule.per_day is not None for rule in rules.rules):
+    if intent.sign is not None and any(rule.per_day is not None or rule.fees_per_day for rule in rules.rules):
         spent = store.payments.sum_last_24_hours(intent.vault_id, now, digest, conflict_keys(intent).keys())
     # A backend has one key for each API, and may retry a payment through the other API.
     listed = (rule.requesters or () for rule in rules.rules if rule.cobo_api)

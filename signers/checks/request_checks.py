@@ -133,7 +133,7 @@ class RequestChecks:
             # A move to a collection address costs only its fees, also if the holder has approved it.
             if any(each.collects(spending) and each.applies_to(intent) for each in policy.rules):
                 spending = replace(spending, fees_only=True)
-            store.payments.add(digest, intent.vault_id, spending.payments)
+            store.payments.add(digest, intent.vault_id, spending.list_log_entries())
             sweeps.record_signed(store, intent)
             requesters.bind_external_id(store, intent)
             if keys := conflict_keys(intent):

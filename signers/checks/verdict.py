@@ -18,6 +18,7 @@ from signers.checks.request_warnings import RESTORED
 from signers.checks.rules.local_policy import (
     ASK,
     AUTO,
+    BOUNDED_VERSION,
     BY_PASSKEY,
     BY_STRICTNESS,
     ON_NODE,
@@ -75,6 +76,7 @@ def decide(request: CheckedRequest, known: NodeSnapshot) -> Verdict:
         if known.signing_obstacle is not None:
             raise known.signing_obstacle
         _check_no_lockout(request, known)
+        _check_returning_nodes(request, known)
         rules = _find_rules(request, known)
         verdict = _choose_approval(request, known, rules)
     vote_counting.check_no_veto(known.exclusions, known.card.node_id)
@@ -126,6 +128,22 @@ def _check_no_lockout(request: CheckedRequest, known: NodeSnapshot) -> None:
             ) from None
 
 
+def _check_returning_nodes(request: CheckedRequest, known: NodeSnapshot) -> None:
+    """Refuse a roster that could give the key to the coordinator's operator and former holders (R38)."""
+    # The demo has few nodes, which programs that try out the API move from group to group.
+    if not known.returning or known.rules.version < BOUNDED_VERSION or known.rules.demo:
+        return
+    services = {card.node_id for card in request.manifest.holders if card.kind == "service"}
+    if len({*services, *known.returning}) >= request.manifest.threshold:
+        names = ", ".join(name for node_id, name in known.returning.items() if node_id not in services)
+        raise RefusalError(
+            "returning_nodes",
+            "nodes that prove no current share may belong to former holders, and together with any service"
+            " signers they would reach the threshold. Pair a new node, and name it in the request, in place"
+            f" of each of these: {names}",
+        )
+
+
 def _find_rules(request: CheckedRequest, known: NodeSnapshot) -> list[LocalRule]:
     """Return the rule that decides now, and then the rule that would decide after each pending change (R12).
 
@@ -158,6 +176,8 @@ def _choose_approval(request: CheckedRequest, known: NodeSnapshot, rules: Sequen
         reason = _BY_RULES
     elif _gives_share_without_proof(request.intent, known):
         reason = "the request gives a share to a node that has none"
+    elif (limit := rules[0].refreshes_per_day) and known.automatic_refreshes >= limit:
+        reason = "your rule has used up its `refreshes_per_day` for this group"
     elif known.restored and (unattended or passkey_alone):
         reason = "your node was recently restored from a backup"
     elif unattended and not (known.decided_payment and trusts_external_id):

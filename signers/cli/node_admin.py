@@ -10,7 +10,7 @@ import click
 from mpc.certificate import Certificate
 from signers import __version__
 from signers.checks.rules.local_policy import POLICY_FILE, load_policy
-from signers.checks.rules.rule_advice import find_address_book, list_rule_warnings
+from signers.checks.rules.rule_advice import find_address_book, list_file_warnings, list_rule_warnings
 from signers.cli.arguments import kind_option
 from signers.cli.context import CliContext, pass_context
 from signers.errors import NodeError, format_utc, sanitize
@@ -116,7 +116,7 @@ def policy(context: CliContext) -> None:
     if local_policy.version == 1 and local_policy.rules:
         click.echo(
             "WARNING: With version = 1, no rule limits payments, and automatic rules also sign messages that"
-            " cannot be decoded (blind signing). Use version = 4, in which rules can have `requesters`, `to`,"
+            " cannot be decoded (blind signing). Use version = 6, in which rules can have `requesters`, `to`,"
             " `most`, `per_day`, `fee` and `hours`."
         )
     if any(rule.pays_unattended for rule in local_policy.rules) or SIGN in local_policy.passkey_alone:
@@ -126,6 +126,8 @@ def policy(context: CliContext) -> None:
                     f"NOTE: With version = {local_policy.version}, {what} To change that, review the rules"
                     f" and write version = {version}."
                 )
+    for warning in list_file_warnings(local_policy):
+        click.echo(f"NOTE: With these rules, {warning}.")
     if local_policy.demo:
         click.echo("DEMO POLICY: This node automatically approves requests that a person should review.")
     for position, rule in enumerate(local_policy.rules):
@@ -134,6 +136,8 @@ def policy(context: CliContext) -> None:
         click.echo(f"at least {rule.minimum_threshold} holders needed")
         if rule.names_of_set_limits:
             click.echo(f"  {rule.description}")
+        if rule.refreshes_per_day:
+            click.echo(f"  at most {rule.refreshes_per_day} Refreshes of a group in 24 hours")
         for node_id in rule.not_frozen_by or ():
             click.echo(f'  asks you unless {node_id} stated "not frozen" within {rule.not_frozen_s} s')
         covered = [book for vault, book in vault_books.items() if {"*", vault} & {*rule.vaults}]

@@ -26,7 +26,7 @@ class RuleFile:
     def __init__(self, path: Path, coordinator_url: str) -> None:
         load_policy(path, coordinator_url)
         self._path, self._url = path, coordinator_url
-        self.text = read_file(path).decode() if path.exists() else "version = 4\n"
+        self.text = read_file(path).decode() if path.exists() else f"version = {LocalPolicy.LATEST}\n"
         self._document = _parse(self.text)
         self.policy = parse_policy(self._document, coordinator_url)
         self.tables: list[RuleTable] = self._document["rule"]

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from mpc.xpub import path_text
 from signers.checks.rules.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalPolicy, LocalRule
-from signers.checks.rules.rule_advice import find_address_book, list_rule_warnings
+from signers.checks.rules.rule_advice import find_address_book, list_file_warnings, list_rule_warnings
 from signers.errors import NodeError
 from signers.web import rule_form
 from signers.web.forms import content_hash, stale_page_error
@@ -46,7 +46,10 @@ class RulePages:
                     (*self._describe(rule), key) for rule, key in zip(file.policy.rules, keys, strict=True)
                 ]
                 return self._renderer.render(
-                    "rules.html", rules=rules, passkey_alone=file.policy.passkey_alone
+                    "rules.html",
+                    rules=rules,
+                    passkey_alone=file.policy.passkey_alone,
+                    warnings=list_file_warnings(file.policy),
                 )
             case _, "/rules/form":
                 return self._form_page(form)
@@ -93,6 +96,7 @@ class RulePages:
             if reason := policy.find_unreachable_rules(self._store.setting("organisation_id")).get(position):
                 raise NodeError("bad_rule", f"this rule would never match: {reason}")
             warnings = list(list_rule_warnings(rule, [book]))
+            warnings += sorted({*list_file_warnings(policy)} - {*list_file_warnings(file.policy)})
             if any(
                 each is not rule and each.pays_unattended and _signs_in(each, *rule.vaults)
                 for each in policy.rules
@@ -142,6 +146,7 @@ class RulePages:
             f"only in groups that need {rule.minimum_threshold} or more holders"
             * (rule.minimum_threshold > 2),
             f"after a delay of {rule.delay / 3600:g} hours" if rule.delay else "",
+            f"at most {rule.refreshes_per_day} Refreshes of a group a day" if rule.refreshes_per_day else "",
             "also with blind signing" if rule.bare_digests else "",
             'only with "not frozen" statements of other nodes' if rule.not_frozen_by else "",
         )
@@ -167,7 +172,8 @@ def _draft_rule(file: RuleFile, form: Mapping[str, str], book: AddressBook) -> t
     if replaces and rules[position].vaults != (vault_id,):
         raise NodeError("bad_rule", "a rule cannot move to another vault: add a new rule there")
     base = file.tables[position] if position < len(rules) else {}
-    kept = {name: value for name, value in base.items() if name not in (*rule_form.ENTRIES, "bare_digests")}
+    dropped = (*rule_form.ENTRIES, "bare_digests", "refreshes_per_day")
+    kept = {name: value for name, value in base.items() if name not in dropped}
     return position, *file.draft(position, rule_form.read_rule(form, book) | kept, replaces=replaces)
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from signers.checks import CheckedRequest, RequestChecks, decision_facts
 from signers.checks.rules.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
+from signers.checks.rules.rule_advice import list_file_warnings
 from signers.coordinator.backoff import BackOff
 from signers.coordinator.responses import ListedPeer, StreamEvent
 from signers.coordinator.transport import (
@@ -513,6 +514,8 @@ class SignerNode:
             policy = DENY_ALL
             if self._policy != policy:
                 log.error("event=policy_refused code=%s detail=%s", error.code, sanitize(error.message))
+        for warning in list_file_warnings(policy) if self._policy is None else ():
+            log.warning("event=permissive_rules detail=%s", warning)
         if policy.demo and (self._policy is None or not self._policy.demo):
             log.warning(
                 "event=demo_policy detail=DEMO MODE: this node may automatically approve requests that a"

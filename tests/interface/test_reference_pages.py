@@ -102,6 +102,8 @@ def test_the_documented_rules_are_accepted_and_reachable(page):
     examples = re.findall(r"^```toml\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.M | re.S)
     assert examples
     for example in examples:
-        policy = parse_policy({"version": 4} | tomllib.loads(example), "https://quorate.example.com")
+        policy = parse_policy(
+            {"version": LocalPolicy.LATEST} | tomllib.loads(example), "https://quorate.example.com"
+        )
         assert policy.rules
         assert not policy.find_unreachable_rules("")

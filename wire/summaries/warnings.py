@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from wire.intents.intent import ERASE, EXPORT, IMPORT, POLICY_CHANGE, SIGN
+from wire.intents.intent import ERASE, EXPORT, IMPORT, KEY_CREATION_TYPES, POLICY_CHANGE, SIGN, Intent
 from wire.summaries import transaction_expiry
 from wire.summaries.changes import erases_last_recovery
 from wire.summaries.documents import ParsedDocuments
@@ -22,8 +22,19 @@ def _erase_warnings(documents: ParsedDocuments) -> Iterable[str]:
     )
 
 
+def is_unproved_key(intent: Intent) -> bool:
+    """Return whether the request creates the first key of a vault without a proved history."""
+    return intent.type in KEY_CREATION_TYPES and intent.history is None
+
+
 def loss_warnings(documents: ParsedDocuments) -> list[str]:
-    """Return the warnings about a signature that may lose funds."""
+    """Return the warnings about a request that may lose funds."""
+    if is_unproved_key(documents.intent):
+        return [
+            "UNPROVED KEY. This vault will have no proved history, so a compromised coordinator and former"
+            " holders could take it over and steal its funds. Approve only if the vault needs a node or a"
+            " coordinator older than 0.5.0."
+        ]
     effects = [effect for payload in documents.intent.decoded_payloads for effect in payload.effects]
     return effect_warnings(effects, documents.book) if effects else []
 

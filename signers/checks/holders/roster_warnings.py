@@ -1,4 +1,4 @@
-"""The warnings about who would hold the key after a request. Only people can judge these."""
+"""The warnings about who would hold the key after a request, and the receivers that they are about."""
 
 from collections.abc import Iterable, Iterator
 
@@ -45,6 +45,19 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
             " some of its nodes and backups may not know of that change. The coordinator could make them"
             " erase their shares with an earlier request. Refresh the Main group, and then repeat this Erase."
         )
+
+
+def list_returning_nodes(store: NodeStore, intent: Intent, roster: Manifest) -> dict[str, str]:
+    """Return the name, by node id, of each receiver that is or could be a former holder (R38)."""
+    if intent.history is None:
+        return {}
+    returning = {*intent.history.repairs, *list_removed_receivers(store, intent, roster)}
+    if intent.type == RECOVERY and intent.source and not intent.target.certificate_hash:
+        # A Recovery group is often offline, so it can have missed a removal from any other group.
+        list_holders, sets = store.anchors.list_set_holders, store.anchors.certified_sets(intent.vault_id)
+        holders = {node_id for set_hash, _ in sets for node_id in list_holders(set_hash)}
+        returning |= holders - {*list_holders(intent.source.certificate_hash)}
+    return {each: _name(store, [each]) for each in roster.node_ids if each in returning}
 
 
 def _name(store: NodeStore, node_ids: Iterable[str]) -> str:

@@ -2,11 +2,12 @@
 
 The file has these entries (signers/checks/policy.example.toml is a full example):
 
-* `version`: 5. From version 3 on, an automatic Sign rule needs `requesters`, and `per_day` or `texts_only`,
+* `version`: 6. From version 3 on, an automatic Sign rule needs `requesters`, and `per_day` or `texts_only`,
   and a passkey rule must name its recipients. In version 1, rules have no spending limits and automatic rules
   also sign what cannot be decoded. A file never approves more without a person than it did in the release
   that introduced its version. Version 4 needs more signed fields from a listed requester. Version 5 adds
-  rules for sweeps and for Cobo's API.
+  rules for sweeps and for Cobo's API. Version 6 bounds what the coordinator can repeat, and refuses unproved
+  first keys and rosters in which returning nodes and service signers reach the threshold.
 * `demo`: true lifts R11 for a first run on one machine, and from version 4 on lets an automatic rule with
   `bare_digests` sign as in version 1. It is refused unless the coordinator's address is loopback.
 * `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
@@ -14,6 +15,8 @@ The file has these entries (signers/checks/policy.example.toml is a full example
 * `introductions`: the ids of the vaults, or ["*"], in which other holders may introduce a node that the
   operator has not pinned (R5, `signers/checks/holders/introduced_nodes.py`). The default is none.
 * `allow_old_ecdsa`: whether the node signs with `sign-ecdsa/1`. The default is true below version 4.
+* `allow_unproved_keys`: whether a KeyGen or Import may lack a proved history. The default is true below
+  version 6.
 * `keep_requests_days`: for how many days after its expiry the node keeps a closed Sign request in full
   (`signers/workflow/compaction.py`). The default is 30, and the minimum is 7.
 * `[[rule]]`: the rules. The first rule that matches a request decides.
@@ -33,9 +36,9 @@ A rule has these entries:
   messages that hide one (R18; default: false). A request with a caller's tweak needs the path "m", because a
   tweak can lead from any key to any other.
 * For Sign only, the spending limits (`signers/checks/rules/spending_limits.py`): `to`, `most`, `per_day`,
-`fee`,
-  `hours`, `requesters`, `texts_only`, `fill_gaps`, `calls`, `logins`, `collect_to`, `gas_per_address`,
-  `cobo_api`.
+  `fee`, `hours`, `requesters`, `texts_only`, `fill_gaps`, `calls`, `logins`, `collect_to`, `gas_per_address`,
+  `cobo_api`, `fees_per_day`.
+* For Refresh only, `refreshes_per_day`: how many Refreshes of one group "auto" approves in 24 hours.
 * For Sign only, `not_frozen_by`: the ids of nodes that must each have stated in the last `not_frozen_within`
   seconds (default: 300) that the vault is not frozen. Otherwise the holder decides on the node (R13).
 """
@@ -70,12 +73,23 @@ from wire.codec.record import Codec, integer, text
 from wire.intents.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, REQUEST_TYPES, SIGN, Intent
 from wire.policy.allowed_calls import AllowedCall
 from wire.policy.fee_limits import DEFAULT_FEES
+from wire.summaries.warnings import is_unproved_key
 
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
 BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)
 POLICY_FILE = "policy.toml"
 # This version adds `collect_to` and `cobo_api`, and decodes as `LATEST_VERSION` does.
 SWEEP_VERSION = 5
+# This version adds limits, which have defaults, and decodes in the same way.
+BOUNDED_VERSION = 6
+_KEY_VERSIONS = {
+    **dict.fromkeys(("cobo_api", "collect_to"), SWEEP_VERSION),
+    **dict.fromkeys(("fees_per_day", "refreshes_per_day"), BOUNDED_VERSION),
+}
+# A daily rotation may come a little early, or be requested again after a failure.
+_REFRESHES_PER_DAY = 2
+# The default `fees_per_day` is this multiple of the rule's fee limit for one transaction.
+_FEES_PER_DAY = 10
 # R11: only these types may be approved automatically. They give no share to a node that is not already a
 # certified holder in that role, lower no threshold and change no rule.
 MAY_BE_AUTO = (REFRESH, SIGN)
@@ -100,6 +114,7 @@ class LocalRule(SigningConditions, SpendingLimits):
     action: Annotated[str, text(choices=(ASK, AUTO, ON_NODE, BY_PASSKEY))]
     not_frozen_by: Annotated[tuple[str, ...] | None, text_list()] = None
     not_frozen_within: Annotated[int | None, integer(low=120, high=MAX_DELAY_S)] = None
+    refreshes_per_day: Annotated[int | None, integer(low=1)] = None
 
     @property
     def not_frozen_s(self) -> int:
@@ -131,6 +146,15 @@ class LocalRule(SigningConditions, SpendingLimits):
             return DEFAULT_FEES
         return super().fee_limit
 
+    def with_default_bounds(self) -> Self:
+        """Return the rule with version 6's limits on what the coordinator can repeat, where it sets none."""
+        fees, refreshes = self.fees_per_day, self.refreshes_per_day
+        if fees is None and self.pays_unattended and (self.collect_to or self.fill_gaps):
+            fees = {coin: _FEES_PER_DAY * fee for coin, fee in (self.fee_limit or {}).items()}
+        if refreshes is None and self.action == AUTO and REFRESH in self.types:
+            refreshes = _REFRESHES_PER_DAY
+        return replace(self, fees_per_day=fees, refreshes_per_day=refreshes)
+
     def limits_allow(self, request: RuleInput) -> bool:
         """Return whether all spending limits of the rule allow the request now."""
         return (
@@ -138,6 +162,7 @@ class LocalRule(SigningConditions, SpendingLimits):
             and self.accepts_requester(request)
             and self.allows_amounts(request)
             and self.allows_all_fees(request)
+            and self.allows_overhead(request)
             and self.allows_now(request)
             and not self.needs_holder(request)
         )
@@ -227,6 +252,10 @@ class LocalRule(SigningConditions, SpendingLimits):
                 "needs `per_day`, because a compromised coordinator could spend the whole balance on the fees"
                 " of gap fillers",
             )
+        if self.fees_per_day is not None and not (self.collect_to or self.fill_gaps):
+            raise WireError(fields.path("fees_per_day"), "needs `collect_to` or `fill_gaps`")
+        if self.refreshes_per_day and (self.action != AUTO or REFRESH not in self.types):
+            raise WireError(fields.path("refreshes_per_day"), 'is allowed only in an "auto" rule for Refresh')
         # A misspelt coin in `most` pays nothing, but in `fee` it would leave the higher default in force.
         coins = {coin.lower(): coin for coin in DEFAULT_FEES}
         for symbol in self.fee or ():
@@ -261,13 +290,14 @@ class LocalRule(SigningConditions, SpendingLimits):
 class LocalPolicy(TomlTable):
     """The parsed policy.toml of a node. It is not the vault policy, which the holders approve together."""
 
-    LATEST = SWEEP_VERSION
+    LATEST = BOUNDED_VERSION
 
-    version: Annotated[int, integer(low=1, high=SWEEP_VERSION)] = 1
+    version: Annotated[int, integer(low=1, high=BOUNDED_VERSION)] = 1
     demo: bool = False
     passkey_alone: Annotated[tuple[str, ...], text_list(_PASSKEY_TYPES)] = ()
     introductions: Annotated[tuple[str, ...], id_list()] = ()
     allow_old_ecdsa: Annotated[bool | None, Codec(FieldReader.boolean)] = None
+    allow_unproved_keys: Annotated[bool | None, Codec(FieldReader.boolean)] = None
     keep_requests_days: Annotated[int, integer(low=MIN_KEEP_DAYS, high=MAX_KEEP_DAYS)] = 30
     rules: Annotated[tuple[LocalRule, ...], table_list(LocalRule, "rule")] = ()
 
@@ -282,6 +312,8 @@ class LocalPolicy(TomlTable):
             replace(rule, fee={}) if rule.fee is None and rule.fee_limit is not None else rule
             for rule in policy.rules
         )
+        if policy.version >= BOUNDED_VERSION:
+            rules = (rule.with_default_bounds() for rule in rules)
         return replace(policy, rules=tuple(rules))
 
     @property
@@ -293,6 +325,12 @@ class LocalPolicy(TomlTable):
     def signs_old_ecdsa(self) -> bool:
         """Return whether the node may sign with the first ECDSA protocol, which has a smaller margin."""
         return self.version < 4 if self.allow_old_ecdsa is None else self.allow_old_ecdsa
+
+    @property
+    def makes_unproved_keys(self) -> bool:
+        """Return whether the node may take part in a vault's first key without a proved history."""
+        allowed = self.allow_unproved_keys
+        return self.version < BOUNDED_VERSION if allowed is None else allowed
 
     def allows_introductions(self, vault_id: str) -> bool:
         """Return whether other holders may introduce nodes in this vault."""
@@ -327,7 +365,7 @@ class LocalPolicy(TomlTable):
         """Return the first rule that matches the request.
 
         Raises RefusalError: no_rule, bare_digest, gives_account_away, threshold_below_floor,
-        protocol_downgrade, or `NOT_NOW` if a rule will match later.
+        protocol_downgrade, unproved_key, or `NOT_NOW` if a rule will match later.
         """
         intent = request.intent
         if intent.protocol == SIGN_ECDSA_1 and not self.signs_old_ecdsa:
@@ -336,6 +374,13 @@ class LocalPolicy(TomlTable):
                 f"policy.toml does not allow {SIGN_ECDSA_1}, which only nodes of release 0.1.0 need: send the"
                 " request again, so that the coordinator leaves those nodes out. If they must sign, upgrade"
                 " them, or write `allow_old_ecdsa = true` at the top of policy.toml",
+            )
+        if is_unproved_key(intent) and not self.makes_unproved_keys:
+            raise RefusalError(
+                "unproved_key",
+                "the new vault would have no proved history, so a compromised coordinator and former holders"
+                " could take it over: upgrade the coordinator and all nodes, and request the key again. To"
+                " accept that risk, write `allow_unproved_keys = true` at the top of policy.toml",
             )
         if self.version >= 4:
             request = request.with_complete_requester()
@@ -454,9 +499,10 @@ class LocalPolicy(TomlTable):
     def check(self, fields: FieldReader) -> None:
         """Validate the rules against the file's version after parsing. Raises WireError."""
         for position, rule in enumerate(self.rules):
-            if (rule.collect_to or rule.cobo_api) and self.version < SWEEP_VERSION:
-                message = f"requires version = {SWEEP_VERSION} at the top of the file"
-                raise WireError(f"rule[{position}].{'cobo_api' if rule.cobo_api else 'collect_to'}", message)
+            for name, since in _KEY_VERSIONS.items():
+                if getattr(rule, name) not in (None, False) and self.version < since:
+                    message = f"requires version = {since} at the top of the file"
+                    raise WireError(f"rule[{position}].{name}", message)
             if self.version == 1 and rule.names_of_set_limits:
                 raise WireError(
                     f"rule[{position}].{rule.names_of_set_limits[0]}",

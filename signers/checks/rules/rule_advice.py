@@ -7,7 +7,7 @@ from signers.checks.checked_request import CheckedRequest
 from signers.checks.intent_checks import load_vault_policy
 from signers.checks.node_snapshot import NodeSnapshot
 from signers.checks.rules.call_rules import list_call_warnings
-from signers.checks.rules.local_policy import AUTO, LocalRule
+from signers.checks.rules.local_policy import AUTO, BOUNDED_VERSION, LocalPolicy, LocalRule
 from signers.checks.rules.rule_refusals import RuleRefusalError
 from signers.errors import RefusalError
 from signers.store.store import NodeStore
@@ -54,6 +54,24 @@ def find_address_book(store: NodeStore, anchor: TrustAnchor) -> AddressBook | No
         return load_vault_policy(store.attachments, text).book
     except RefusalError:
         return None
+
+
+def list_file_warnings(policy: LocalPolicy) -> Iterator[str]:
+    """Yield what the file allows although a new file would not, each with its remedy."""
+    remedy = f"write version = {BOUNDED_VERSION} in policy.toml"
+    if policy.rules and policy.makes_unproved_keys:
+        yield (
+            "a new vault may be unproved, so that a compromised coordinator and former holders could take it"
+            f" over: {'remove `allow_unproved_keys`' if policy.allow_unproved_keys else remedy}"
+        )
+    if not policy.rules or policy.version >= BOUNDED_VERSION:
+        return
+    yield f"your node only warns if service signers and former holders would get the key: {remedy}"
+    bounded = [rule.with_default_bounds() for rule in policy.rules]
+    if any(rule.fees_per_day for rule in bounded):
+        yield f"the coordinator can spend all of `per_day` on the fees of sweeps or gap fillers: {remedy}"
+    if any(rule.refreshes_per_day for rule in bounded):
+        yield f"the coordinator can run any number of Refreshes, which outdate your backups: {remedy}"
 
 
 def list_rule_warnings(rule: LocalRule, books: Collection[AddressBook]) -> Iterator[str]:

@@ -19,6 +19,7 @@ from chains.decoders.effects import (
     UnknownEffect,
     as_of_version,
 )
+from chains.decoders.evm_contracts import native_coin
 from chains.decoders.memos import is_memo
 from chains.decoders.smart_accounts import USE_PAYMASTER
 from signers.checks.payments.gap_fillers import NonceHistory, has_only_empty_transactions
@@ -38,6 +39,9 @@ from wire.summaries.effects import is_fee, is_fully_decoded
 
 # The version of policy.toml in release 0.2.0, whose decoding is `legacy_effects`.
 LEGACY_VERSION = 2
+# The fees of sweeps and gap fillers are their overhead. The spending log has these a second time, as an asset
+# with this chain, whose contract is the real chain. No address book names it, so `per_day` does not count it.
+_OVERHEAD = "overhead"
 _INCOMPLETE_REQUESTER = VerifiedRequester(
     problem="version 4 of policy.toml needs the API client to sign `target_group_id`, and `replaces_hash` in"
     " a fee bump; add these fields, or upgrade the Python client"
@@ -81,6 +85,15 @@ class RuleInput:
         """Return the facts without a requester that left the group or a fee bump's target unsigned."""
         is_kept = self.requester.is_complete or self.requester.is_cobo or not self.requester.api_key
         return self if is_kept else replace(self, requester=_INCOMPLETE_REQUESTER)
+
+    def as_overhead(self) -> "RuleInput":
+        """Return the facts as `fees_per_day` counts them: the request's fees, and the earlier overhead."""
+        return replace(
+            self,
+            fees_only=True,
+            spent=self.spent and _keep_overhead(self.spent),
+            load_recent_payments=lambda: _keep_overhead(self.load_recent_payments()),
+        )
 
     def with_calls(self, calls: tuple[AllowedCall, ...] | None) -> "RuleInput":
         """Return the facts as a rule with this allowlist sees them."""
@@ -240,6 +253,16 @@ class RuleInput:
             for decoded in self.intent.decoded_payloads
         )
 
+    def list_log_entries(self) -> Sequence[SignedPayment]:
+        """Return `payments` for the spending log, with the overhead of a sweep or an empty transaction."""
+        if not (self.fees_only or self.intent.gas_for or has_only_empty_transactions(self.intent)):
+            return self.payments
+        entries = []
+        for payment, fees in zip(self.payments, self.as_overhead().payments, strict=True):
+            overhead = ((Asset(_OVERHEAD, coin.chain), fee) for coin, fee in fees.paid)
+            entries.append(replace(payment, paid=(*payment.paid, *overhead)))
+        return entries
+
     def _list_spending(self, effects: Iterable[Effect]) -> Iterator[tuple[Asset, int]]:
         for effect in effects:
             if isinstance(effect, PaymentEffect | AllowanceEffect):
@@ -249,3 +272,12 @@ class RuleInput:
                 yield from reading.amounts
             elif isinstance(effect, OperationEffect):
                 yield from operation_spending(effect, self.book) or ()
+
+
+def _keep_overhead(payments: Iterable[SignedPayment]) -> list[SignedPayment]:
+    """Return entries of the spending log with only their overhead, in the chains' own coins."""
+    entries = []
+    for payment in payments:
+        fees = ((native_coin(asset.contract), fee) for asset, fee in payment.paid if asset.chain == _OVERHEAD)
+        entries.append(replace(payment, paid=tuple(fees)))
+    return entries

@@ -103,6 +103,9 @@ def _explain_limits(
         return _explain_amounts(rules, request, paid)
     if not (within_fees := [rule for rule in within_amounts if rule.allows_all_fees(request)]):
         return _fee_refusal(within_amounts[0], request)
+    if not (within_fees := [rule for rule in within_fees if rule.allows_overhead(request)]):
+        fees = format_amounts(request.as_overhead().paid or {})
+        return _no_rule(f"fees of up to {fees} in one request: raise `fees_per_day`")
     return _explain_wait(min(within_fees, key=lambda rule: rule.earliest_time(request)), request)
 
 
@@ -124,6 +127,11 @@ def _explain_wait(rule: SpendingLimits, request: RuleInput) -> RefusalError:
         )
     conditions = f" during the hours {rule.hours} UTC" if rule.hours else ""
     conditions += f" up to {format_amounts(rule.per_day)} in 24 hours" if rule.per_day is not None else ""
+    if limit := rule.overhead_limit(request):
+        most = format_amounts(
+            {coin: limit[coin] for coin in request.as_overhead().paid or () if coin in limit}
+        )
+        conditions += f" with at most {most} of fees for sweeps and gap fillers (`fees_per_day`)"
     until = format_utc(rule.earliest_time(request))
     return RuleRefusalError(
         NOT_NOW,

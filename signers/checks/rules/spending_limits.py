@@ -8,7 +8,7 @@ allowances and text messages need another rule. `calls` adds contract calls
 
 import re
 from bisect import bisect_left
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from dataclasses import fields as dataclass_fields
 from typing import Annotated
@@ -99,6 +99,7 @@ class SpendingLimits(TomlTable):
     `calls` allows contract calls; without `to`, it allows nothing else. `logins` allows only logins to these
     domains. `collect_to` allows only moves to the vault's EVM addresses with these indexes, which count with
     their fees alone, and gas top-ups of at most `gas_per_address` in 24 hours, which count in full.
+    `fees_per_day` is the maximum of a vault's fees for sweeps and gap fillers in 24 hours.
     """
 
     to: Annotated[tuple[str, ...] | None, Codec(_parse_names, list)] = None
@@ -114,6 +115,7 @@ class SpendingLimits(TomlTable):
     logins: Annotated[tuple[str, ...] | None, Codec(parse_logins, list)] = None
     collect_to: Annotated[tuple[int, ...] | None, _INDEXES] = None
     gas_per_address: Annotated[Amounts | None, amounts_codec(canonical=False)] = None
+    fees_per_day: Annotated[Amounts | None, amounts_codec(canonical=False)] = None
 
     def collects(self, request: RuleInput) -> bool:
         """Return whether the request only moves funds from other addresses to those in `collect_to`."""
@@ -220,6 +222,9 @@ class SpendingLimits(TomlTable):
             coins = {*(self.most or ()), *(self.per_day or ()), *(self.fee or ())}
             shown = {symbol: fees[symbol] for symbol in fees if symbol in coins} or fees
             parts.append(f"a fee of at most {format_amounts(shown, 'or')} per transaction")
+        if (daily := self.fees_per_day) is not None:
+            shown = {coin: daily[coin] for coin in self.per_day or () if coin in daily} or {**daily}
+            parts.append(f"at most {format_amounts(shown)} of fees for sweeps and gap fillers in 24 hours")
         if self.hours is not None:
             parts.append(f"{self.hours} UTC")
         if self.fill_gaps:
@@ -235,7 +240,7 @@ class SpendingLimits(TomlTable):
         }
         if self.to is not None and not names & {*self.to} and not (self.fill_gaps and not self.to):
             return f"the vault's address book has no recipient named {' or '.join(self.to)}"
-        for name in ("most", "per_day"):
+        for name in ("most", "per_day", "fees_per_day"):
             limit = getattr(self, name)
             if limit is not None and not any(book.fee_symbols(limit) for book in books):
                 return f"`{name}` lists no coin in which fees are paid, such as ETH"
@@ -283,23 +288,39 @@ class SpendingLimits(TomlTable):
             return True  # Release 0.2.0 had no default limits.
         return all(map(self.allows_fee, request.fees))
 
+    def overhead_limit(self, request: RuleInput) -> Amounts | None:
+        """Return `fees_per_day` if the rule takes the request as a part of a sweep or as a gap filler."""
+        return self.fees_per_day if self.collect_to or self.fills_gap(request) else None
+
+    def allows_overhead(self, request: RuleInput) -> bool:
+        """Return whether the request's fees are within `fees_per_day`, ignoring earlier requests."""
+        limit = self.overhead_limit(request)
+        return limit is None or is_within(request.as_overhead().paid or {}, limit)
+
+    def _list_daily_limits(self, request: RuleInput) -> Iterator[tuple[Amounts, RuleInput]]:
+        """Yield each daily limit that applies, with the facts as that limit counts them."""
+        if self.per_day is not None:
+            yield self.per_day, self.view(request)
+        if (limit := self.overhead_limit(request)) is not None:
+            yield limit, request.as_overhead()
+
     def max_amount(self, symbol: str) -> int:
         """Return the largest amount of an asset that one request may pay. `most` or `per_day` must be set."""
         return min(most.get(symbol, 0) for most in (self.most, self.per_day) if most is not None)
 
     def allows_now(self, request: RuleInput) -> bool:
-        """Return whether `per_day` and `hours` allow the request at the current time."""
-        return self._opens_at(request, request.now) == request.now and (
-            self.per_day is None or _has_room_now(self.per_day, self.view(request))
+        """Return whether the daily limits and `hours` allow the request at the current time."""
+        return self._opens_at(request, request.now) == request.now and all(
+            _has_room_now(*each) for each in self._list_daily_limits(request)
         )
 
     def earliest_time(self, request: RuleInput) -> int:
-        """Return the earliest time, in Unix milliseconds, at which `per_day` and `hours` allow the request.
+        """Return the earliest time (Unix milliseconds) at which daily limits and `hours` allow the request.
 
         The result is not after the current time if they allow it now. Unlike `allows_now`, this reads all
         payments of the last 24 hours.
         """
-        due = request.now if self.per_day is None else _has_room_at(self.per_day, self.view(request))
+        due = max((_has_room_at(*each) for each in self._list_daily_limits(request)), default=request.now)
         return self._opens_at(request, due)
 
     def _opens_at(self, request: RuleInput, due: int) -> int:

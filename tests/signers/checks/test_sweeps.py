@@ -117,7 +117,11 @@ def test_r35_a_sweep_does_not_use_up_the_daily_limit_for_withdrawals(vault, way)
         )
     assert vault.verdict(vault.withdraw()) == "auto"
     (payment,) = vault.world.store("a").payments.last_24_hours(VAULT, now_ms(), "")
-    assert [amount for _, amount in payment.paid] == [21_000 * 40 * GWEI]
+    fee = 21_000 * 40 * GWEI
+    assert [(asset.symbol or asset.chain, paid) for asset, paid in payment.paid] == [
+        ("ETH", fee),
+        ("overhead", fee),
+    ]
     facts = vault.world.store("a").facts
     assert (len(facts.of_kind("sweep")), facts.of_kind("gas")) == (way == "sweep", [])
     # Another customer has deposited the same amount.

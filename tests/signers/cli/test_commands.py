@@ -227,7 +227,7 @@ def test_policy_shows_and_checks_the_file(folder: Path) -> None:
     )
     (folder / "policy.toml").write_text(f'version = 2\n{paying}to = ["*"]\nhours = "08:00-18:00"\n')
     assert "  to anybody; 08:00-18:00 UTC\n" in (shown := run_ok(folder, "policy"))
-    assert "version" not in shown
+    assert "With version" not in shown
     (folder / "policy.toml").write_text(DEMO_POLICY)
     assert "demo_needs_loopback" in run(folder, "policy").output
 

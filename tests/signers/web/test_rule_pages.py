@@ -200,3 +200,13 @@ def test_a_missing_address_book_is_named_as_a_possible_cause(holder, monkeypatch
     assert "not received" not in review(holder, any_recipient="", to="Acme")
     monkeypatch.setattr("signers.web.rule_pages.find_address_book", lambda *_: None)
     assert "not received" in review(holder, any_recipient="", to="Acme")
+
+
+@pytest.mark.parametrize("version", [4, 6])
+def test_the_form_keeps_the_files_version_and_says_what_gap_fillers_can_cost(keyed, holder, file, version):
+    file.write_text(EXAMPLE.replace("version = 6", f"version = {version}"))
+    reviewed = review(holder, fill_gaps="on")
+    assert save(holder, reviewed) == 303
+    assert keyed.nodes["a"].policy().version == version
+    for page in (reviewed, holder.get("/rules")[1]):
+        assert ("can spend all of" in page, "at most 0.3 ETH of fees" in page) == (version == 4, version == 6)

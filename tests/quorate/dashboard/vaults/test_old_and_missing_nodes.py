@@ -42,3 +42,12 @@ def test_a_waiting_change_names_the_missing_holder_and_the_ways_out(keyed, ada):
     assert "is waiting for Holder C" in words(shown)
     assert "name its replacement" in words(shown)
     assert reverse("admin:request", args=[ceremony.request_id]) in shown.text
+
+
+def test_the_page_on_which_holders_approve_says_what_an_unproved_key_risks(coordinator, ada):
+    form = reverse("desk:new_vault", args=[coordinator.organisation.pk])
+    values = {"threshold": 2, "key_share_holders": [each.node_id for each in coordinator.signers]}
+    for kind in ("proved", "unproved"):
+        ada.post(form, values | {"name": kind, "history": kind, "act": "send"})
+        shown = page(ada, "request", TssRequest.objects.get(vault__name=kind).pk)
+        assert ("UNPROVED KEY" in shown.text) == (kind == "unproved")

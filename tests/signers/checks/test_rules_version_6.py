@@ -1,0 +1,156 @@
+"""Version 6 of policy.toml refuses unproved keys and risky rosters, and bounds Refreshes (R11, R38)."""
+
+import pytest
+
+from product import ROOT
+from signers.checks.rules.rule_input import RuleInput
+from signers.errors import RefusalError
+from signers.workflow.notifications.approval_notification import build_notification
+from signers.workflow.requests.request_status import load_shown_request
+from tests.signers.checks.local_rules import rules
+from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.holder_actions import write_policies
+from tests.signers.node_records import code_after_sync, renderings, stored_record
+from tests.signers.proved_vaults import FRESH, SIGNING, SPARE, announce, ids, world
+from tests.signers.world import ASK_POLICY, DAY, DEMO_POLICY, now_ms
+from tests.wire.builders import intent
+from wire.intents.intent import HistoryLink
+
+__all__ = ["world"]
+
+pytestmark = pytest.mark.paired
+
+EXAMPLE = (ROOT / "signers/checks/policy.example.toml").read_text("utf-8")
+OPTED_IN = EXAMPLE.replace("# allow_unproved_keys = false", "allow_unproved_keys = true")
+ROTATION = '[[rule]]\ntypes = ["Refresh"]\nvaults = ["*"]\naction = "auto"\n'
+FILLERS = ROTATION.replace("Refresh", "Sign") + 'requesters = []\nper_day = { ETH = "1" }\nfill_gaps = true\n'
+
+
+def asking(version):
+    return ASK_POLICY.replace("version = 1", f"version = {version}")
+
+
+def outcome(world, request, name="a"):
+    return code_after_sync(world, request, name) or stored_record(world, request, name).verdict
+
+
+def outcomes_in_5_and_6(world, request, name="a"):
+    found = []
+    for version in (5, 6):
+        write_policies(world, asking(version), name)
+        found.append(outcome(world, request(), name))
+    return found
+
+
+@pytest.mark.parametrize(
+    ("policy", "link", "expected"),
+    [
+        (EXAMPLE, HistoryLink(), "ask"),
+        (EXAMPLE, None, "unproved_key"),
+        (OPTED_IN, None, "ask"),
+        (asking(5), None, "ask"),
+        (DEMO_POLICY, None, "auto"),
+        (f"allow_unproved_keys = false{asking(5)}", None, "unproved_key"),
+    ],
+    ids=["proved", "default", "opted in", "older file", "older automatic rule", "opted out"],
+)
+def test_r38_the_coordinator_cannot_silently_keep_a_new_vault_unproved(make_world, policy, link, expected):
+    world = make_world(*"ab")
+    write_policies(world, policy)
+    request = world.open_request(history=link)
+    assert outcome(world, request) == expected
+    notice = build_notification(load_shown_request(world.store("a"), stored_record(world, request)))
+    assert {"UNPROVED KEY" in text for text in (*renderings(world, request), notice.text)} == {link is None}
+
+
+def test_r38_an_import_is_a_first_key_too():
+    policy = rules({"types": ["Import", "Reshare"], "action": "ask"}, version=6)
+    with pytest.raises(RefusalError, match="allow_unproved_keys"):
+        policy.rule_for(RuleInput(intent("Import", history=None)))
+    assert policy.rule_for(RuleInput(intent("Reshare", history=None))).action == "ask"
+
+
+def repair(world, names):
+    return world.ask.refresh(history=HistoryLink(world.mailbox.tip, repairs=tuple(sorted(ids(world, names)))))
+
+
+def test_r38_repaired_nodes_must_not_reach_the_threshold(world):
+    assert outcomes_in_5_and_6(world, lambda: repair(world, "d")) == ["ask", "ask"]
+    assert outcomes_in_5_and_6(world, lambda: repair(world, "cd")) == ["ask", "returning_nodes"]
+    write_policies(world, f"demo = true{asking(6)}")
+    assert outcome(world, repair(world, "cd")) == "ask"
+
+
+def test_r38_a_service_signer_counts_once_beside_the_returning_nodes(make_world):
+    world = make_world(*"abc", kinds={"c": "service"})
+    world.keygen(history=HistoryLink())
+    write_policies(world, EXAMPLE)
+    assert outcome(world, repair(world, "c")) == "ask"
+    assert outcome(world, request := repair(world, "b")) == "returning_nodes"
+    assert "Pair a new node" in stored_record(world, request).message
+
+
+def test_r38_former_holders_must_not_reach_the_threshold(world):
+    world.run(world.ask.erase(SIGNING))
+    announce(world, "a")
+    assert outcomes_in_5_and_6(world, lambda: world.ask.share_to(FRESH, "sx")) == ["ask", "ask"]
+    assert outcomes_in_5_and_6(world, lambda: world.ask.share_to(FRESH, "stx")) == ["ask", "returning_nodes"]
+
+
+@pytest.mark.parametrize(
+    ("names", "expected"),
+    [("xy", "ask"), ("dx", "ask"), ("dfg", "ask"), ("cdx", "returning_nodes"), ("ds", "returning_nodes")],
+)
+def test_r38_a_recovery_into_a_new_group_counts_the_holders_of_other_groups(world, names, expected):
+    found = outcomes_in_5_and_6(world, lambda: world.ask.recovery_into(FRESH, names, SPARE), "f")
+    assert found == ["ask", expected]
+
+
+def test_a_recovery_keeps_any_number_of_holders_who_prove_their_shares(world):
+    write_policies(world, asking(6))
+    assert world.run(world.ask.recovery({"c": "x"}, SPARE)).state == SUCCEEDED
+
+
+@pytest.mark.parametrize(
+    ("version", "entry", "count"), [(6, "", 2), (6, "refreshes_per_day = 3", 3), (5, "", 4)]
+)
+def test_r11_concurrent_refreshes_share_the_rate(world, version, entry, count):
+    write_policies(world, f"version = {version}\n{ROTATION}{entry}")
+    requests = [world.ask.refresh() for _ in range(4)]
+    assert [outcome(world, each) for each in requests] == ["auto"] * count + ["ask"] * (4 - count)
+
+
+def test_r11_a_flood_of_refreshes_waits_for_people_until_the_next_day(make_world, monkeypatch):
+    world = make_world(*"ab")
+    world.keygen(history=HistoryLink())
+    write_policies(world, f"version = 6\n{ROTATION}")
+    for _ in range(2):
+        world.finish(request := world.ask.refresh())
+        assert request.state == SUCCEEDED
+    world.restart("a")
+    assert outcome(world, third := world.ask.refresh()) == "ask"
+    assert world.run(third).state == SUCCEEDED
+    later = now_ms() + DAY + 1000
+    monkeypatch.setattr("time.time_ns", lambda: later * 10**6)
+    monkeypatch.setattr("time.time", lambda: later / 1000)
+    assert outcome(world, world.ask.refresh()) == "auto"
+
+
+@pytest.mark.parametrize(
+    ("policy", "count"),
+    [
+        (f"version = 6\n{ROTATION}{FILLERS}", 0),
+        (OPTED_IN, 1),
+        (asking(5), 2),
+        (f"version = 5\n{ROTATION}", 3),
+        (f"version = 5\n{ROTATION}{FILLERS}", 4),
+    ],
+    ids=["version 6", "opted in", "asks", "rotates", "fills gaps"],
+)
+def test_the_node_tells_its_holder_what_an_older_file_allows(make_world, caplog, policy, count):
+    world = make_world("a")
+    write_policies(world, policy)
+    world.sync("a", "a")
+    risks = ["may be unproved", "only warns", "any number of Refreshes", "all of `per_day`"]
+    for text in (world.command("a", "policy").output, caplog.text):
+        assert [risk for risk in risks for _ in range(text.count(risk))] == risks[:count]
