@@ -4,7 +4,6 @@ The coordinator can show the same payment or change again under another digest, 
 client's signature, and can deliver an approval after it was withdrawn. The node therefore records:
 
 * for ever, each Erase, RoleChange and PolicyChange that it has approved;
-* for ever, each governance change that its holder has accepted despite a withdrawal;
 * for ever, the external id of each vetoed request;
 * for a day, each Refresh that a rule has approved;
 * for `PAYMENT_MEMORY_MS`, each payment that its holder approved or that was vetoed, with its requester.
@@ -20,9 +19,7 @@ from typing import NamedTuple
 from chains.decoders.effects import NETWORK, PaymentEffect, UnknownEffect
 from signers.checks.payments.gap_fillers import has_only_empty_transactions
 from signers.checks.payments.requesters import VerifiedRequester, load_requester, vetoed_id_subject
-from signers.checks.unproved.vouching import record_erased_group
 from signers.errors import RefusalError, refuse_on_error
-from signers.store.engine.change_journal import ChangeJournal
 from signers.store.store import NodeStore, clock
 from signers.store.tables.approved_payments import payment_keys
 from signers.store.tables.facts import Fact
@@ -32,17 +29,14 @@ from signers.store.tables.spending import DAY_MS
 from wire.intents.intent import (
     ERASE,
     GOVERNANCE_TYPES,
-    KEY_GEN_FROM_KEY_GROUP,
     MAX_LIFETIME_MS,
     POLICY_CHANGE,
-    RECOVERY,
     REFRESH,
     Intent,
 )
 from wire.intents.payloads import DecodedPayload
 from wire.signing.conflict_keys import payload_conflict_keys
-from wire.votes.approval import APPROVE, REJECT
-from wire.votes.freeze import SignedFreeze
+from wire.votes.approval import REJECT
 
 # A client may speed up a request for one lifetime, and the speed-up is valid for another.
 PAYMENT_MEMORY_MS = 2 * MAX_LIFETIME_MS + DAY_MS
@@ -76,6 +70,17 @@ def record_approval(store: NodeStore, intent: Intent, origin: str, time: int) ->
             store.facts.add(Fact(f"approved payment {key}", digest, intent.request_id, time, value, until))
 
 
+def record_erased_group(store: NodeStore, erase: Intent) -> None:
+    """Record that an Erase outside a proved history makes a group's holders former holders."""
+    if erase.history is None:
+        subject = f"erased group {erase.vault_id} {erase.target.group_id}"
+        store.facts.add(Fact(subject, erase.digest().hex(), erase.request_id, erase.not_before))
+
+
+def was_erased(store: NodeStore, vault_id: str, group_id: str) -> bool:
+    return bool(store.facts.about(f"erased group {vault_id} {group_id}"))
+
+
 def record_veto(store: NodeStore, digest: str) -> None:
     """Record the facts of a stored request if a holder has rejected it or withdrawn an approval of it."""
     if not store.vetoes(digest) or (record := store.requests.get(digest)) is None:
@@ -91,61 +96,6 @@ def record_veto(store: NodeStore, digest: str) -> None:
             old = (signed.requester, signed.transfer_hash or signed.payments_hash, signed.external_id)
             for subject in (vetoed_id_subject(signed), " ".join((_OLD_VETO, *old))):
                 store.facts.add(Fact(subject, digest, intent.request_id, now))
-
-
-def record_acceptance(store: NodeStore, digest: str) -> None:
-    """Record that the holder accepts a governance change that the other holders' nodes have applied."""
-    store.facts.add(Fact(f"accepted change {digest}", digest, "", store.now()))
-    record = store.requests.get(digest)
-    for freeze in store.freezes.active(record.vault_id) if record else ():
-        store.facts.add(Fact(_freeze_subject(digest, freeze), digest, "", store.now()))
-    get_acceptance_journal(store).add(digest)
-
-
-def list_binding_freezes(store: NodeStore, intent: Intent) -> list[SignedFreeze]:
-    """Return the vault's freezes, except those despite which the holder has accepted a new group.
-
-    A group with an undecided set cannot be reshared, so a new group must be able to take its place.
-    """
-    freezes = store.freezes.active(intent.vault_id)
-    if intent.type != KEY_GEN_FROM_KEY_GROUP or intent.history is None:
-        return freezes
-    return [each for each in freezes if not store.facts.about(_freeze_subject(intent.digest().hex(), each))]
-
-
-def _freeze_subject(digest: str, freeze: SignedFreeze) -> str:
-    return f"accepted freeze {digest} {freeze.card.node_id} {freeze.time}"
-
-
-def get_acceptance_journal(store: NodeStore) -> ChangeJournal:
-    """Return the journal by which the running node notices an acceptance."""
-    return ChangeJournal(store.database, "acceptances")
-
-
-def is_accepted(store: NodeStore, change: Intent) -> bool:
-    return bool(store.facts.about(f"accepted change {change.digest().hex()}"))
-
-
-def has_consent(store: NodeStore, change: Intent) -> bool:
-    """Return whether the holder has accepted a change, or has approved it and not taken that back."""
-    decision = store.requests.own_decision(change.digest().hex(), store.card().node_id)
-    return is_accepted(store, change) or (decision is not None and decision.decision == APPROVE)
-
-
-def may_disregard_group_id(store: NodeStore, intent: Intent) -> bool:
-    """Return whether this is a proved Recovery that the holder has accepted, or that other nodes deal.
-
-    Before the switch, the coordinator could give a Recovery group's id to a second group (R40).
-    """
-    is_recovery = intent.type == RECOVERY and intent.history is not None
-    return is_recovery and (store.card().node_id not in intent.eligible or is_accepted(store, intent))
-
-
-def advise_acceptance(change: Intent) -> str:
-    return (
-        f"If the other holders' nodes have applied {change.type} request {change.request_id}, run"
-        f" `changes accept {change.digest().hex()}` on this node"
-    )
 
 
 def record_older_decisions(store: NodeStore, *, again: bool = False) -> None:

@@ -7,8 +7,8 @@ from functools import partial
 from signers.checks import decision_facts, request_warnings
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.description_context import load_context
-from signers.checks.governance import approvals, pending_restrictions
-from signers.checks.governance.freeze_checks import load_not_frozen_times
+from signers.checks.governance import acceptances, approvals, pending_restrictions
+from signers.checks.governance.freeze_checks import list_binding_freezes, load_not_frozen_times
 from signers.checks.governance.pending_restrictions import PendingState
 from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.history.removed_holders import list_removed_since_approval
@@ -70,8 +70,8 @@ class NodeSnapshot:
     lacks_backup_password: bool = False
     # This says when each node in the rules' `not_frozen_by` last knew no freeze of the vault.
     not_frozen_at: Mapping[str, int] = field(default_factory=dict)
-    # This is true if the holder has run `changes accept` for this proved request.
-    accepted: bool = False
+    # This returns whether the holder has waived a refusal of the request with `changes accept`.
+    is_waived: Callable[[str], bool] = lambda _: False
     # This is None unless the vault has a proved history.
     history: HistoryStatus | None = None
     # These are the request's receivers of whose removal the node has learned since its holder approved.
@@ -110,8 +110,8 @@ def take_snapshot(
         policy_hash=stored.anchor.policy_hash if stored else b"",
         main_group_id=stored.anchor.main_group_id if stored else "",
         source_retired=bool(intent.source and store.anchors.is_out_of_use(vault_id, intent.source.group_id))
-        and not decision_facts.may_disregard_group_id(store, intent),
-        freezes=decision_facts.list_binding_freezes(store, intent),
+        and not acceptances.may_use_ended_source(store, intent),
+        freezes=list_binding_freezes(store, intent),
         quarantine=store.shares.quarantine(vault_id),
         pending=pending_restrictions.load_pending_states(store, intent) if request.voter else (),
         context=load_context(store, intent),
@@ -126,9 +126,9 @@ def take_snapshot(
         lacks_backup_password=intent.makes_shares and store.setting(PASSWORD_STATE) == UNCONFIRMED,
         signing_obstacle=None if request.attempt else find_signing_obstacle(store, intent),
         not_frozen_at=load_not_frozen_times(store, intent, rules),
-        accepted=intent.history is not None and decision_facts.is_accepted(store, intent),
         returning=list_returning_nodes(store, intent, request.manifest),
         automatic_refreshes=decision_facts.count_automatic_refreshes(store, intent, now),
+        is_waived=partial(acceptances.is_waived, store, intent),
         unpinned=store.pins.removed() if intent.makes_shares or intent.export else frozenset(),
         history=store.history.status(vault_id),
         removed_receivers=list_removed_since_approval(store, intent, request.manifest)

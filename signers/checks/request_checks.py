@@ -22,7 +22,13 @@ from signers.checks.description_context import parse_documents
 from signers.checks.governance import approvals, vote_counting
 from signers.checks.governance.freeze_checks import check_not_frozen
 from signers.checks.governance.vote_counting import Exclusions
-from signers.checks.history.proved_history import UNKNOWN_HISTORY, ProvedHistory, check_link
+from signers.checks.history.proved_history import (
+    UNKNOWN_HISTORY,
+    ProvedHistory,
+    check_kind,
+    check_link,
+    verify_for_vault,
+)
 from signers.checks.holders import membership, roster
 from signers.checks.node_snapshot import take_snapshot
 from signers.checks.payments import gap_fillers, requesters, sweeps
@@ -31,8 +37,7 @@ from signers.checks.rules.rule_input import RuleInput
 from signers.checks.rules.rule_refusals import NOT_NOW
 from signers.checks.share_sets import certificate_chain, erase_checks, source_and_target, type_rules
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
-from signers.checks.unproved import former_main_group
-from signers.checks.unproved.governance_changes import VaultChanges
+from signers.checks.unproved_gate import open_unproved_past
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments, ShownErasure, StartOrder
 from signers.errors import RefusalError, refuse_on_error
 from signers.store.engine.cache import RevisionCache
@@ -45,7 +50,7 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.history.proofs import needs_target_proof, needs_vote_proof
 from wire.holders.manifest import Manifest
-from wire.intents.intent import GroupReference, Intent
+from wire.intents.intent import RECOVERY, ROLE_CHANGE, GroupReference, Intent
 from wire.policy.required_approvals import all_voters, required_votes
 from wire.signing.conflict_keys import conflict_keys
 from wire.summaries.documents import VaultContext
@@ -64,7 +69,10 @@ class RequestChecks:
         self._data_key = data_key
         self._own_id = store.card().node_id
         self.history = ProvedHistory(store, data_key)
-        former_main_group.record_from_history(store)
+        changes = store.history.intents(ROLE_CHANGE) and store.history.intents(ROLE_CHANGE, RECOVERY)
+        for vault_id in {each.vault_id for each in changes}:
+            if past := open_unproved_past(store, data_key, vault_id):
+                past.record_former_mains(changes)
         decision_facts.record_older_decisions(store)
 
     @refuse_on_error()
@@ -179,16 +187,28 @@ class RequestChecks:
         verifier = CertificateVerifier(self._store.anchors, self._data_key, anchor, offered)
         new = [each for each in changes if not self._store.history.has(each.entry_id)]
         entries = [each for each in new if _is_entry(each)]
-        if self._store.history.status(anchor.vault_id) is None:
-            unproved = [each for each in changes if not _is_entry(each)]
+        if past := open_unproved_past(self._store, self._data_key, anchor.vault_id):
             try:
-                VaultChanges(self._store, self._peers, verifier, unproved).apply(anchor.vault_id)
+                past.apply_changes(self._peers, verifier, [each for each in changes if not _is_entry(each)])
             except RefusalError:
                 if not entries:
                     raise
         if entries and (record := self._store.anchors.get(anchor.vault_id, self._data_key)):
             self.history.add(record.anchor, entries)
         return verifier
+
+    def learn_unproved(self, anchor: TrustAnchor, documents: HistoryDocuments) -> None:
+        """Learn from a downloaded request without share proofs, if the vault has any. Raises RefusalError."""
+        if past := open_unproved_past(self._store, self._data_key, anchor.vault_id):
+            verifier = self.update_history(anchor, (*documents.named, documents.certificate), ())
+            completed = verify_for_vault(documents := replace(documents, named=()), anchor)
+            # With this chain, a set that the switch names may turn out to be the successor of the node's own.
+            named = (each for root in self.history.list_entries(anchor) for each in root.link.sets)
+            if completed.certificate and any(each.epoch == completed.intent.target.epoch for each in named):
+                verifier.verify(completed.certificate.hash(), "bad_decree")
+                with self._store.database.transaction():
+                    self.history.enforce(anchor)
+            past.learn(self._peers, verifier, completed, documents)
 
     # The request's documents
 
@@ -212,6 +232,7 @@ class RequestChecks:
             self.history.follow_settlement(self.load_anchor(intent), intent)
         if intent.sign is None and intent.source is not None:
             self.load_anchor(intent)
+            check_kind(intent, self._store.vault_kinds.get(intent.vault_id))
             # The verdict repeats this. Here it comes before the refusals that would only be its consequences.
             check_link(intent, self._store.history.status(intent.vault_id))
         if intent.sign is None or documents.certificates or documents.decrees:
@@ -258,10 +279,11 @@ class RequestChecks:
                 store, peers, intent, intent.source, documents, manifest, source_manifest, self.history
             )
             type_rules.check_eligible(intent, source_manifest, vault_policy)
-            if intent.history is not None and find_certified_share(
-                store.shares, intent.source.group_id, certificate.hash()
-            ):
-                self.history.check_unproved_sets(self.load_anchor(intent), intent, certificate)
+            past = intent.history and open_unproved_past(store, self._data_key, intent.vault_id)
+            if past and find_certified_share(store.shares, intent.source.group_id, certificate.hash()):
+                past.switch.check_sets(
+                    self.history.list_entries(self.load_anchor(intent)), intent, certificate
+                )
         if intent.export is not None:
             peers.check_recipient(intent.export, intent.vault_id)
             if intent.export.node_id in store.anchors.revoked(intent.vault_id):
@@ -378,6 +400,7 @@ class RequestChecks:
         main = peers.verify_manifest(documents.source_manifest, intent, intent.source)
         policy = intents.check_vault_policy(documents.policy, intent)
         self.update_history(self.load_anchor(intent), documents.certificates, documents.decrees)
+        check_kind(intent, store.vault_kinds.get(intent.vault_id))
         certificate = source_and_target.verify_share_sets(
             store, peers, intent, intent.source, documents, manifest, main, self.history
         )

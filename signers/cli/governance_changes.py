@@ -88,11 +88,15 @@ def accept_change(context: CliContext, request: str, yes: bool) -> None:
     This also lets your node take part in a request that it has refused with `disputed_source`, in the
     Recovery by a group that the operator has reinstated, in a settlement that lacks holders, or in a change
     that needs the share of a replaced node. It lets a KeyGenFromKeyGroup run despite the current freezes.
+
+    Only the refusals that the command shows are overridden. If your node then has another, run it again.
     """
     with context.unlock_node() as node:
-        digest, description = repairs.describe_acceptance(node.store, request)
+        digest, description, refusals = repairs.describe_acceptance(node.store, request)
         click.echo(description)
+        if not refusals:
+            return
         if not yes:
             click.confirm("Have the other holders confirmed that they agree with this change?", abort=True)
-        node.accept_change(digest)
+        node.accept_change(digest, refusals)
     click.echo("Accepted. The node applies the change when the coordinator next shows it.")

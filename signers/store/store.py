@@ -42,6 +42,7 @@ from signers.store.tables.signed_nonces import SignedNonces
 from signers.store.tables.signed_requests import SignedRequestStore
 from signers.store.tables.spending import SpendingLog
 from signers.store.tables.undelivered import UndeliveredItems
+from signers.store.tables.vault_kinds import VaultKinds
 from signers.store.tables.vault_names import VaultNames
 from signers.store.tables.waiting_keys import WaitingKeyStore
 from wire.codec.canonical_json import canonical_bytes, parse_json
@@ -107,6 +108,7 @@ class NodeStore:
         self.peer_protocols = PeerProtocols(database)
         self.attachments = AttachmentStore(database)
         self.facts = Facts(database)
+        self.vault_kinds = VaultKinds(database)
         self.vault_names = VaultNames(database)
         self.unsent = UndeliveredItems(database)
         self._high_water = self._stored_high_water = int(self.setting(HIGH_WATER) or 0)

@@ -26,8 +26,10 @@ class RepairPages:
                 case "GET", "/repairs":
                     return self._page()
                 case "POST", "/repairs/review":
-                    digest, text = repairs.describe_acceptance(self._store, form.get("request", "-"))
-                    return self._page(change=(digest, text, content_hash(digest, text)))
+                    digest, text, refusals = repairs.describe_acceptance(
+                        self._store, form.get("request", "-")
+                    )
+                    return self._page(change=(digest, text, content_hash(digest, text) if refusals else ""))
                 case "POST", "/repairs":
                     return self._page(done=self._repair(form))
         except NodeError as error:
@@ -47,10 +49,10 @@ class RepairPages:
                     self._node.resume_rules()
                 return "Your rules approve new requests again."
             case "change":
-                digest, text = repairs.describe_acceptance(self._store, form.get("request", "-"))
+                digest, text, refusals = repairs.describe_acceptance(self._store, form.get("request", "-"))
                 if form.get("shown") != content_hash(digest, text):
                     raise stale_page_error()
-                self._node.accept_change(digest)
+                self._node.accept_change(digest, refusals)
                 return "Your node applies the change when the coordinator next shows it."
         raise NodeError("step_required", "tick the box to confirm")
 

@@ -3,9 +3,12 @@
 import logging
 import time
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from pathlib import Path
 
 from signers.checks import CheckedRequest, RequestChecks, decision_facts
+from signers.checks.governance import acceptances
+from signers.checks.history.proved_history import UNPROVED_REQUEST
 from signers.checks.rules.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
 from signers.checks.rules.rule_advice import list_file_warnings
 from signers.coordinator.backoff import BackOff
@@ -29,6 +32,7 @@ from signers.store.tables.pins import Pin
 from signers.store.tables.requests import RequestRecord
 from signers.store.tables.sessions import RUNNING
 from signers.store.tables.undelivered import AUDIT_STATEMENT, INTRODUCTION
+from signers.store.tables.vault_kinds import UNKNOWN
 from signers.workflow.ceremonies.admission import StartAdmission
 from signers.workflow.ceremonies.ceremony_runner import CeremonyRunner
 from signers.workflow.ceremonies.signing_sessions import SigningSessions
@@ -197,6 +201,13 @@ class SignerNode:
             pinned_at=self.store.now(),
             data_key=self.data_key,
         )
+        self._learn_first_key(anchor.vault_id)
+
+    def _learn_first_key(self, vault_id: str) -> None:
+        """Ask for a vault's first intent if the node lacks it, as after an anchor from a file (R40)."""
+        if self.store.vault_kinds.get(vault_id) == UNKNOWN:
+            with suppress(NodeError):  # The node asks again while it refuses an unproved request.
+                self.fetch_anchor(vault_id)
 
     def fetch_anchor(self, vault_id: str) -> TrustAnchor:
         """Fetch a vault's initial trust anchor from the coordinator, for the operator to compare and pin
@@ -204,7 +215,9 @@ class SignerNode:
 
         Raises TransportError, or NodeError bad_anchor.
         """
-        return anchor_fetch.anchor_from_origin(vault_id, self.transport.fetch_vault_origin(vault_id))
+        return anchor_fetch.anchor_from_origin(
+            self.store, vault_id, self.transport.fetch_vault_origin(vault_id)
+        )
 
     def anchor(self, vault_id: str) -> TrustAnchor:
         """Return this node's trust anchor of a vault, for example for a node that joins. Raises NodeError
@@ -270,14 +283,14 @@ class SignerNode:
                 f"the holder lifted the restriction from governance change {change.request_id}",
             )
 
-    def accept_change(self, digest: str) -> None:
-        """Follow a governance change despite what this node holds against it, at the holder's request (R12).
+    def accept_change(self, digest: str, refusals: Iterable[str] | None = None) -> None:
+        """Waive these refusals of a change, or else those recorded so far, at the holder's request (R12).
 
         The change still needs valid approvals from the share sets that it names.
         """
         with self.store.database.transaction():
-            decision_facts.record_acceptance(self.store, digest)
-            self.store.log("change_accepted", f"the holder accepted the governance change {digest}")
+            recorded = acceptances.list_open_refusals(self.store, digest)
+            acceptances.waive(self.store, digest, recorded if refusals is None else refusals)
 
     def resume_rules(self) -> None:
         """Let the rules of a restored node approve payments again, at the holder's request (R30)."""
@@ -365,6 +378,8 @@ class SignerNode:
         """
         policy = self._current_policy()
         self.attachment_fetcher.fetch_for_refused(self.transport)
+        for vault_id in {vault_id for _, vault_id in self.store.requests.refused_as(UNPROVED_REQUEST)}:
+            self._learn_first_key(vault_id)
         self.decisions.recheck_refused(policy)
         if introduced := self.introduction_exchange.exchange(self.transport, policy):
             self.decisions.recheck_refused(policy)

@@ -2,14 +2,16 @@
 
 import re
 
-from signers.checks.governance.freeze_checks import describe_freeze
-from signers.checks.history.proved_history import DISPUTED_SOURCE
+from signers.checks.governance import acceptances
 from signers.errors import NodeError, sanitize
 from signers.store.store import NodeStore
 from signers.workflow.requests import request_status
 from wire.intents.intent import GOVERNANCE_TYPES, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, Intent
 
 _CHANGE_TYPES = (*GOVERNANCE_TYPES, RECOVERY, KEY_GEN_FROM_KEY_GROUP, RESHARE)
+_NOTHING_TO_ACCEPT = (
+    "Nothing to accept: so far, this node has no refusal of the request that you can override."
+)
 
 
 def unpin(store: NodeStore, node_id: str) -> None:
@@ -27,8 +29,8 @@ def lift_quarantine(store: NodeStore, vault_id: str) -> None:
     store.log("quarantine_lifted", f"the operator lifted the quarantine of vault {vault_id}")
 
 
-def describe_acceptance(store: NodeStore, request: str) -> tuple[str, str]:
-    """Return the digest of the change with this id or digest, and what to read before accepting it."""
+def describe_acceptance(store: NodeStore, request: str) -> tuple[str, str, list[str]]:
+    """Return the digest of the change with this id or digest, what to read, and the refusals in that text."""
     text = "".join(request.split()).lower()
     digests = {text} if re.fullmatch("[0-9a-f]{64}", text) else store.request_ids.matching(text)
     if len(digests) != 1:
@@ -36,13 +38,13 @@ def describe_acceptance(store: NodeStore, request: str) -> tuple[str, str]:
     (digest,) = digests
     if store.history.has(digest):
         raise NodeError("already_applied", f"this node has already applied request {request}")
-    if (record := store.requests.get(digest)) is None:
-        return digest, "This node has not stored a request with this digest, and cannot show what it changes."
-    is_change = record.intent and Intent.parse(record.intent.encode()).type in _CHANGE_TYPES
-    if not is_change and record.code != DISPUTED_SOURCE:
-        raise NodeError("not_a_change", f"request {record.request_id} changes no policy and no holders")
-    warning = sanitize(f"WARNING: accepting can override this refusal: {record.message}", 1000)
-    lines = [request_status.full_description(store, record), *[warning] * bool(record.code)]
-    # A refusal names at most one freeze, but the acceptance of a new group overrides all of them.
-    lines += [sanitize(describe_freeze(each, store), 1000) for each in store.freezes.active(record.vault_id)]
-    return digest, "\n".join(lines)
+    refusals = acceptances.list_open_refusals(store, digest)
+    description = "This node has not stored a request with this digest, and cannot show what it changes."
+    if record := store.requests.get(digest):
+        if not refusals and not (
+            record.intent and Intent.parse(record.intent.encode()).type in _CHANGE_TYPES
+        ):
+            raise NodeError("not_a_change", f"request {record.request_id} changes no policy and no holders")
+        description = request_status.full_description(store, record)
+    lines = [sanitize(f"WARNING: accepting overrides this refusal: {each}", None) for each in refusals]
+    return digest, "\n".join([description, *(lines or [_NOTHING_TO_ACCEPT])]), refusals

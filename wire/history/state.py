@@ -228,55 +228,75 @@ def compute_side(
     """Return the state at a governance entry. `settles` and `keeps` are those of a settlement after it."""
     chain = list_chain(entries, tip)
     overruled_entries = {*settles, *(digest for entry in chain for digest in entry.link.settles)}
-    governance = _start(chain[0].intent)
-    for entry in chain[1:]:
-        governance = apply(governance, entry.intent) or governance
-    dealings = find_dealings(entries)
+    governance, dealings = _apply_chain(chain), find_dealings(entries)
     kept = {each.group_id: each for each in (*(x for entry in chain for x in entry.link.keeps), *keeps)}
     dropped = _find_dropped(dealings, kept)
     dealt = {key: entry for key, entry in dealings.items() if key not in dropped}
     rivals = _find_rivals(dealt, kept)
+    sets = _find_live_sets(chain, keeps, dealings, dealt)
+    overruled_mains = _find_overruled_mains(dealt.values(), governance)
+    live = (each.certificate_hash for group, each in sets.items() if group not in overruled_mains)
+    revoked, unrevoked = _find_revoked(entries.values(), _with_ancestors(live, dealt), {*rivals, *dropped})
+    side = Side(
+        chain=tuple(chain),
+        governance=governance,
+        sets=sets,
+        rivals=rivals,
+        dropped=frozenset(dropped),
+        obsolete=_find_obsolete(entries.values(), chain, sets.values(), dealt),
+        erased=_find_erases(entries, (*chain[0].link.sets, *sets.values()), dealt, overruled_entries),
+        overruled_mains=overruled_mains,
+        revoked=revoked,
+        unrevoked=unrevoked,
+        settled=bool(overruled_entries),
+    )
+    return replace(side, overtaken=tuple(_find_overtaken(side, entries, dealt.values())))
+
+
+def _apply_chain(chain: list[Entry]) -> Governance:
+    governance = _start(chain[0].intent)
+    for entry in chain[1:]:
+        governance = apply(governance, entry.intent) or governance
+    return governance
+
+
+def _find_live_sets(
+    chain: list[Entry], keeps: Iterable[NamedSet], dealings: Collection[bytes], dealt: Mapping[bytes, Entry]
+) -> dict[str, NamedSet]:
+    """Return each group's set with the highest epoch, or else the set that the switch names."""
     decided = {each.group_id: each for each in (*_list_decided_sets(chain), *keeps)}
     created = [each for each in decided.values() if each.certificate_hash not in dealings]
     created += (entry.created_set for entry in dealt.values())
-    sets = {each.group_id: each for each in (*chain[0].link.sets, *sorted(created, key=lambda x: x.epoch))}
-    replaced = [dealt[each.certificate_hash] for each in sets.values() if each.certificate_hash in dealt]
-    known = {*dealt, *(each.certificate_hash for each in (*chain[0].link.sets, *sets.values()))}
-    erased = tuple(
-        entry
-        for digest, entry in entries.items()
-        if entry.intent.type == ERASE
-        and entry.intent.target.certificate_hash in known
-        and digest not in overruled_entries
-    )
-    # A Recovery into a new group retires the old Main group only on its own side.
-    retiring = [each.intent.target.certificate_hash for each in replaced]
+    return {each.group_id: each for each in (*chain[0].link.sets, *sorted(created, key=lambda x: x.epoch))}
+
+
+def _find_overruled_mains(dealt: Iterable[Entry], governance: Governance) -> frozenset[str]:
+    recovered = {each.intent.target.group_id for each in dealt if each.intent.type == RECOVERY}
+    return frozenset(recovered - {governance.main_group_id, *governance.former_mains})
+
+
+def _find_erases(
+    entries: Mapping[bytes, Entry], sets: Iterable[NamedSet], dealt: Iterable[bytes], overruled: set[bytes]
+) -> tuple[Entry, ...]:
+    """Return the Erase entries whose share set counts, unless a settlement has overruled them."""
+    known = {*dealt, *(each.certificate_hash for each in sets)}
+    erases = (each for key, each in entries.items() if each.intent.type == ERASE and key not in overruled)
+    return tuple(each for each in erases if each.intent.target.certificate_hash in known)
+
+
+def _find_obsolete(
+    entries: Iterable[Entry], chain: list[Entry], live: Iterable[NamedSet], dealt: Mapping[bytes, Entry]
+) -> frozenset[bytes]:
+    """Return the sets that a live set has replaced, or that a Recovery on this side has retired."""
+    ended = [
+        dealt[x.certificate_hash].replaced_set.certificate_hash for x in live if x.certificate_hash in dealt
+    ]
     # An intent can name any hash as retired, so only a set that is known to be that group's counts.
     groups = {each.certificate_hash: each.group_id for each in chain[0].link.sets}
-    groups |= {each.set_hash: each.intent.target.group_id for each in entries.values() if each.set_hash}
+    groups |= {each.set_hash: each.intent.target.group_id for each in entries if each.set_hash}
     retired = (each for entry in chain for each in entry.intent.retires)
-    retiring += [
-        each.certificate_hash for each in retired if groups.get(each.certificate_hash) == each.group_id
-    ]
-    obsolete = _with_ancestors(retiring, dealt)
-    recovered = {each.intent.target.group_id for each in dealt.values() if each.intent.type == RECOVERY}
-    overruled = frozenset(recovered - {governance.main_group_id, *governance.former_mains})
-    live = (each.certificate_hash for group, each in sets.items() if group not in overruled)
-    revoked, unrevoked = _find_revoked(entries.values(), _with_ancestors(live, dealt), {*rivals, *dropped})
-    side = Side(
-        tuple(chain),
-        governance,
-        sets,
-        rivals,
-        frozenset(dropped),
-        obsolete,
-        erased,
-        overruled,
-        revoked,
-        unrevoked,
-        bool(overruled_entries),
-    )
-    return replace(side, overtaken=tuple(_find_overtaken(side, entries, dealt.values())))
+    ended += (each.certificate_hash for each in retired if groups.get(each.certificate_hash) == each.group_id)
+    return _with_ancestors(ended, dealt)
 
 
 def _start(root: Intent) -> Governance:

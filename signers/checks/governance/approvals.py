@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from signers.checks import decision_facts
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.governance import vote_counting
+from signers.checks.governance.acceptances import is_waived
 from signers.checks.governance.vote_counting import Exclusions
 from signers.store.store import NodeStore
 from signers.store.tables.requests import PEER
@@ -77,8 +78,11 @@ def record_vetoes(
 def load_exclusions(store: NodeStore, intent: Intent) -> Exclusions:
     """Return the holders whose approvals of the request do not count on this node."""
     revoked = store.anchors.revoked(intent.vault_id)
-    if (voters := list_replaced_voters(store, intent)) and decision_facts.is_accepted(store, intent):
-        revoked -= {*voters}
+    for node_id in list_replaced_voters(store, intent):
+        if is_waived(
+            store, intent, f"node {node_id} was replaced in another group, so its vote does not count"
+        ):
+            revoked -= {node_id}
     return Exclusions(store.vetoes(intent.digest().hex()), revoked)
 
 

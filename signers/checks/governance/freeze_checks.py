@@ -3,15 +3,17 @@
 from collections.abc import Iterable, Sequence
 
 from mpc.certificate import Certificate
+from signers.checks.governance.acceptances import is_waived
+from signers.checks.history.proved_history import ProvedHistory
 from signers.checks.request_warnings import is_restored
 from signers.checks.rules.local_policy import LocalPolicy
-from signers.checks.share_sets.certificate_chain import CertificateVerifier
+from signers.checks.unproved_gate import open_unproved_past
 from signers.errors import RefusalError, format_utc, sanitize
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import holders_of
 from wire.codec.fields import WireError
-from wire.intents.intent import Intent
+from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, Intent
+from wire.trust_anchor import TrustAnchor
 from wire.votes.freeze import FROZEN_TYPES, MAX_AHEAD_MS, SignedFreeze
 
 
@@ -21,9 +23,8 @@ def verify_and_store_freeze(
     """Verify a holder's signed freeze and store it. Return whether it is newer than this holder's last
     freeze.
 
-    `offered` is needed if this node does not know the signer as a holder. It is a certificate chain whose
-    last certificate describes a share set of that holder. Raises RefusalError: bad_freeze, no_anchor,
-    not_a_holder, revoked_node.
+    `offered` is a certificate chain that ends with a share set of that holder. It counts only in an unproved
+    vault. Raises RefusalError: bad_freeze, no_anchor, not_a_holder, revoked_node.
     """
     try:
         freeze.verify()
@@ -37,21 +38,46 @@ def verify_and_store_freeze(
     if record is None:
         raise RefusalError("no_anchor", f"this node has no trust anchor for vault {freeze.vault_id}")
     node_id = freeze.card.node_id
-    if node_id not in store.anchors.holders(freeze.vault_id, data_key):
-        chain = list(offered)
-        verifier = CertificateVerifier(store.anchors, data_key, record.anchor, chain)
-        last = verifier.verify(chain[-1].hash(), "not_a_holder") if chain else None
-        if last is None or node_id not in holders_of(last):
-            raise RefusalError("not_a_holder", f"node {node_id} holds no share of vault {freeze.vault_id}")
     if node_id in store.anchors.revoked(freeze.vault_id):
         raise RefusalError(
             "revoked_node", f"node {node_id} was replaced in this vault, so it cannot freeze the vault"
         )
+    if node_id not in _list_holders(store, data_key, record.anchor):
+        past = open_unproved_past(store, data_key, freeze.vault_id)
+        if past is None or node_id not in past.list_shown_holders(list(offered)):
+            raise RefusalError("not_a_holder", f"node {node_id} holds no share of vault {freeze.vault_id}")
     try:
         store.cards.check(freeze.card)
     except RefusalError as error:
         raise RefusalError("bad_freeze", error.message) from None
+    store.freezes.forget_lifts(freeze.vault_id, after=store.latest_time() + MAX_AHEAD_MS)
     return store.freezes.add(freeze)
+
+
+def _list_holders(store: NodeStore, data_key: DataKey, anchor: TrustAnchor) -> set[str]:
+    """Return the vault's current holders, including those of every side of a conflict."""
+    holders, status = store.anchors.holders(anchor.vault_id, data_key), store.history.status(anchor.vault_id)
+    state = ProvedHistory(store, data_key).compute(anchor) if status and status.conflict else None
+    for side in state.sides if state else ():
+        live = (each.certificate_hash for each in side.sets.values() if each.group_id not in side.retired)
+        holders.update(*map(store.anchors.list_set_holders, (*live, *side.rivals)))
+    return holders
+
+
+def list_binding_freezes(store: NodeStore, intent: Intent) -> list[SignedFreeze]:
+    """Return the vault's freezes, except those despite which the holder has accepted a new group.
+
+    A group with an undecided set cannot be reshared, so a new group must be able to take its place.
+    """
+    freezes, digest = store.freezes.active(intent.vault_id), intent.digest().hex()
+    if intent.type != KEY_GEN_FROM_KEY_GROUP or intent.history is None:
+        return freezes
+    names = [(each, f"{each.card.node_id} {each.time}") for each in freezes]
+    return [
+        each
+        for each, name in names
+        if not is_waived(store, intent, f"{describe_freeze(each, store)} ({name})", f"freeze {digest} {name}")
+    ]
 
 
 def check_not_frozen(intent: Intent, freezes: Sequence[SignedFreeze]) -> None:

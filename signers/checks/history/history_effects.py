@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from signers.checks.history.removed_holders import record_removals
-from signers.checks.unproved.vouching import descends
+from signers.checks.unproved_gate import open_unproved_past
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
@@ -39,14 +39,36 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
 
     During a conflict this lifts no freeze and erases nothing, so the node can still change sides.
     """
-    anchors, vault_id = store.anchors, side.chain[0].intent.vault_id
+    vault_id = side.chain[0].intent.vault_id
     before = store.history.status(vault_id) or HistoryStatus(vault_id, "", "", "", "")
     if not before.tip and not any(each.certificate for each in store.shares.of_vault(vault_id)):
-        # Until now, this node knew no holders, so former holders could have shown it any group (R40).
-        shown = (each for each, group_id in anchors.certified_sets(vault_id) if group_id not in side.sets)
-        anchors.unfile(shown, vault_id, data_key)
-        for node_id in anchors.revoked(vault_id):
-            anchors.unrevoke(vault_id, node_id)
+        _forget_unproved_claims(store, data_key, side, vault_id)
+    _mark_dropped_shares(store, state, side, vault_id)
+    _write_groups(store, data_key, state, side, vault_id)
+    _write_revocations(store, data_key, side, vault_id)
+    record_removals(store, state, side)
+    if state.exported:
+        store.anchors.mark_exported(vault_id, store.now())
+    store.history.set_status(status := _build_status(state, side, before))
+    if not state.conflict:
+        _end_restrictions(store, state, side, bytes.fromhex(before.applied))
+        _schedule_erasures(store, data_key, side, vault_id)
+    elif status.conflict != before.conflict:
+        text = f"Vault {store.vault_names.label(vault_id)}: {describe_conflict(status)}."
+        store.notices.add(HolderNotice(f"{EVENT} conflict {max(state.conflict).hex()}", text, store.now()))
+        store.log("history_conflict", text)
+
+
+def _forget_unproved_claims(store: NodeStore, data_key: DataKey, side: Side, vault_id: str) -> None:
+    """Undo what former holders could have shown a joining node that knew nothing of a switch (R40)."""
+    shown = (each for each, group_id in store.anchors.certified_sets(vault_id) if group_id not in side.sets)
+    store.anchors.unfile(shown, vault_id, data_key)
+    for node_id in store.anchors.revoked(vault_id):
+        store.anchors.unrevoke(vault_id, node_id)
+    store.freezes.forget_lifts(vault_id, after=0)
+
+
+def _mark_dropped_shares(store: NodeStore, state: VaultState, side: Side, vault_id: str) -> None:
     # A dropped set may have a higher epoch than the live one, and must not pass for the group's newest.
     for share in (each for each in store.shares.of_vault(vault_id) if each.certificate and each.sealed):
         is_dropped = parse_certificate(share.certificate).hash() in side.dropped
@@ -54,6 +76,11 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
             store.shares.set_dropped(share.session_id, is_dropped)
             if is_dropped:
                 _notify(store, vault_id, f"dropped {share.session_id}", _DROPPED)
+
+
+def _write_groups(store: NodeStore, data_key: DataKey, state: VaultState, side: Side, vault_id: str) -> None:
+    """Write the policy, the Main group, each group's live set, and which groups are retired."""
+    anchors = store.anchors
     for live in side.sets.values():
         # R36: the node does not use a group whose id it knows from another vault.
         with suppress(RefusalError):
@@ -66,29 +93,24 @@ def enforce(store: NodeStore, data_key: DataKey, state: VaultState, side: Side) 
         anchors.retire_group(vault_id, erase.target.group_id)
     for group_id in {each.group_id for each in side.chain[0].link.sets} - side.retired:
         anchors.record_former_main(vault_id, group_id, CONVERTED)
+
+
+def _write_revocations(store: NodeStore, data_key: DataKey, side: Side, vault_id: str) -> None:
     for node_id in side.revoked:
-        anchors.revoke(vault_id, node_id)
+        store.anchors.revoke(vault_id, node_id)
     for node_id in side.unrevoked | (side.revoked & _find_needed_voters(store, data_key, side)):
-        anchors.unrevoke(vault_id, node_id)
-    record_removals(store, state, side)
-    if state.exported:
-        anchors.mark_exported(vault_id, store.now())
+        store.anchors.unrevoke(vault_id, node_id)
+
+
+def _build_status(state: VaultState, side: Side, before: HistoryStatus) -> HistoryStatus:
     usable = frozenset.intersection(*(each.usable for each in state.sides))
-    status = HistoryStatus(
-        vault_id,
+    return HistoryStatus(
+        before.vault_id,
         tip=side.tip.hex(),
         applied=before.applied if state.conflict else side.tip.hex(),
         conflict=" ".join(sorted(each.hex() for each in state.conflict)),
         usable=" ".join(sorted(f"{policy.hex()}:{share_set.hex()}" for policy, share_set in usable)),
     )
-    store.history.set_status(status)
-    if not state.conflict:
-        _end_restrictions(store, state, side, bytes.fromhex(before.applied))
-        _schedule_erasures(store, data_key, side, vault_id)
-    elif status.conflict != before.conflict:
-        text = f"Vault {store.vault_names.label(vault_id)}: {describe_conflict(status)}."
-        store.notices.add(HolderNotice(f"{EVENT} conflict {max(state.conflict).hex()}", text, store.now()))
-        store.log("history_conflict", text)
 
 
 def _notify(store: NodeStore, vault_id: str, key: str, text: str) -> None:
@@ -122,18 +144,9 @@ def _file_set(store: NodeStore, data_key: DataKey, state: VaultState, root: Inte
         own_share.group_id if own_share else proved.get(live.certificate_hash, live.group_id)
     ):
         return
-    shares = store.shares.final_of_group(live.group_id)
-    held = {parse_certificate(each.certificate).hash(): each.epoch for each in shares}
-    # A switch proves only the Main group's set. Former holders may have invented the others that it names.
-    is_hearsay = live.certificate_hash not in {*proved, *held} and live.group_id != root.target.group_id
-    for own in held.keys() - proved.keys() - {live.certificate_hash}:
-        if is_hearsay and held[own] <= live.epoch and not descends(store, data_key, certificate, own):
-            anchors.unfile([live.certificate_hash], root.vault_id, data_key)
-            return
-        # A ceremony from before the switch may have ended after it. Its holders have no other shares (R26).
-        if held[own] >= live.epoch:
-            return
-    anchors.make_newest(certificate, root.vault_id, live.group_id, data_key)
+    past = open_unproved_past(store, data_key, root.vault_id)
+    if not (past and past.switch.keeps_own_set(root, live, certificate, proved)):
+        anchors.make_newest(certificate, root.vault_id, live.group_id, data_key)
 
 
 def _find_needed_voters(store: NodeStore, data_key: DataKey, side: Side) -> set[str]:

@@ -9,17 +9,18 @@ from contextlib import suppress
 from dataclasses import replace
 
 from mpc.certificate import Certificate
-from signers.checks.decision_facts import advise_acceptance, has_consent, is_accepted
+from signers.checks.governance.acceptances import may_use_ended_source, raise_unless_waived
 from signers.checks.governance.approvals import load_exclusions
 from signers.checks.governance.vote_counting import count_votes
 from signers.checks.history import history_effects
-from signers.checks.unproved.vouching import descends, was_erased
+from signers.checks.unproved_gate import open_unproved_past
 from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import holders_of, parse_certificate
+from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.history import HistoryStatus
+from signers.store.tables.vault_kinds import UNKNOWN, UNPROVED
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import FieldReader, WireError
 from wire.history.entry import CompletedRequest, verify_completed
@@ -30,16 +31,32 @@ from wire.history.state import (
     compute_state,
     find_dealings,
     is_outside,
-    list_chain,
 )
-from wire.intents.intent import GOVERNANCE_TYPES, POLICY_CHANGE, REFRESH, ROLE_CHANGE, Intent, NamedSet
+from wire.intents.intent import (
+    GOVERNANCE_TYPES,
+    POLICY_CHANGE,
+    RECOVERY,
+    REFRESH,
+    GroupReference,
+    Intent,
+    NamedSet,
+)
 from wire.policy.required_approvals import find_counted_type
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
 UNKNOWN_HISTORY, UNPROVED_REQUEST, CONFLICT = "unknown_history", "unproved_request", "history_conflict"
-MISSING_ENTRIES, DISPUTED_SOURCE = "missing_entries", "disputed_source"
+MISSING_ENTRIES = "missing_entries"
 _MAX_CACHED_VAULTS = 16
+_NOT_PART = "the vault has a proved history, but the request would not be part of it"
+
+
+def check_kind(intent: Intent, kind: str) -> None:
+    """Refuse a change that relies on identity keys, unless its vault is known to be unproved (R40)."""
+    if kind == UNKNOWN and not (intent.history and intent.history.after):
+        raise RefusalError(UNPROVED_REQUEST, "this node must first download the request for the vault's key")
+    if kind != UNPROVED and intent.history is None:
+        raise RefusalError(UNPROVED_REQUEST, _NOT_PART)
 
 
 def check_link(intent: Intent, status: HistoryStatus | None) -> None:
@@ -48,9 +65,7 @@ def check_link(intent: Intent, status: HistoryStatus | None) -> None:
     if intent.source is None or (status is None and not (link and link.after)):
         return
     if intent.sign is None and link is None:
-        raise RefusalError(
-            UNPROVED_REQUEST, "the vault has a proved history, but the request would not be part of it"
-        )
+        raise RefusalError(UNPROVED_REQUEST, _NOT_PART)
     if status is not None and status.conflict and not (link and link.settles):
         used = f"{intent.policy_hash.hex()}:{intent.source.certificate_hash.hex()}"
         if intent.sign is None or used not in status.usable.split():
@@ -127,7 +142,7 @@ class ProvedHistory:
             try:
                 self._check_needs_no_consent(anchor, completed, is_confirmed=intent.digest() in confirmed)
             except RefusalError as refusal:
-                refusals.append(RefusalError(refusal.code, f"{refusal.message}. {advise_acceptance(intent)}"))
+                refusals.append(refusal)
                 continue
             documents = HistoryDocuments.from_json(completed.to_json(), "entry")
             store.history.save(documents, proved=True)
@@ -142,12 +157,8 @@ class ProvedHistory:
     ) -> None:
         """Refuse a valid entry that only this node's holder may let in."""
         store, intent = self._store, completed.intent
-        if intent.source is None or not intent.extends_chain or is_accepted(store, intent):
-            return
-        # No entry records an Erase from before the switch, so no conflict would show it.
-        is_recovery = intent.source.role == "recovery" and not has_consent(store, intent)
-        if is_recovery and was_erased(store, anchor.vault_id, intent.source.group_id):
-            raise RefusalError("bad_decree", "a Recovery group that was to be erased has decided the change")
+        if intent.extends_chain and (past := open_unproved_past(store, self._data_key, anchor.vault_id)):
+            past.switch.check_entry(anchor, completed)
         if intent.type in GOVERNANCE_TYPES and not is_confirmed:
             exclusions = load_exclusions(store, intent)  # R6, R13
             if exclusions.revoked & completed.approvers:
@@ -155,21 +166,10 @@ class ProvedHistory:
                 state = compute_state([*self._load(anchor).values(), completed.entry])
                 if state is not None and intent.digest() in state.conflict:
                     exclusions = replace(exclusions, revoked=frozenset())
-            count_votes(intent, completed.manifest, completed.policy, completed.approvers, exclusions)
-        # A switch that was withheld must not undo the changes that were made without it in the meantime.
-        is_switch = not completed.entry.link.after and store.history.status(anchor.vault_id) is None
-        main = anchor.main_group_id
-        starts_here = (intent.policy_hash, intent.target.group_id) == (anchor.policy_hash, main)
-        known = store.anchors.newest_certificate(main)
-        if known is not None and known.statement.context.epoch > intent.source.epoch:
-            starts_here &= holders_of(known).keys() == set(completed.manifest.node_ids)
-        # The coordinator decides when a ceremony ends, so a share that is on its way counts too.
-        is_holder = store.shares.of_vault(anchor.vault_id) or store.sessions.running_in_vault(anchor.vault_id)
-        if is_switch and not starts_here and is_holder:
-            raise RefusalError(
-                "bad_decree",
-                "the switch to a proved history starts from another policy or other Main holders",
-            )
+            try:
+                count_votes(intent, completed.manifest, completed.policy, completed.approvers, exclusions)
+            except RefusalError as refusal:
+                raise_unless_waived(store, intent, refusal)
 
     def enforce(self, anchor: TrustAnchor) -> None:
         """Write the state of the stored entries into the node's tables, in the caller's transaction."""
@@ -197,65 +197,25 @@ class ProvedHistory:
         ):
             raise RefusalError(UNKNOWN_HISTORY, "the request denies that the group's shares have an entry")
 
-    def find_hearsay(self, anchor: TrustAnchor) -> set[bytes]:
-        """Return the sets that only a switch names, in groups of which this node has no share.
-
-        Former holders may have invented them, so they must not stop the true holders from dealing.
-        """
-        entries = self._load(anchor).values()
-        named = {
-            each.certificate_hash
-            for root in entries
-            for each in root.link.sets
-            if each.group_id != root.intent.target.group_id
-            and not self._store.shares.final_of_group(each.group_id)
-        }
-        return named - {each.set_hash for each in entries}
-
-    def reinstate(self, anchor: TrustAnchor, intent: Intent, share_set: NamedSet) -> bool:
+    def reinstate(self, anchor: TrustAnchor, intent: Intent, share_set: NamedSet, *, has_ended: bool) -> bool:
         """Return whether a Recovery's source can deal whatever else is known under its group's id.
 
         That holds for a set without an entry, and for a dropped set, because the voters on a settlement
         cannot see whether anybody has the set that they keep. An acceptance makes its share usable again.
         """
+        if intent.type != RECOVERY or intent.history is None:
+            return False
         key, state = share_set.certificate_hash, self.compute(anchor)
         dropped = {each for side in (state.sides if state else ()) for each in side.dropped}
         certified = (each for each in self._store.shares.of_group(share_set.group_id) if each.certificate)
         own = [each for each in certified if parse_certificate(each.certificate).hash() == key]
         if any(each.erase_at for each in own) or not is_outside(self._load(anchor).values(), key, dropped):
             return False
-        for share in own if key in dropped and is_accepted(self._store, intent) else ():
+        if not (has_ended or key in dropped) or not may_use_ended_source(self._store, intent):
+            return False
+        for share in own if self._store.card().node_id in intent.eligible else ():
             self._store.shares.set_dropped(share.session_id, False)
         return True
-
-    def check_unproved_sets(self, anchor: TrustAnchor, intent: Intent, source: Certificate) -> None:
-        """Check a request's share sets that have no entry, on a node that holds a share of the source.
-
-        No entry shows other nodes that the switch contradicts or omits this node's set. The holder can still
-        accept the request, because former holders may have invented the set that the switch names.
-        """
-        store, entries = self._store, self._load(anchor).values()
-        chain = list_chain({each.digest: each for each in entries}, Entry(intent).link.after)
-        if intent.source is None or not chain:
-            return
-        proved = {chain[0].intent.target.certificate_hash, *(each.set_hash for each in entries)}
-        # A switch may name an outdated set, whose holders are no longer those of the group.
-        if intent.type == ROLE_CHANGE and intent.target.certificate_hash not in proved:
-            raise RefusalError(
-                "target_not_certified", "no entry proves that the group has shares: refresh them first"
-            )
-        named = (each for each in chain[0].link.sets if each.group_id == intent.source.group_id)
-        if not (
-            source.hash() in proved
-            or is_accepted(store, intent)
-            or any(descends(store, self._data_key, source, each.certificate_hash) for each in named)
-        ):
-            raise RefusalError(
-                DISPUTED_SOURCE,
-                "the vault's proved history does not name this node's shares of the group, so this node may"
-                " have been removed from it. Only if the other holders confirm that your shares are the"
-                f" current ones, run `changes accept {intent.digest().hex()}` on this node",
-            )
 
     def follow_settlement(self, anchor: TrustAnchor, intent: Intent) -> None:
         """Check that a request would settle the vault's conflict, and show its side to the other checks.
@@ -280,25 +240,34 @@ class ProvedHistory:
         if after is None or after.conflict:
             raise RefusalError(CONFLICT, "the request would not settle all of the vault's conflict")
         _check_keeps_own_sets(intent, after.sides[0].dropped)
-        needed = state.approvals_to_settle(link.after, intent.source.role, intent.source.participants)
+        self._check_settling_approvals(state, intent, intent.source, is_receiver=is_receiver)
+        if state.conflict:
+            settles = {*disputed, link.after}.intersection(link.settles)
+            side = compute_side(state.entries, link.after, settles, keeps)
+            with self._store.database.exclusive_transaction():
+                history_effects.enforce(self._store, self._data_key, self.compute(anchor) or state, side)
+
+    def _check_settling_approvals(
+        self, state: VaultState, intent: Intent, source: GroupReference, *, is_receiver: bool
+    ) -> None:
+        link = Entry(intent).link
+        needed = state.approvals_to_settle(link.after, source.role, source.participants)
         policy = state.entries[link.after].policy
         if link.approvals < needed and policy and find_counted_type(intent, policy) == POLICY_CHANGE:
             raise RefusalError(
                 CONFLICT, f"a settlement that changes a rule or lifts a freeze needs {needed} approvals"
             )
         # A withheld side may demand holders who are gone by now. No entry can show that, but people can.
-        if link.approvals < needed and not is_receiver and not is_accepted(self._store, intent):
-            raise RefusalError(
-                CONFLICT,
-                f"a side of the conflict demands {needed} approvals for this request. Call every holder. Only"
-                " if all who are left agree, and they are too few, run"
-                f" `changes accept {intent.digest().hex()}` on this node",
+        if link.approvals < needed and not is_receiver:
+            refusal = RefusalError(
+                CONFLICT, f"a side of the conflict demands {needed} approvals for this request"
             )
-        if state.conflict:
-            settles = {*disputed, link.after}.intersection(link.settles)
-            side = compute_side(state.entries, link.after, settles, keeps)
-            with self._store.database.exclusive_transaction():
-                history_effects.enforce(self._store, self._data_key, self.compute(anchor) or state, side)
+            advice = "Call every holder. Only if all who are left agree, and they are too few"
+            raise_unless_waived(self._store, intent, refusal, advice)
+
+    def list_entries(self, anchor: TrustAnchor) -> Collection[Entry]:
+        """Return the vault's verified entries, including those that do not count yet."""
+        return self._load(anchor).values()
 
     def _load(self, anchor: TrustAnchor) -> dict[str, Entry]:
         """Return the vault's stored entries by id. A row without a valid MAC is verified again."""

@@ -3,24 +3,24 @@
 from collections.abc import Collection
 
 from mpc.certificate import Certificate
-from signers.checks.decision_facts import is_accepted, may_disregard_group_id
-from signers.checks.history.proved_history import ProvedHistory
+from signers.checks.governance.acceptances import raise_unless_waived
+from signers.checks.history.proved_history import UNKNOWN_HISTORY, ProvedHistory
 from signers.checks.holders.roster import TrustedPeers
 from signers.checks.intent_checks import check_policy_is_current
 from signers.checks.share_sets import certificate_chain, erase_checks, type_rules
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
-from signers.checks.unproved import former_main_group
-from signers.checks.unproved.governance_changes import VaultChanges
-from signers.checks.unproved.vouching import Vouching, may_replace
+from signers.checks.share_sets.lineage import may_replace
+from signers.checks.unproved_gate import open_unproved_past
 from signers.coordinator.responses import RequestDocuments
 from signers.errors import RefusalError
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import AnchorStore, NewestSet, is_later, moves_main
+from signers.store.tables.group_ids import check_group_vault
 from signers.store.tables.shares import ACTIVATED, FINAL
 from signers.store.tables.waiting_keys import import_name
 from wire.holders.manifest import Manifest, has_derived_id, is_bound_group_id
-from wire.intents.intent import ERASE, ROLE_CHANGE, GroupReference, Intent, NamedSet, RetiredSets
+from wire.intents.intent import ERASE, ROLE_CHANGE, GroupReference, Intent, RetiredSets
 from wire.trust_anchor import TrustAnchor
 
 
@@ -66,16 +66,17 @@ def verify_share_sets(
     """
     anchors, vault_id, data_key = store.anchors, intent.vault_id, peers.data_key
     anchor = certificate_chain.require_anchor(anchors, intent, data_key).anchor
-    # These sets supersede none, and may be filed under the wrong group.
-    hearsay = history.find_hearsay(anchor) if intent.history is not None and intent.makes_shares else ()
+    past, hearsay = open_unproved_past(store, data_key, vault_id), set[bytes]()
+    if past and intent.history and intent.makes_shares:
+        # These sets supersede none, and may be filed under the wrong group.
+        hearsay = past.switch.find_hearsay(history.list_entries(anchor))
     offered = certificate_chain.parse_certificates(documents.certificates)
     verifier = CertificateVerifier(anchors, data_key, anchor, offered)
     check_policy_is_current(intent, anchor.policy_hash)
     certificate = verifier.verify(source.certificate_hash, "source_not_certified")
     certificate_chain.check_source(source, source_manifest, certificate)
     # The holder is warned of a set that stays unfiled (`signers/checks/request_warnings.py`).
-    vouching = Vouching(store, data_key, anchor)
-    vouching.file(certificate, source.group_id)
+    file_set(store, data_key, vault_id, certificate, source.group_id)
     target, target_certificate = intent.target, None
     if target.certificate_hash:
         target_certificate = verifier.verify(target.certificate_hash, "target_not_certified")
@@ -87,11 +88,22 @@ def verify_share_sets(
         _check_keeps_recovery_share(store, peers, intent, manifest, target_certificate)
     else:
         check_new_group_id(store, intent, manifest)
-    if not (may_disregard_group_id(store, intent) and history.reinstate(anchor, intent, source.named_set)):
+    try:
         certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source", hearsay=hearsay)
-    if peers.own.node_id in source_manifest.node_ids:
-        shown = VaultChanges(store, peers, verifier, documents.decrees)
-        former_main_group.check_kept_for_signing(store, anchor, source, shown)
+    except RefusalError:
+        if not history.reinstate(anchor, intent, source.named_set, has_ended=True):
+            raise
+    else:
+        history.reinstate(anchor, intent, source.named_set, has_ended=False)
+    is_former_main = peers.own.node_id in source_manifest.node_ids and _is_former_main(store, anchor, source)
+    if is_former_main and not (
+        past and past.was_kept_for_signing(peers, verifier, documents.decrees, source.group_id)
+    ):
+        raise RefusalError(
+            "source_not_main",
+            f"group {source.group_id} is no longer the Main group, and this node has seen no RoleChange"
+            " request that keeps it as a Signing group: use another group",
+        )
     target_epoch = target_certificate.statement.context.epoch if target_certificate else 0
     certificate_chain.check_newest(
         anchors,
@@ -107,7 +119,7 @@ def verify_share_sets(
         _check_can_become_main(intent, anchor)
     if target_certificate is not None and target.certificate_hash != source.certificate_hash:
         # The target proves nothing, yet a Recovery takes its holders and threshold from this certificate.
-        is_filed = vouching.file(target_certificate, target.group_id)
+        is_filed = file_set(store, data_key, vault_id, target_certificate, target.group_id)
         # A receiver has no authority, and has not downloaded the vault's entries if it is just joining.
         is_receiver = intent.makes_shares and peers.own.node_id not in source_manifest.node_ids
         if intent.history is not None and not is_filed and not is_receiver:
@@ -117,17 +129,46 @@ def verify_share_sets(
                 " request that waits for `changes accept`, resolve that first",
             )
     for named in intent.history.sets if intent.history else ():
-        _check_named_set(anchors, vault_id, named, verifier, vouching)
+        if past is None:
+            raise RefusalError(UNKNOWN_HISTORY, "the vault has been proved from its first key")
+        past.check_named_set(named, verifier)
     erase_checks.check_not_erased(store, intent)
     if intent.type == ERASE:
         erase_checks.check_not_promoted(store, intent, anchor)
         erase_checks.check_erases_own_line(store, intent, verifier)
         erase_checks.check_remaining_recovery(store, intent, verifier)
-    # Dealers may know different sets of a lost Main group. Its id is enough to retire it in a proved history.
-    is_waived = intent.history is not None and moves_main(intent, anchor) and is_accepted(store, intent)
-    for retired in () if is_waived else intent.retires:
-        _check_retired_is_newest(anchors, vault_id, retired, verifier, hearsay)
+    try:
+        for retired in intent.retires:
+            _check_retired_is_newest(anchors, vault_id, retired, verifier, hearsay)
+    except RefusalError as refusal:
+        if intent.history is None or not moves_main(intent, anchor):
+            raise
+        # Dealers may know different sets of a lost Main group. In a proved history, its id is enough.
+        raise_unless_waived(store, intent, refusal, "Only if those shares are lost")
     return certificate
+
+
+def file_set(
+    store: NodeStore, data_key: DataKey, vault_id: str, certificate: Certificate, group_id: str
+) -> bool:
+    """Return whether a set is filed under its group. In a proved vault, only an entry can file it.
+
+    Raises RefusalError group_in_other_vault.
+    """
+    if store.anchors.group_of(certificate.hash(), vault_id) == group_id:
+        return True
+    check_group_vault(store.database, vault_id, group_id)
+    past = open_unproved_past(store, data_key, vault_id)
+    return past is not None and past.file(certificate, group_id)
+
+
+def _is_former_main(store: NodeStore, anchor: TrustAnchor, source: GroupReference) -> bool:
+    """Return whether a set is that of a former Main group, which no known change has kept in use (R16)."""
+    if source.role != "main" or source.group_id == anchor.main_group_id:
+        return False
+    status = store.history.status(anchor.vault_id)
+    is_usable = status is not None and source.certificate_hash.hex() in status.usable
+    return not is_usable and not store.anchors.was_kept_for_signing(anchor.vault_id, source.group_id)
 
 
 def check_new_group_id(store: NodeStore, intent: Intent, manifest: Manifest) -> None:
@@ -164,23 +205,6 @@ def _check_can_become_main(intent: Intent, anchor: TrustAnchor) -> None:
     if intent.history is None and not is_later(intent, anchor):
         raise RefusalError(
             "backdated", "the request is not dated after the last change of the Main group: create a new one"
-        )
-
-
-def _check_named_set(
-    anchors: AnchorStore, vault_id: str, named: NamedSet, verifier: CertificateVerifier, vouching: Vouching
-) -> None:
-    """Refuse a switch to a proved history that names another set of a group than this node knows."""
-    certificate = verifier.verify(named.certificate_hash, "target_not_certified")
-    group_id, known = named.group_id, anchors.group_of(named.certificate_hash, vault_id)
-    is_live = certificate.statement.context.epoch == named.epoch and known in ("", group_id)
-    # Without its roster, only a known set of the group can show that the certificate belongs to the group.
-    if is_live and anchors.newest(group_id) is not None:
-        vouching.file(certificate, group_id)
-        is_live = anchors.newest(group_id) == NewestSet(named.epoch, named.certificate_hash)
-    if not is_live or anchors.is_retired(vault_id, group_id, named.epoch):
-        raise RefusalError(
-            "target_mismatch", f"the request does not name the live share set of group {group_id}"
         )
 
 

@@ -1,1 +1,1 @@
-"""The mechanism for vaults that have no proved history (R40)."""
+"""The mechanism for vaults whose first key is unproved (R40), behind `signers/checks/unproved_gate.py`."""

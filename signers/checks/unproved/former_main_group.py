@@ -10,59 +10,33 @@ from collections.abc import Iterable
 from signers.checks.unproved.governance_changes import VaultChanges
 from signers.errors import RefusalError
 from signers.store.store import NodeStore
-from wire.intents.intent import CONVERTED, RECOVERY, RETIRED, ROLE_CHANGE, GroupReference, Intent
+from wire.intents.intent import CONVERTED, RETIRED, ROLE_CHANGE, Intent
 from wire.trust_anchor import TrustAnchor
 
 
-def record_from_history(store: NodeStore) -> None:
-    """Record what the RoleChanges in the node's history did to each old Main group."""
-    if not store.history.intents(ROLE_CHANGE):
-        return
-    changes = store.history.intents(ROLE_CHANGE, RECOVERY)
+def record_from_history(store: NodeStore, anchor: TrustAnchor, changes: Iterable[Intent]) -> None:
+    """Record what the stored RoleChanges and Recoveries did to each old Main group of a vault."""
+    own = (change for change in changes if change.vault_id == anchor.vault_id)
     with store.database.transaction():
-        for anchor in (record.anchor for record in store.anchors.all()):
-            if store.history.status(anchor.vault_id):
-                continue  # Only its entries decide the state of a proved vault.
-            vault_changes = (change for change in changes if change.vault_id == anchor.vault_id)
-            first_main_id = store.anchors.group_of(anchor.certificate_hash)
-            for group_id, outcome in _replay_outcomes(anchor, vault_changes, first_main_id).items():
-                store.anchors.record_former_main(anchor.vault_id, group_id, outcome)
+        for group_id, outcome in _replay_outcomes(
+            anchor, own, store.anchors.group_of(anchor.certificate_hash)
+        ).items():
+            store.anchors.record_former_main(anchor.vault_id, group_id, outcome)
 
 
-def check_kept_for_signing(
-    store: NodeStore,
-    anchor: TrustAnchor,
-    source: GroupReference,
-    shown: VaultChanges,
-) -> None:
-    """Refuse a share set of a former Main group unless a verified RoleChange kept the group for signing.
-
-    Raises RefusalError: source_retired, or source_not_main, to which a coordinator responds with the vault's
-    whole history.
-    """
-    anchors, group_id = store.anchors, source.group_id
-    if source.role != "main" or group_id == anchor.main_group_id:
-        return
-    if anchors.was_kept_for_signing(anchor.vault_id, group_id):
-        return
-    status = store.history.status(anchor.vault_id)
-    if status is not None and source.certificate_hash.hex() in status.usable:
-        return
-    changes = [] if status else shown.verify_past_main_changes(anchor)
+def was_kept_for_signing(store: NodeStore, anchor: TrustAnchor, group_id: str, shown: VaultChanges) -> bool:
+    """Return whether a shown RoleChange kept a former Main group. Raises RefusalError source_retired."""
     # A node that joined the group later has never seen the roster of the vault's first share set.
-    first_main_id = anchors.group_of(anchor.certificate_hash) or group_id
-    outcome = _replay_outcomes(anchor, changes, first_main_id).get(group_id)
+    first_main_id = store.anchors.group_of(anchor.certificate_hash) or group_id
+    outcome = _replay_outcomes(anchor, shown.verify_past_main_changes(anchor), first_main_id).get(group_id)
     if outcome is None:
-        raise RefusalError(
-            "source_not_main",
-            f"group {group_id} is no longer the Main group, and this node has seen no RoleChange request"
-            " that keeps it as a Signing group: use another group",
-        )
-    anchors.record_former_main(anchor.vault_id, group_id, outcome)
+        return False
+    store.anchors.record_former_main(anchor.vault_id, group_id, outcome)
     if outcome != CONVERTED:
         raise RefusalError(
             "source_retired", f"group {group_id} was retired by a RoleChange request: use another group"
         )
+    return True
 
 
 def _replay_outcomes(anchor: TrustAnchor, changes: Iterable[Intent], first_main_id: str) -> dict[str, str]:

@@ -11,14 +11,19 @@ holders, or if the current holders have since acted on the change. The node's ho
 because a withdrawal or an Erase can keep the node from following the others.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from signers.checks.checked_request import CheckedRequest
-from signers.checks.decision_facts import advise_acceptance, has_consent, is_accepted
+from signers.checks.governance.acceptances import (
+    advise_acceptance,
+    has_approved,
+    is_waived,
+    raise_unless_waived,
+)
 from signers.checks.governance.approvals import load_exclusions
 from signers.checks.governance.vote_counting import (
     Exclusions,
@@ -34,17 +39,19 @@ from signers.checks.share_sets.type_rules import check_eligible, check_type_rule
 from signers.checks.unproved.vouching import Vouching, retire_replaced
 from signers.coordinator.responses import HistoryDocuments
 from signers.errors import RefusalError
+from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import holders_of, is_later, moves_main, replaces_main
+from signers.store.tables.anchors import holders_of, is_later, moves_main
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.history.state import Governance, apply_unchecked
 from wire.intents.intent import GOVERNANCE_TYPES, POLICY_CHANGE, RECOVERY, ROLE_CHANGE, GroupReference, Intent
 from wire.trust_anchor import TrustAnchor
 from wire.votes.vote_checks import holder_cards
 
 _INVALID = (CanonicalError, WireError, MPCError, RefusalError)
-_UNCONFIRMED = "unconfirmed_set"
-_NOT_VOUCHED = "as far as this node knows, only former holders vouch for a share set of this change"
+UNCONFIRMED = "unconfirmed_set"
+NOT_VOUCHED = "as far as this node knows, only former holders vouch for a share set of this change"
 _LAST_OVERTAKEN = "last_overtaken_change"
 
 
@@ -90,7 +97,7 @@ class VaultChanges:
                 if intent.vault_id != anchor.vault_id or is_later(intent, anchor):
                     continue
                 if intent.type == ROLE_CHANGE:
-                    self._verify_approvals(_as_before(anchor, intent), intent, documents, Exclusions())
+                    self._verify_approvals(_as_before(anchor, intent), intent, documents)
                     intents.append(intent)
                 elif intent.type == RECOVERY:
                     self._verify_certificate(intent, documents)
@@ -105,21 +112,18 @@ class VaultChanges:
             raise RefusalError("vault_mismatch", "the governance change belongs to another vault")
         if intent.source is None or not _starts_from_anchor(intent, intent.source, anchor):
             return
-        if not (accepted := is_accepted(self._store, intent)) and self._is_overtaken_by_erase(intent):
+        if self._is_overtaken_by_erase(intent):
             return
         certificate = None
         if moves_main(intent, anchor):
             certificate = self._verify_recovery(anchor, intent, documents)
             erase_at = self._store.now() + check_vault_policy(documents.policy, intent).erase_grace
         else:
-            try:
-                self._verify_decided_by_current_holders(anchor, intent, documents)
-            except RefusalError as refusal:
-                self._verify_approvals(_as_before(anchor, intent), intent, documents, Exclusions())
-                if not accepted and not self._is_confirmed(anchor, intent):
-                    raise RefusalError(
-                        refusal.code, f"{refusal.message}. {advise_acceptance(intent)}"
-                    ) from None
+            doubts = list(self._list_doubts(anchor, intent, documents))
+            if doubts and not self._is_confirmed(anchor, intent):
+                # All are recorded first, so that the holder sees them together.
+                for doubt in [each for each in doubts if not is_waived(self._store, intent, each.message)]:
+                    raise RefusalError(doubt.code, f"{doubt.message}. {advise_acceptance(intent)}")
         with self._store.database.transaction():
             self._store.history.save(documents, proved=True)
             if certificate is not None:
@@ -127,7 +131,7 @@ class VaultChanges:
                 retire_replaced(
                     self._store, data_key, anchor.vault_id, intent.retires[0], certificate, erase_at
                 )
-            anchors.apply_change(intent, data_key)
+            apply_change(self._store, data_key, intent)
 
     def _is_vouched(self, anchor: TrustAnchor, *groups: GroupReference) -> bool:
         """Return whether current holders vouch for the share sets that these references name."""
@@ -149,8 +153,8 @@ class VaultChanges:
         ):
             raise RefusalError("source_not_recovery", "no Recovery group has dealt the new Main group")
         created = replace(intent.target, certificate_hash=certificate.hash())
-        if not has_consent(self._store, intent) and not self._is_vouched(anchor, created):
-            raise RefusalError(_UNCONFIRMED, f"{_NOT_VOUCHED}. {advise_acceptance(intent)}")
+        if not has_approved(self._store, intent) and not self._is_vouched(anchor, created):
+            raise_unless_waived(self._store, intent, RefusalError(UNCONFIRMED, NOT_VOUCHED))
         return certificate
 
     def _is_overtaken_by_erase(self, intent: Intent) -> bool:
@@ -158,25 +162,35 @@ class VaultChanges:
         try:
             check_not_erased(self._store, intent)
         except RefusalError as refusal:
+            if is_waived(self._store, intent, refusal.message):
+                return False
             if self._store.setting(_LAST_OVERTAKEN) != intent.digest().hex():
                 self._store.set_setting(_LAST_OVERTAKEN, intent.digest().hex())
                 self._store.log(refusal.code, f"{refusal.message}. {advise_acceptance(intent)}")
             return True
         return False
 
-    def _verify_decided_by_current_holders(
+    def _list_doubts(
         self, anchor: TrustAnchor, intent: Intent, documents: HistoryDocuments, *, is_past: bool = False
-    ) -> None:
-        """Check that a change is valid, and that its approvers could still decide it today.
+    ) -> Iterator[RefusalError]:
+        """Verify a change, and yield each reason why its approvers could not decide it today.
 
         `is_past` means a RoleChange that this node has applied, whose source no longer decides anything.
         """
         anchors, exclusions = self._store.anchors, load_exclusions(self._store, intent)
-        change, approvers = self._verify_approvals(anchor, intent, documents, exclusions)
+        try:
+            change, approvers = self._verify_approvals(anchor, intent, documents)
+        except RefusalError as refusal:
+            change, approvers = self._verify_approvals(_as_before(anchor, intent), intent, documents)
+            yield refusal
+        try:
+            count_votes(intent, change.manifest, change.policy, approvers, exclusions)
+        except RefusalError as refusal:
+            yield refusal
         sides = [] if is_past or intent.source is None else [("source", intent.source, intent.eligible)]
         groups = (*(group for _, group, _ in sides), intent.target)
-        if not has_consent(self._store, intent) and not self._is_vouched(anchor, *groups):
-            raise RefusalError(_UNCONFIRMED, _NOT_VOUCHED)
+        if not has_approved(self._store, intent) and not self._is_vouched(anchor, *groups):
+            yield RefusalError(UNCONFIRMED, NOT_VOUCHED)
         for side, group, voters in (*sides, ("target", intent.target, change.manifest.node_ids)):
             newest = anchors.newest_certificate(group.group_id)
             if newest is not None and (context := newest.statement.context).epoch > group.epoch:
@@ -191,7 +205,10 @@ class VaultChanges:
                         >= context.threshold
                     ):
                         group = replace(group, epoch=context.epoch, certificate_hash=newest.hash())
-            check_newest(anchors, anchor.vault_id, group, group.epoch, side)
+            try:
+                check_newest(anchors, anchor.vault_id, group, group.epoch, side)
+            except RefusalError as refusal:
+                yield refusal
 
     def _is_confirmed(self, anchor: TrustAnchor, intent: Intent) -> bool:
         """Return whether the current holders have acted on a change, and so must have verified it."""
@@ -232,11 +249,11 @@ class VaultChanges:
                 if intent.new_policy_hash in self._confirmed:
                     check_new_policy(documents.new_policy, intent)
                 elif intent.type == ROLE_CHANGE and is_main and intent.not_before == anchor.main_since:
-                    self._verify_decided_by_current_holders(
-                        _as_before(anchor, intent), intent, documents, is_past=True
-                    )
+                    if any(self._list_doubts(_as_before(anchor, intent), intent, documents, is_past=True)):
+                        continue
                 elif intent.type in GOVERNANCE_TYPES:
-                    self._verify_decided_by_current_holders(anchor, intent, documents)
+                    if any(self._list_doubts(anchor, intent, documents)):
+                        continue
                 elif intent.makes_shares and (is_main or _starts_from_anchor(intent, intent.source, anchor)):
                     created = replace(
                         target, certificate_hash=self._verify_certificate(intent, documents).hash()
@@ -249,7 +266,7 @@ class VaultChanges:
                 self._confirmed.add(intent.policy_hash)
 
     def _verify_approvals(
-        self, anchor: TrustAnchor, intent: Intent, documents: HistoryDocuments, exclusions: Exclusions
+        self, anchor: TrustAnchor, intent: Intent, documents: HistoryDocuments
     ) -> tuple[CheckedRequest, frozenset[str]]:
         """Check that a PolicyChange or a RoleChange is valid, and approved by the share sets that it names.
 
@@ -272,7 +289,7 @@ class VaultChanges:
         )
         approvers = find_valid_approvers(presented, intent, intent.digest(), cards)
         change = CheckedRequest(intent, manifest, source_manifest, policy)
-        return change, count_votes(intent, manifest, policy, approvers, exclusions)
+        return change, count_votes(intent, manifest, policy, approvers, Exclusions())
 
     def _verify_certificate(self, intent: Intent, documents: HistoryDocuments) -> Certificate:
         """Verify a request that has created shares, and return its final certificate.
@@ -288,6 +305,23 @@ class VaultChanges:
             )
         self._verifier.add_untrusted(certificate)
         return self._verifier.verify(certificate.hash(), "target_not_certified")
+
+
+def apply_change(store: NodeStore, data_key: DataKey, intent: Intent) -> None:
+    """Apply a verified PolicyChange, RoleChange or Recovery to the trust anchor (R12, R16)."""
+    with store.database.transaction():
+        anchor = store.anchors.require(intent.vault_id, data_key).anchor
+        before = Governance(anchor.policy_hash, anchor.main_group_id, anchor.main_since)
+        store.anchors.set_governance(intent.vault_id, apply_unchecked(before, intent), data_key)
+        store.pending_changes.clear_verified(intent)
+        if intent.type == POLICY_CHANGE:
+            store.freezes.lift(intent)
+
+
+def replaces_main(intent: Intent, anchor: TrustAnchor) -> bool:
+    """Return whether the intent is a Recovery into another group that starts from the anchor's Main group."""
+    retired = [each.group_id for each in intent.retires]
+    return moves_main(intent, anchor) and is_later(intent, anchor) and retired == [anchor.main_group_id]
 
 
 def _as_before(anchor: TrustAnchor, change: Intent) -> TrustAnchor:

@@ -9,49 +9,15 @@ from collections import deque
 from itertools import pairwise
 
 from mpc.certificate import Certificate
+from signers.checks.decision_facts import was_erased
+from signers.checks.share_sets.lineage import is_in_place, is_recovery, may_replace
 from signers.store.engine.encryption import DataKey
 from signers.store.store import NodeStore
-from signers.store.tables.anchors import holders_of, parse_certificate
-from signers.store.tables.facts import Fact
+from signers.store.tables.anchors import holders_of
 from signers.store.tables.group_ids import check_group_vault
 from signers.store.tables.sessions import ACTIVE_STATES
-from signers.store.tables.shares import FINAL, ShareRecord
-from wire.intents.intent import Intent, RetiredSets
+from wire.intents.intent import RetiredSets
 from wire.trust_anchor import TrustAnchor
-
-
-def record_erased_group(store: NodeStore, erase: Intent) -> None:
-    """Record that an Erase outside a proved history makes a group's holders former holders."""
-    if erase.history is None:
-        subject = f"erased group {erase.vault_id} {erase.target.group_id}"
-        store.facts.add(Fact(subject, erase.digest().hex(), erase.request_id, erase.not_before))
-
-
-def was_erased(store: NodeStore, vault_id: str, group_id: str) -> bool:
-    return bool(store.facts.about(f"erased group {vault_id} {group_id}"))
-
-
-def descends(store: NodeStore, data_key: DataKey, certificate: Certificate, ancestor_hash: bytes) -> bool:
-    """Return whether a set is the set with this hash, or follows from it by Refreshes and Reshares alone.
-
-    A path through another group would let that group's former holders invent a successor.
-    """
-    while certificate.hash() != ancestor_hash:
-        source = store.anchors.certificate(certificate.statement.context.previous_certificate_hash, data_key)
-        if source is None or not _is_in_place(source, certificate):
-            return False
-        certificate = source
-    return True
-
-
-def may_replace(store: NodeStore, data_key: DataKey, certificate: Certificate, share: ShareRecord) -> bool:
-    """Return whether a set can end a share of its group's id. A Recovery share needs its own successor.
-
-    Former Main holders could otherwise make that id the Main group's, and then retire it.
-    """
-    if share.role != "recovery" or share.state != FINAL:
-        return True
-    return descends(store, data_key, certificate, parse_certificate(share.certificate).hash())
 
 
 def retire_replaced(
@@ -83,7 +49,7 @@ class Vouching:
         check_group_vault(self._store.database, vault_id, group_id)
         # A participant files its set when it adopts it, because only then can it prove the set to others.
         session = self._store.sessions.get(certificate.statement.context.session_id().hex())
-        if (session and session.state in ACTIVE_STATES) or self._store.history.status(vault_id):
+        if session and session.state in ACTIVE_STATES:
             return False
         if is_vouched := self.is_vouched(certificate, group_id):
             anchors.trust(certificate, vault_id, self._data_key, group_id=group_id)
@@ -99,11 +65,18 @@ class Vouching:
             return base_group == group_id
         # Only a successor supersedes a set. The coordinator chooses group ids, and may use one twice.
         if newest is not None and _epoch(certificate) >= _epoch(newest):
-            is_in_place = path[0] == newest and all(_is_in_place(*link) for link in pairwise(path))
+            is_successor = path[0] == newest and all(is_in_place(*link) for link in pairwise(path))
             is_recovered = group_id == self._anchor.main_group_id and _epoch(certificate) > _epoch(newest)
-            if not is_in_place and not (is_recovered and any(_is_recovery(*link) for link in pairwise(path))):
+            if not is_successor and not (is_recovered and any(is_recovery(*link) for link in pairwise(path))):
                 return False
         return self._are_links_vouched(path, base_group)
+
+    def may_be_live(self, certificate: Certificate) -> bool:
+        """Return whether current holders vouch for an unfiled set, which no known set has replaced."""
+        path = self._find_path(certificate)
+        if not path or self._group_of(certificate) or certificate.hash() in self._map_successors():
+            return False
+        return self._are_links_vouched(path, self._group_of(path[0]))
 
     def _are_links_vouched(self, path: list[Certificate], base_group: str) -> bool:
         anchors, main = self._store.anchors, self._load_newest(self._anchor.main_group_id)
@@ -124,7 +97,7 @@ class Vouching:
                 is_stale = current is not None and current != source and len(vouchers) < _threshold(current)
                 if is_stale or (is_signing_group and context.role == "recovery"):
                     return False
-            if _is_recovery(source, dealt):
+            if is_recovery(source, dealt):
                 current = main if main is not None and 1 < context.epoch <= _epoch(main) else None
             elif context.epoch == 1 or current == source:
                 current = None
@@ -151,11 +124,11 @@ class Vouching:
             current = current or dealt
             while dealt is not None and current is not None and dealt.hash() not in successors:
                 successors[dealt.hash()], source = current, self._load_source(dealt)
-                if source is not None and not _is_in_place(source, dealt):
+                if source is not None and not is_in_place(source, dealt):
                     # Apart from a Recovery group, only the Main group deals to another group.
                     own_group = self._load_newest(self._group_of(source))
-                    is_recovery = source.statement.context.role == "recovery"
-                    guess = own_group or (None if is_recovery and not self._group_of(source) else main)
+                    by_recovery = source.statement.context.role == "recovery"
+                    guess = own_group or (None if by_recovery and not self._group_of(source) else main)
                     # This comes after every group's own line, which may lead to the same set.
                     lines.append((source, guess))
                     break
@@ -192,11 +165,3 @@ def _epoch(certificate: Certificate) -> int:
 
 def _threshold(certificate: Certificate) -> int:
     return certificate.statement.context.threshold
-
-
-def _is_recovery(source: Certificate, dealt: Certificate) -> bool:
-    return (source.statement.context.role, dealt.statement.context.role) == ("recovery", "main")
-
-
-def _is_in_place(source: Certificate, dealt: Certificate) -> bool:
-    return _epoch(dealt) == _epoch(source) + 1 and not _is_recovery(source, dealt)

@@ -14,13 +14,11 @@ from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase, Row
 from signers.store.engine.encryption import DataKey
 from signers.store.engine.rows import Table, insert, upsert
-from signers.store.tables.freezes import Freezes
 from signers.store.tables.group_ids import check_group_vault
-from signers.store.tables.pending_changes import PendingChanges
 from signers.store.tables.pins import OperatorNote
 from wire.codec.record import Record, Time
-from wire.history.state import Governance, apply_unchecked
-from wire.intents.intent import POLICY_CHANGE, RECOVERY, RETIRED, ExpectedKey, Intent, RetiredSets
+from wire.history.state import Governance
+from wire.intents.intent import RECOVERY, RETIRED, ExpectedKey, Intent, RetiredSets
 from wire.trust_anchor import TrustAnchor
 
 _COLUMNS = "vault_id, anchor, checked_how, pinned_by, pinned_at"
@@ -128,46 +126,18 @@ class AnchorStore(Table):
         self._add(AnchorRecord(anchor, checked_how, pinned_by, pinned_at), data_key)
 
     def apply_final_certificate(
-        self,
-        intent: Intent,
-        certificate: Certificate,
-        data_key: DataKey,
-        now: int,
-        *,
-        is_proved: bool = False,
-    ) -> tuple[RetiredSets, ...]:
+        self, intent: Intent, certificate: Certificate, data_key: DataKey, now: int
+    ) -> None:
         """Update the vault's records after a request has created its share set, in the caller's transaction.
 
-        This trusts the verified final `certificate`, creates the anchor of a new vault, retires old sets,
-        revokes replaced nodes, and changes the Main group after a Recovery. If the vault `is_proved`, only
-        its entries change other groups. `now` is in Unix milliseconds. Return the sets that are now retired.
-        Raises RefusalError anchor_tampered.
+        This trusts the verified final `certificate`, creates the anchor of a new vault, and revokes replaced
+        nodes. `now` is in Unix milliseconds. Raises RefusalError anchor_tampered.
         """
-        vault_id, group_id = intent.vault_id, intent.target.group_id
-        if intent.source is None and self.get(vault_id, data_key) is None:
+        if intent.source is None and self.get(intent.vault_id, data_key) is None:
             self._add(AnchorRecord(first_anchor(intent, certificate), _MADE_HERE, "", now), data_key)
-        self.trust(certificate, vault_id, data_key, group_id=group_id)
+        self.trust(certificate, intent.vault_id, data_key, group_id=intent.target.group_id)
         for replacement in intent.replaces:
-            self.revoke(vault_id, replacement.old)
-        record = self.get(vault_id, data_key)
-        if record is not None and not is_proved and replaces_main(intent, record.anchor):
-            self.apply_change(intent, data_key)
-        # A Recovery that comes too late to install its group must not retire another one.
-        anchor = None if is_proved else self.unauthenticated(vault_id)
-        is_main = anchor is not None and anchor.main_group_id == group_id
-        retired = tuple(each for each in intent.retires if is_main or each.group_id == group_id)
-        self.retire(vault_id, retired)
-        return retired
-
-    def apply_change(self, intent: Intent, data_key: DataKey) -> None:
-        """Apply a verified PolicyChange, RoleChange or Recovery that has no share proofs (R12, R16)."""
-        with self._database.transaction():
-            anchor = self.require(intent.vault_id, data_key).anchor
-            before = Governance(anchor.policy_hash, anchor.main_group_id, anchor.main_since)
-            self.set_governance(intent.vault_id, apply_unchecked(before, intent), data_key)
-            PendingChanges(self._database).clear_verified(intent)
-            if intent.type == POLICY_CHANGE:
-                Freezes(self._database).lift(intent)
+            self.revoke(intent.vault_id, replacement.old)
 
     def set_governance(self, vault_id: str, governance: Governance, data_key: DataKey) -> None:
         """Write a vault's policy and Main group into its anchor, in the caller's transaction."""
@@ -423,12 +393,6 @@ def holders_of(certificate: Certificate) -> dict[str, bytes]:
 def moves_main(intent: Intent, anchor: TrustAnchor) -> bool:
     """Return whether the intent is a Recovery into another group, which then becomes the Main group (R26)."""
     return intent.type == RECOVERY and intent.target.group_id != anchor.main_group_id
-
-
-def replaces_main(intent: Intent, anchor: TrustAnchor) -> bool:
-    """Return whether the intent is a Recovery into another group that starts from the anchor's Main group."""
-    retired = [each.group_id for each in intent.retires]
-    return moves_main(intent, anchor) and is_later(intent, anchor) and retired == [anchor.main_group_id]
 
 
 def is_later(intent: Intent, anchor: TrustAnchor) -> bool:

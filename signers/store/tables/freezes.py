@@ -78,6 +78,10 @@ class Freezes(Table):
                 upsert(self._database, "freezes", "vault_id, node_id", row, where=_IS_NEWER)
             self._changes.add(change.vault_id)
 
+    def forget_lifts(self, vault_id: str, after: int) -> None:
+        """Let the freezes after this time count again, because only a forged change can have lifted them."""
+        self._execute("DELETE FROM freezes WHERE vault_id = ? AND lifted = 1 AND time > ?", vault_id, after)
+
     def not_frozen_at(self, vault_id: str, node_id: str) -> int:
         """Return the latest time at which that node certainly knew no freeze, or 0. Backups leave it out."""
         sql = "SELECT value FROM settings WHERE name = ?"

@@ -4,6 +4,7 @@ from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from signers.coordinator.responses import VaultOrigin
 from signers.errors import NodeError
+from signers.store.store import NodeStore
 from signers.store.tables.anchors import first_anchor
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -11,7 +12,7 @@ from wire.intents.intent import Intent
 from wire.trust_anchor import TrustAnchor
 
 
-def anchor_from_origin(vault_id: str, origin: VaultOrigin) -> TrustAnchor:
+def anchor_from_origin(store: NodeStore, vault_id: str, origin: VaultOrigin) -> TrustAnchor:
     """Return the trust anchor that all holders had when the vault got its key, from the coordinator's
     response.
 
@@ -31,4 +32,5 @@ def anchor_from_origin(vault_id: str, origin: VaultOrigin) -> TrustAnchor:
         raise NodeError(
             "bad_anchor", "the coordinator's response does not describe the creation of this vault's key"
         )
+    store.vault_kinds.record_first_key(certificate.hash(), is_proved=intent.history is not None)
     return first_anchor(intent, certificate)

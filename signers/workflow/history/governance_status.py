@@ -10,6 +10,7 @@ from signers.checks.request_warnings import is_restored
 from signers.errors import format_utc
 from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.requests import RequestRecord
+from signers.store.tables.vault_kinds import UNPROVED
 from wire.history.state import Side, compute_state
 from wire.intents.intent import GOVERNANCE_TYPES, POLICY_CHANGE, Intent
 from wire.trust_anchor import TrustAnchor
@@ -52,6 +53,8 @@ def vault_status(store: NodeStore, anchor: TrustAnchor) -> str:
 def history_status(store: NodeStore, vault_id: str) -> str:
     """Return a text that says whether the vault's history is proved, and whether it has a conflict."""
     status = store.history.status(vault_id)
+    if status is None and (kind := store.vault_kinds.get(vault_id)) != UNPROVED:
+        return f"{kind}, and this node has not downloaded it yet"
     if status is None:
         return (
             "not proved, so former holders can deceive a node that has missed their replacement. Upgrade"

@@ -15,7 +15,7 @@ from signers.checks.governance import policy_enforcement
 from signers.checks.governance.policy_enforcement import KnownSet
 from signers.checks.history.proved_history import MISSING_ENTRIES
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
-from signers.checks.unproved.vouching import Vouching
+from signers.checks.share_sets.source_and_target import file_set
 from signers.coordinator.responses import ShownGroup
 from signers.coordinator.transport import CoordinatorTransport
 from signers.errors import NodeError, RefusalError, refuse_on_error, sanitize
@@ -188,7 +188,7 @@ class PolicySync(NodePart):
             raise RefusalError(
                 "source_mismatch", "a roster from the coordinator does not match its certificate"
             )
-        Vouching(self._store, self._data_key, anchor).file(certificate, manifest.group_id)
+        file_set(self._store, self._data_key, anchor.vault_id, certificate, manifest.group_id)
         return manifest
 
     def _anchor(self, vault_id: str) -> TrustAnchor:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from signers.checks import CheckedRequest, decision_facts
+from signers.checks.governance import acceptances
 from signers.checks.governance.vote_counting import parse_decisions_leniently
 from signers.checks.holders.roster import UNPINNED
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
@@ -227,7 +228,7 @@ class RequestDecisions(NodePart):
             store.attachments,
             store.history,
             store.shares,
-            decision_facts.get_acceptance_journal(store),
+            acceptances.get_journal(store),
         )
         inputs = (policy, store.setting(PASSWORD_STATE), *(table.revision() for table in tables))
         changed, self._last_inputs = inputs != self._last_inputs, inputs

@@ -8,13 +8,13 @@ from mpc.certificate import Certificate
 from mpc.dealing import FINISHED as FINISHED_ROUND
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
-from signers.checks.decision_facts import advise_acceptance, has_consent
 from signers.checks.share_sets.certificate_chain import CertificateVerifier, parse_certificates
-from signers.checks.unproved.vouching import Vouching, may_replace
+from signers.checks.share_sets.lineage import may_replace
+from signers.checks.unproved_gate import open_unproved_past
 from signers.errors import NodeError, RefusalError, SessionAbort
 from signers.store.tables import share_set_rules
 from signers.store.tables.anchors import holders_of
-from signers.store.tables.requests import REFUSED, SUCCEEDED
+from signers.store.tables.requests import SUCCEEDED
 from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, FINISHED, SessionRecord
 from signers.store.tables.shares import Quarantine, ShareRecord, share_associated_data
 from signers.store.tables.waiting_keys import import_name
@@ -90,7 +90,8 @@ class ShareLifecycle(NodePart):
             self.awaiting_entry |= set() if proofs else {intent.vault_id}
             raise SessionAbort("bad_share_proof", "a holder's proof of its new share is missing or invalid")
         if ceremony.receives:
-            self._distrust_earlier_claims(intent)
+            if past := open_unproved_past(self._store, self._data_key, intent.vault_id):
+                past.distrust_earlier_claims(intent)
             self._adopt_share(record, ceremony, certificate)
         later = self._list_later_activated(record, ceremony) if intent.history else set()
         self._close_others(record, ceremony, later)
@@ -123,21 +124,6 @@ class ShareLifecycle(NodePart):
 
     def _anchor(self, intent: Intent) -> TrustAnchor:
         return self._store.anchors.require(intent.vault_id, self._data_key).anchor
-
-    def _distrust_earlier_claims(self, intent: Intent) -> None:
-        """Before the first share, unfile the groups that were shown while the node knew no holders (R40)."""
-        store, vault_id = self._store, intent.vault_id
-        if (
-            intent.source is None
-            or intent.history
-            or any(each.certificate for each in store.shares.of_vault(vault_id))
-        ):
-            return
-        kept = ("", intent.source.group_id, intent.target.group_id, self._anchor(intent).main_group_id)
-        others = [
-            set_hash for set_hash, group_id in store.anchors.certified_sets(vault_id) if group_id not in kept
-        ]
-        store.anchors.unfile(others, vault_id, self._data_key)
 
     def _adopt_share(self, record: SessionRecord, ceremony: LiveCeremony, certificate: Certificate) -> None:
         """Check that the certificate matches the share that this node prepared, and mark it as final."""
@@ -210,13 +196,15 @@ class ShareLifecycle(NodePart):
         """
         digest = certificate.statement.context.digest.hex()
         now = self._store.now()
-        is_proved = intent.history is not None or self._store.history.status(intent.vault_id) is not None
-        retired = self._store.anchors.apply_final_certificate(
-            intent, certificate, self._data_key, now, is_proved=is_proved
-        )
+        if intent.source is None:
+            self._store.vault_kinds.record_first_key(certificate.hash(), is_proved=intent.history is not None)
+        self._store.anchors.apply_final_certificate(intent, certificate, self._data_key, now)
+        # In a proved vault, only an entry changes other groups.
+        past = None if intent.history else open_unproved_past(self._store, self._data_key, intent.vault_id)
+        is_main = past is not None and past.apply_dealing(intent, certificate)
+        retired = [each for each in intent.retires if is_main or each.group_id == intent.target.group_id]
+        self._store.anchors.retire(intent.vault_id, retired)
         self._store.requests.set_result(digest, SUCCEEDED)
-        if intent.history is None:
-            self._store.history.mark_certified(digest, certificate.encode())
         # The private keys that this node imported are now shared, so they are erased.
         if intent.importer and self._store.private_keys.erase(import_name(intent.vault_id, intent.expected)):
             self._store.scrub_later()
@@ -405,7 +393,9 @@ class ShareLifecycle(NodePart):
         context = certificate.statement.context
         own_sets = self._store.shares.active(vault_id)
         older = [share for share in own_sets if share.role == context.role and share.epoch < context.epoch]
-        intent = self._accepted_intent(certificate)
+        # In a proved vault, only an entry retires shares.
+        past = open_unproved_past(self._store, self._data_key, vault_id)
+        intent = past.find_checked_intent(certificate) if past else None
         with self._store.database.transaction():
             if intent is not None:
                 self._record_success(intent, certificate)
@@ -417,31 +407,6 @@ class ShareLifecycle(NodePart):
                     " this node must be named in a Recovery or Reshare request",
                 )
         return bool(older) or intent is not None
-
-    def _accepted_intent(self, certificate: Certificate) -> Intent | None:
-        """Return the intent of a set that was created without this node, if this node's own checks passed it.
-
-        A refused request erases nothing here, because t holders of any group could have run it (R26).
-        """
-        context = certificate.statement.context
-        request = self._store.requests.get(context.digest.hex())
-        if request is None or request.is_compacted or request.verdict == REFUSED:
-            return None
-        intent = Intent.parse(request.intent.encode())
-        target = intent.target
-        certified = (context.role, context.epoch, context.threshold, context.receivers, context.manifest_hash)
-        named = (target.role, target.epoch, target.threshold, target.participants, target.manifest_hash)
-        source = intent.source.certificate_hash if intent.source else b""
-        if (certified, context.previous_certificate_hash) != (named, source):
-            return None
-        # In a proved vault, only an entry retires shares.
-        if intent.history is not None or self._store.history.status(intent.vault_id) is not None:
-            return None
-        vouching = Vouching(self._store, self._data_key, self._anchor(intent))
-        if has_consent(self._store, intent) or vouching.is_vouched(certificate, target.group_id):
-            return intent
-        message = f"as far as this node knows, only former holders vouch for it. {advise_acceptance(intent)}"
-        raise RefusalError("unconfirmed_set", message)
 
     # Rollback detection
 

@@ -1,0 +1,109 @@
+"""The checks of the switch to a proved history, and of the share sets from before it (R40)."""
+
+from collections.abc import Collection
+
+from mpc.certificate import Certificate
+from signers.checks.decision_facts import was_erased
+from signers.checks.governance.acceptances import has_approved, raise_unless_waived
+from signers.checks.share_sets.lineage import descends
+from signers.errors import RefusalError
+from signers.store.engine.encryption import DataKey
+from signers.store.store import NodeStore
+from signers.store.tables.anchors import holders_of, parse_certificate
+from wire.history.entry import CompletedRequest
+from wire.history.state import Entry, list_chain
+from wire.intents.intent import ROLE_CHANGE, Intent, NamedSet
+from wire.trust_anchor import TrustAnchor
+
+
+class SwitchChecks:
+    """The checks that a proved history needs if it begins with a switch."""
+
+    def __init__(self, store: NodeStore, data_key: DataKey) -> None:
+        self._store, self._data_key = store, data_key
+
+    def check_entry(self, anchor: TrustAnchor, completed: CompletedRequest) -> None:
+        """Refuse a valid governance entry that contradicts what the node knows from before the switch."""
+        store, intent, source = self._store, completed.intent, completed.intent.source
+        if source is None:
+            return
+        # No entry records an Erase from before the switch, so no conflict would show it.
+        is_recovery = source.role == "recovery" and not has_approved(store, intent)
+        if is_recovery and was_erased(store, anchor.vault_id, source.group_id):
+            message = "a Recovery group that was to be erased has decided the change"
+            raise_unless_waived(store, intent, RefusalError("bad_decree", message))
+        # A switch that was withheld must not undo the changes that were made without it in the meantime.
+        is_switch = not completed.entry.link.after and store.history.status(anchor.vault_id) is None
+        main = anchor.main_group_id
+        starts_here = (intent.policy_hash, intent.target.group_id) == (anchor.policy_hash, main)
+        known = store.anchors.newest_certificate(main)
+        if known is not None and known.statement.context.epoch > source.epoch:
+            starts_here &= holders_of(known).keys() == set(completed.manifest.node_ids)
+        # The coordinator decides when a ceremony ends, so a share that is on its way counts too.
+        is_holder = store.shares.of_vault(anchor.vault_id) or store.sessions.running_in_vault(anchor.vault_id)
+        if is_switch and not starts_here and is_holder:
+            message = "the switch to a proved history starts from another policy or other Main holders"
+            raise_unless_waived(store, intent, RefusalError("bad_decree", message))
+
+    def find_hearsay(self, entries: Collection[Entry]) -> set[bytes]:
+        """Return the sets that only a switch names, in groups of which this node has no share.
+
+        Former holders may have invented them, so they must not stop the true holders from dealing.
+        """
+        named = {
+            each.certificate_hash
+            for root in entries
+            for each in root.link.sets
+            if each.group_id != root.intent.target.group_id
+            and not self._store.shares.final_of_group(each.group_id)
+        }
+        return named - {each.set_hash for each in entries}
+
+    def check_sets(self, entries: Collection[Entry], intent: Intent, source: Certificate) -> None:
+        """Check a request's share sets that have no entry, on a node that holds a share of the source.
+
+        No entry shows other nodes that the switch contradicts or omits this node's set. The holder can still
+        accept the request, because former holders may have invented the set that the switch names.
+        """
+        store = self._store
+        chain = list_chain({each.digest: each for each in entries}, Entry(intent).link.after)
+        if intent.source is None or not chain:
+            return
+        proved = {chain[0].intent.target.certificate_hash, *(each.set_hash for each in entries)}
+        # A switch may name an outdated set, whose holders are no longer those of the group.
+        if intent.type == ROLE_CHANGE and intent.target.certificate_hash not in proved:
+            raise RefusalError(
+                "target_not_certified", "no entry proves that the group has shares: refresh them first"
+            )
+        named = (each for each in chain[0].link.sets if each.group_id == intent.source.group_id)
+        if not (
+            source.hash() in proved
+            or any(descends(store, self._data_key, source, each.certificate_hash) for each in named)
+        ):
+            refusal = RefusalError(
+                "disputed_source",
+                "the vault's proved history does not name this node's shares of the group, so this node may"
+                " have been removed from it",
+            )
+            advice = "Only if the other holders confirm that your shares are the current ones"
+            raise_unless_waived(store, intent, refusal, advice)
+
+    def keeps_own_set(
+        self, root: Intent, live: NamedSet, certificate: Certificate, proved: Collection[bytes]
+    ) -> bool:
+        """Return whether this node's share without an entry takes precedence over the group's `live` set."""
+        store, data_key = self._store, self._data_key
+        shares = store.shares.final_of_group(live.group_id)
+        held = {parse_certificate(each.certificate).hash(): each.epoch for each in shares}
+        # A switch proves only the Main group's set. Former holders may have invented the others that it
+        # names.
+        is_hearsay = live.certificate_hash not in {*proved, *held} and live.group_id != root.target.group_id
+        for own in held.keys() - {*proved, live.certificate_hash}:
+            if is_hearsay and held[own] <= live.epoch and not descends(store, data_key, certificate, own):
+                store.anchors.unfile([live.certificate_hash], root.vault_id, data_key)
+                return True
+            # A ceremony from before the switch may have ended after it. Its holders have no other shares
+            # (R26).
+            if held[own] >= live.epoch:
+                return True
+        return False
