@@ -12,6 +12,7 @@ from pathlib import Path
 from nacl.utils import random
 
 from mpc.certificate import Certificate
+from mpc.keyshare import KeyShare
 from signers.backups import file_format, tables
 from signers.backups.contents import BackupContents, BackupPart, SavedShare
 from signers.backups.file_format import BackupFile, BackupLabel, BackupSet
@@ -33,19 +34,20 @@ from signers.store.engine.encryption import (
 )
 from signers.store.identity import NodeIdentity
 from signers.store.store import HIGH_WATER, RESTORED_UNTIL, NodeStore, clock
-from signers.store.tables.shares import FINAL, ShareRecord, share_associated_data
+from signers.store.tables.shares import ABANDONED, FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode, open_store
 from signers.workflow.sync.outbox import CARD_DELIVERED
 from wire.intents.intent import MAX_LIFETIME_MS
 
 
 def create_backup(
-    node: SignerNode, path: Path, secret: UnlockSecret, *, is_local: bool = False
+    node: SignerNode, path: Path, secret: UnlockSecret, *, is_local: bool = False, is_unattended: bool = False
 ) -> BackupFile:
     """Write a backup of `node` to `path`, and return it.
 
     The file appears at `path` only after it has been read back and verified. It is not reported if it
-    `is_local`, or on a laptop (`signers.backups.saved_copy`). Raises NodeError.
+    `is_local`, or on a laptop (`signers.backups.saved_copy`). If it `is_unattended`, the shares count as
+    saved only on another file system than the node's. Raises NodeError.
     """
     with take_snapshot(node) as snapshot:
         state = snapshot.node_state
@@ -55,6 +57,8 @@ def create_backup(
         hashes = _vault_certificate_hashes(snapshot.vault_shares)
     if not is_local and not SavedCopy(node.store).needs_confirmation:
         backup_records.record_backup_event(node.store, backup_records.BACKUP, hashes, state.made_at)
+        if not is_unattended or path.stat().st_dev != node.policy_path.parent.stat().st_dev:
+            backup_records.record_backup_event(node.store, backup_records.SAVED_COPY, hashes, state.made_at)
     return file_format.read_first_part(path)
 
 
@@ -115,13 +119,18 @@ def run_restore_test(
         closing(open_store(Path(name))) as store,
         take_snapshot(restore_node(contents, store, key, Path(name))) as restored,
     ):
-        missing = _find_missing_share(current.shares(), restored.shares())
+        missing = _find_missing_share(current.live_shares(), restored.shares())
+        lacks_activated = any(each not in restored.activated for each in current.activated)
         hashes = _vault_certificate_hashes(restored.vault_shares)
     if missing is not None:
         raise NodeError(
             "backup_superseded",
             f"{backup.name} lacks the {missing.role} share of epoch {missing.epoch} in vault"
             f" {missing.vault_id}, which this node has: make a new backup",
+        )
+    if lacks_activated:
+        raise NodeError(
+            "backup_superseded", f"{backup.name} lacks the share of an unfinished request: make a new backup"
         )
     saved.record_test(shares_hash, hashes, backup.label.made_at)
     if not is_local and (saved.place or not saved.needs_confirmation):
@@ -173,6 +182,10 @@ def restore_node(
         for part in contents.parts():
             _restore_part(part, store, data_key, identity.node_id)
             vault_shares += (share for share in part.shares if share.key is None)
+        for record in store.shares.final():
+            for fact in store.facts.about(f"retired share {record.session_id}"):
+                store.shares.retire([record], fact.time)
+                store.facts.delete(fact)
         backup_records.record_backup_event(
             store, backup_records.BACKUP, _vault_certificate_hashes(vault_shares), contents.made_at
         )
@@ -203,20 +216,21 @@ def _restore_part(part: BackupPart, store: NodeStore, data_key: DataKey, node_id
     for vault_id, group_id, encoded in part.certificates:
         store.anchors.store_certificate(Certificate.parse(encoded), vault_id, group_id, data_key)
     tables.load_tables(store.database, part.tables)
+    for vault_id, group_id, text in part.tables.get(tables.ACTIVATED_SHARES, ()):
+        store.shares.add(_seal(KeyShare.parse(bytes.fromhex(text)), vault_id, group_id, node_id, data_key))
     for saved in part.shares:
         if saved.key is None:
-            store.shares.add(_to_share_record(saved, node_id, data_key))
+            record = _seal(saved.share, saved.vault_id, saved.group_id, node_id, data_key)
+            store.shares.add(replace(record, state=FINAL, certificate=saved.certificate.encode()))
         else:
             keys = RoomKeyStore(store.database, data_key, domain=saved.key.domain, holder=node_id)
             keys.restore(saved.key, RoomParty(saved.party), saved.share, saved.certificate)
 
 
-def _to_share_record(saved: SavedShare, node_id: str, data_key: DataKey) -> ShareRecord:
-    """Return the store record of a vault's share, encrypted with `data_key`."""
-    context = saved.certificate.statement.context
-    record = ShareRecord.for_ceremony(context, saved.vault_id, saved.group_id, FINAL)
-    sealed = data_key.seal(share_associated_data(record, node_id), saved.share.encode())
-    return replace(record, sealed=sealed, certificate=saved.certificate.encode())
+def _seal(share: KeyShare, vault_id: str, group_id: str, node_id: str, data_key: DataKey) -> ShareRecord:
+    """Return the store record of a vault's share, encrypted with `data_key` and not in use yet."""
+    record = ShareRecord.for_ceremony(share.statement.context, vault_id, group_id, ABANDONED)
+    return replace(record, sealed=data_key.seal(share_associated_data(record, node_id), share.encode()))
 
 
 def _vault_certificate_hashes(vault_shares: Iterable[SavedShare]) -> list[str]:

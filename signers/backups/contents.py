@@ -137,7 +137,7 @@ class BackupPart:
 
     shares: tuple[SavedShare, ...] = ()
     certificates: tuple[TrustedCertificate, ...] = ()
-    tables: dict[str, list[Json]] = field(default_factory=dict)
+    tables: dict[str, list[Json]] = field(default_factory=dict, repr=False)
 
     def sets(self) -> tuple[BackupSet, ...]:
         """Return the public descriptions of the shares, which the file stores unencrypted."""

@@ -2,9 +2,11 @@
 
 import json
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 
 from signers.backups.file_format import BackupSet
+from signers.checks.share_sets.retired_shares import examine
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.shares import ERASED, FINAL
@@ -38,12 +40,13 @@ def may_be_live(store: NodeStore, vault_id: str, certificate_hash: str) -> bool:
 
 
 def _find_end(store: NodeStore, share: BackupSet, now: int) -> int:
-    """Return a time by which a verified request had retired the share, or 0 if it may still be needed."""
+    """Return a time by which the node had erased the share, or 0 if it may still be needed."""
     if may_be_live(store, share.vault_id, share.certificate_hash):
         return 0
     held = [each for each in store.shares.of_group(share.group_id) if each.certificate]
     for record in (each for each in held if each.epoch == share.epoch):
         if parse_certificate(record.certificate).hash().hex() == share.certificate_hash:
-            return min(record.erase_at, now)
+            return now if record.state == ERASED else 0
     # The node was restored from a backup without this share, so only a later share shows that it has ended.
-    return now if any(each.epoch > share.epoch and each.state in (FINAL, ERASED) for each in held) else 0
+    later = [replace(x, erase_at=now) for x in held if x.epoch > share.epoch and x.state in (FINAL, ERASED)]
+    return now if any(not each.reasons for each in examine(store, later[-1:], now)) else 0

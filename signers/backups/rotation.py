@@ -53,7 +53,7 @@ def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: i
     created = newest is None or not _is_up_to_date(node, newest[1], secret)
     if newest is None or created:
         path = new_backup_path(node, folder)
-        newest = path, backup_restore.create_backup(node, path, secret)
+        newest = path, backup_restore.create_backup(node, path, secret, is_unattended=True)
         backups.append(newest)
     expired = _list_expired(node, folder, [backup for _, backup in backups], days)
     for path in expired:

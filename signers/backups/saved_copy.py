@@ -19,6 +19,7 @@ from signers.store.backup_records import (
 )
 from signers.store.store import NodeStore, clock
 from signers.store.tables.anchors import parse_certificate
+from signers.store.tables.shares import ERASED
 
 # Release 0.4.0 wrote the first setting after a mere download, so it counts only together with the second.
 _SHARES, _PLACE, _TESTED = "downloaded_backup", "backup_place", "tested_backup"
@@ -35,6 +36,10 @@ class SavedCopy:
     def hash_shares(self) -> str:
         """Return a hash that names the share sets that a backup would have, or "" if there are none."""
         certificates = sorted(share.certificate for share in self._store.shares.to_back_up())
+        stalled = (
+            x for x in self._store.shares.undecided() if not self._store.sessions.running_in_vault(x.vault_id)
+        )
+        certificates += sorted(each.session_id.encode() for each in stalled)
         return tagged_hash("quorate/share-sets/v1", *certificates).hex() if certificates else ""
 
     @property
@@ -57,12 +62,12 @@ class SavedCopy:
 
     @property
     def is_obsolete(self) -> bool:
-        """Return whether verified requests have retired all shares, while the holder still has a copy."""
+        """Return whether the node has erased all its shares, while the holder still has a copy."""
         if self.hash_shares() or self._store.setting(_SHARES) in ("", _DESTROYED):
             return False
         held = [share for share in self._store.shares.all() if share.certificate]
         return bool(held) and all(
-            x.erase_at
+            x.state == ERASED
             and not may_be_live(self._store, x.vault_id, parse_certificate(x.certificate).hash().hex())
             for x in held
         )

@@ -18,6 +18,8 @@ from signers.backups import tables
 from signers.backups.contents import BackupContents, BackupPart, SavedShare, room_key_name, split_into_parts
 from signers.backups.file_format import BackupSet
 from signers.checks.rules.toml_file import MAX_FILE_BYTES
+from signers.checks.share_sets.erasure_rules import Reason
+from signers.checks.share_sets.retired_shares import list_retired
 from signers.errors import NodeError
 from signers.platforms import files
 from signers.rooms.key_store import RoomKey, RoomKeyStore
@@ -25,7 +27,9 @@ from signers.store.engine.database import StorageErrors
 from signers.store.engine.rows import columns
 from signers.store.store import clock
 from signers.store.tables.held_keys import open_share
+from signers.store.tables.shares import FINAL
 from signers.workflow.node import SignerNode
+from wire.codec.canonical_json import Json
 from wire.wallets.wallet_order import DOMAIN as WALLET
 
 # The authority domains other than `vault` (R2).
@@ -48,7 +52,11 @@ class StoreSnapshot:
         with store.database.read_snapshot():
             self.node_state = _read_node_state(node)
             self.certificates = store.anchors.all_trusted(data_key)
-            records = store.shares.to_back_up()
+            records, undecided = store.shares.to_back_up(), store.shares.undecided()
+            # An ordinary backup must not outlive a rotation with the old share, so only a doubt adds that.
+            doubted = (x.record for x in list_retired(store) if {*x.reasons} - {Reason.GRACE, Reason.UNSAVED})
+            self.retired = {x.session_id: x for x in doubted if x.state == FINAL and x not in records}
+            records += self.retired.values()
             scratch.executemany(
                 f"INSERT INTO keys VALUES ({', '.join('?' * len(fields(RoomKey)))})",  # noqa: S608
                 (tuple(vars(key).values()) for keys in self._key_stores.values() for key in keys.usable()),
@@ -57,6 +65,10 @@ class StoreSnapshot:
                 "INSERT INTO table_rows VALUES (?, ?)",
                 ((table, json.dumps(row)) for table, row in tables.read_rows(store.database)),
             )
+        self.activated: list[Json] = [
+            [each.vault_id, each.group_id, node.runner.lifecycle.open_pending(each).encode().hex()]
+            for each in undecided
+        ]
         self.vault_shares = [
             SavedShare(
                 record.vault_id,
@@ -76,9 +88,19 @@ class StoreSnapshot:
         """Yield every share that the node can use, from vaults and from the other domains, by vault ID."""
         return heapq.merge(self.vault_shares, self._room_shares(), key=lambda share: share.vault_id)
 
+    def live_shares(self) -> Iterator[SavedShare]:
+        return (
+            x for x in self.shares() if x.certificate.statement.context.session_id().hex() not in self.retired
+        )
+
     def rows(self) -> Iterator[tables.TableRow]:
         for table, row in self._scratch.execute("SELECT name, row FROM table_rows ORDER BY rowid"):
             yield table, json.loads(row)
+        # Releases before 0.6.0 can read such a fact, and delete it as expired.
+        yield from (
+            ("facts", [f"retired share {key}", "", "", x.erase_at, "", 1]) for key, x in self.retired.items()
+        )
+        yield from ((tables.ACTIVATED_SHARES, row) for row in self.activated)
 
     def parts(self) -> Iterator[BackupPart]:
         """Yield the parts of a backup of this snapshot."""
@@ -119,7 +141,7 @@ def vault_sets(sets: Iterable[BackupSet]) -> set[BackupSet]:
 
 def has_shares(node: SignerNode) -> bool:
     """Return whether a backup of the node would contain a share."""
-    return bool(node.store.shares.to_back_up()) or any(
+    return bool(node.store.shares.to_back_up() or node.store.shares.undecided()) or any(
         next(keys.usable(), None) for keys in _room_key_stores(node).values()
     )
 

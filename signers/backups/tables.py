@@ -48,6 +48,8 @@ TABLES = {
     "request_ids": ("request_id", "digest", "final_state"),
     "facts": ("subject", "digest", "request_id", "time", "value", "keep_until"),
 }
+# This is not a table of the store. Its rows are the vault id, group id and hex share of each activated set.
+ACTIVATED_SHARES = "activated_shares/1"
 # The first column of these tables has bytes, which a backup has in hex.
 _BINARY_KEYS = ("compacted_nonces", "external_id_hashes")
 # The SQL condition for the rows to back up, where these are not all rows.
@@ -86,7 +88,7 @@ def load_tables(database: NodeDatabase, tables: dict[str, list[Json]]) -> None:
 
     Raises NodeError `newer_backup` if the backup has a table that this version does not know.
     """
-    if unknown := set(tables) - set(TABLES):
+    if unknown := set(tables) - {*TABLES, ACTIVATED_SHARES}:
         raise NodeError(
             "newer_backup",
             f"this backup was made by a newer version and has unknown tables ({', '.join(sorted(unknown))}):"

@@ -3,7 +3,7 @@
 The coordinator can show the same payment or change again under another digest, with or without the API
 client's signature, and can deliver an approval after it was withdrawn. The node therefore records:
 
-* for ever, each Erase, RoleChange and PolicyChange that it has approved;
+* for ever, each Erase, Recovery, RoleChange and PolicyChange that it has approved;
 * for ever, the external id of each vetoed request;
 * for a day, each Refresh that a rule has approved;
 * for `PAYMENT_MEMORY_MS`, each payment that its holder approved or that was vetoed, with its requester.
@@ -32,6 +32,7 @@ from wire.intents.intent import (
     MAX_LIFETIME_MS,
     POLICY_CHANGE,
     REFRESH,
+    RECOVERY,
     Intent,
 )
 from wire.intents.payloads import DecodedPayload
@@ -41,7 +42,7 @@ from wire.votes.approval import REJECT
 # A client may speed up a request for one lifetime, and the speed-up is valid for another.
 PAYMENT_MEMORY_MS = 2 * MAX_LIFETIME_MS + DAY_MS
 # This setting has `_FORMAT` once the decisions that older releases stored have their facts.
-_UPGRADED, _FORMAT = "facts_recorded", "3"
+_UPGRADED, _FORMAT = "facts_recorded", "4"
 # Release 0.4.0 knows only this kind of vetoed id, which also names the payments. A rollback needs it.
 _OLD_VETO = "vetoed id"
 
@@ -56,7 +57,7 @@ class ApprovedChange(NamedTuple):
 def record_approval(store: NodeStore, intent: Intent, origin: str, time: int) -> None:
     """Record the facts of this node's approval, in the transaction that stores the approval."""
     digest = intent.digest().hex()
-    if intent.type in (ERASE, *GOVERNANCE_TYPES):
+    if intent.type in (ERASE, RECOVERY, *GOVERNANCE_TYPES):
         subject = _change_subject(intent, intent.type)
         store.facts.add(Fact(subject, digest, intent.request_id, time, intent.encode().decode()))
         if intent.type == ERASE:

@@ -24,6 +24,7 @@ from signers.checks.governance.freeze_checks import check_not_frozen
 from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.history.proved_history import (
     UNKNOWN_HISTORY,
+    UNPROVED_REQUEST,
     ProvedHistory,
     check_kind,
     check_link,
@@ -305,6 +306,12 @@ class RequestChecks:
         else:
             membership.check_is_affected(store, peers, intent, manifest, source_manifest)
         new_policy = store.attachments.parse_policy(documents.new_policy) if documents.new_policy else None
+        if (
+            intent.extends_chain
+            and intent.history is None
+            and (new_policy or vault_policy).erase_after_backup
+        ):
+            raise RefusalError(UNPROVED_REQUEST, "`erase_after_backup` needs a vault with a proved history")
         return CheckedRequest(intent, manifest, source_manifest, vault_policy, new_policy, certificate, voter)
 
     def check_not_ended(self, digest: str) -> None:

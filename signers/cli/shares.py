@@ -116,7 +116,9 @@ def shares(context: CliContext, as_json: bool) -> None:
         return
     for row, record in zip(rows, records, strict=True):
         erase_note = (
-            f", to be erased {format_utc(record.erase_at)}" if record.erase_at and record.sealed else ""
+            f", to be erased {format_utc(record.erase_at)} at the earliest"
+            if record.erase_at and record.sealed
+            else ""
         )
         click.echo(f"vault {record.vault_id}  {record.role} group {record.group_id}  epoch {record.epoch}")
         click.echo(f"  {record.state}{erase_note}")

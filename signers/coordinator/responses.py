@@ -10,6 +10,7 @@ from mpc.certificate import MAX_CERTIFICATE_BYTES, Certificate
 from mpc.errors import MPCError
 from signers.errors import sanitize
 from wire.audit_checkpoint import MAX_LINKS, Checkpoint
+from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import Json, canonical_bytes
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Codec, Hash, HexHash, Record, integer, list_of, nested, text, texts
@@ -18,7 +19,12 @@ from wire.holders.introduction import SignedIntroduction
 from wire.holders.manifest import MAX_PARTICIPANTS
 from wire.holders.pairing import MAX_PROPOSALS, PairingMessage, PairingProposal
 from wire.intents.intent import intent_digest
-from wire.node_api.node_api_limits import MAX_EPOCHS, MAX_HISTORIC_REQUESTS, MAX_LISTED_ENTRIES
+from wire.node_api.node_api_limits import (
+    MAX_EPOCHS,
+    MAX_HISTORIC_REQUESTS,
+    MAX_LISTED_ENTRIES,
+    MAX_SAVED_STATEMENTS,
+)
 from wire.node_api.node_request_signature import MAX_PEERS
 from wire.node_api.state_changes import BackupPosition
 from wire.policy.address_book import MAX_CONTRACTS
@@ -404,7 +410,7 @@ class PolicySyncResponse(ResponseRecord):
     each group that can sign, including those of its former holders. `certificates` links both to the trust
     anchor. `statements` holds the other nodes' policy statements. `erasures` holds the completed Erase
     requests that precede one of the changes. `history` has the hex digests of the completed requests that the
-    node can fetch, oldest first.
+    node can fetch, oldest first. `saved` holds the holders' statements that they have saved their shares.
     """
 
     NAME = "answer"
@@ -417,6 +423,10 @@ class PolicySyncResponse(ResponseRecord):
         tuple[ShownErasure, ...], replace(list_of(ShownErasure, _MAX_ITEMS), sparse=True)
     ] = ()
     history: Annotated[tuple[str, ...], replace(_DIGESTS, sparse=True)] = ()
+    saved: Annotated[
+        tuple[SignedSetStatement, ...],
+        replace(list_of(SignedSetStatement, MAX_SAVED_STATEMENTS), sparse=True),
+    ] = ()
 
 
 @dataclass(frozen=True)

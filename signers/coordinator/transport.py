@@ -34,6 +34,7 @@ from signers.coordinator.responses import (
 )
 from signers.errors import NodeError
 from signers.outbound_http import is_loopback
+from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import CanonicalError, Json, canonical_bytes, parse_json
 from wire.codec.fields import WireError
 from wire.holders.holder_card import HolderCard
@@ -115,7 +116,7 @@ class CoordinatorTransport(Protocol):
         Raises TransportError.
         """
 
-    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
+    def policies(self, statement: SignedPolicyStatement, *saved: SignedSetStatement) -> PolicySyncResponse:
         """Send this node's policy statement, and return the updates for its vault. Raises TransportError."""
 
     def fetch_entries(self, vault_id: str, digests: Sequence[str]) -> list[HistoryDocuments]:
@@ -283,9 +284,11 @@ class HttpTransport:
         }
         return parse_response(self.call(INTRODUCTIONS_PATH, body, 0), parse_introductions)
 
-    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
+    def policies(self, statement: SignedPolicyStatement, *saved: SignedSetStatement) -> PolicySyncResponse:
+        body: dict[str, Json] = {"saved": [each.to_json() for each in saved]} if saved else {}
         return parse_response(
-            self.call(POLICIES_PATH, {"statement": statement.to_json()}, 0), PolicySyncResponse.from_json
+            self.call(POLICIES_PATH, {"statement": statement.to_json(), **body}, 0),
+            PolicySyncResponse.from_json,
         )
 
     def fetch_entries(self, vault_id: str, digests: Sequence[str]) -> list[HistoryDocuments]:

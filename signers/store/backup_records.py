@@ -9,6 +9,8 @@ from wire.codec.canonical_json import Json
 from wire.node_api.node_api_limits import MAX_BACKED_UP, rotating_window
 
 BACKUP, DRILL = "backup", "drill"
+# This event is a backup that would not be lost with the node's disk, as far as the node can tell.
+SAVED_COPY = "saved_copy"
 # This setting says whether the holder has written down the backup password. Only the desktop app sets it.
 PASSWORD_STATE, UNCONFIRMED, CONFIRMED = "backup_password_state", "unconfirmed", "confirmed"
 

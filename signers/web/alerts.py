@@ -3,6 +3,7 @@
 from urllib.parse import quote
 
 from signers.checks.governance.freeze_checks import describe_freeze
+from signers.checks.share_sets.retired_shares import list_retired, map_alerts
 from signers.errors import NodeError
 from signers.store.store import NodeStore
 
@@ -32,4 +33,6 @@ def list_alerts(store: NodeStore) -> list[tuple[str, str, str]]:
         )
     if store.shares.quarantines():
         alerts.append(("Your node has missed new key shares, and is in quarantine.", "Repairs", "/repairs"))
+    for vault_id, text in map_alerts(store, list_retired(store)).items():
+        alerts.append((text, "Old key shares", f"/erasures/{quote(vault_id, safe='')}"))
     return alerts

@@ -1,11 +1,12 @@
-"""The vault pages: fingerprints and policy status, deposit addresses (R3), joining (R6) and freezing."""
+"""The vault pages: fingerprints and policy status, deposit addresses (R3), joining, freezes and erasures."""
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from getpass import getuser
-from urllib.parse import unquote
+from urllib.parse import quote, unquote
 
 from chains.address_types import ADDRESS_TYPES
+from signers.checks.share_sets import retired_shares
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, format_utc
 from signers.web.forms import content_hash, stale_page_error
@@ -36,6 +37,8 @@ class VaultPages:
             ("GET", "vault"): lambda: self._join_page(vault_id),
             ("GET", "freeze"): lambda: self._freeze_page(vault_id),
             ("POST", "freeze"): lambda: self._freeze(vault_id, form),
+            ("GET", "erasures"): lambda: self._erasures_page(vault_id),
+            ("POST", "erasures"): lambda: self._change_erasures(vault_id, form),
             ("POST", "lift"): lambda: self._lift_restriction(form),
             ("POST", "name"): lambda: self._rename(vault_id, form),
             ("POST", "vault"): lambda: self._join_vault(vault_id, form),
@@ -56,6 +59,7 @@ class VaultPages:
             "policy_status": governance_status.vault_status(store, anchor),
             "history_status": governance_status.history_status(store, anchor.vault_id),
             "sides": governance_status.list_sides(store, anchor.vault_id),
+            "is_paused": retired_shares.is_paused(store, anchor.vault_id),
             "is_frozen": bool(store.freezes.active(anchor.vault_id)),
             "pending_changes": [
                 (change.parsed_intent.type, change.request_id, change.digest)
@@ -87,6 +91,32 @@ class VaultPages:
         with suppress(TransportError):  # The banner says so until the freeze is delivered.
             self._node.freeze(vault_id, form.get("reason", "").strip())
         return self._renderer.redirect("/vaults")
+
+    def _erasures_page(self, vault_id: str) -> PageResponse:
+        store = self._node.store
+        shares = retired_shares.list_retired(store, self._node.anchor(vault_id).vault_id)
+        return self._renderer.render(
+            "erasures.html",
+            vault_id=vault_id,
+            vault_name=store.vault_names.get(vault_id),
+            shares=[each.describe(store) for each in shares],
+            shown=_hash_shares(shares),
+            is_paused=retired_shares.is_paused(store, vault_id),
+            can_release=any(each.can_be_released for each in shares),
+        )
+
+    def _change_erasures(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
+        store, action = self._node.store, form.get("confirmed")
+        shares = retired_shares.list_retired(store, self._node.anchor(vault_id).vault_id)
+        if action == "pause":
+            retired_shares.set_paused(store, vault_id, True)
+        elif action not in ("resume", "theft"):
+            raise NodeError("step_required", "tick the box to confirm")
+        elif form.get("shown") != _hash_shares(shares):
+            raise stale_page_error()
+        else:
+            retired_shares.release(store, vault_id, shares if action == "theft" else ())
+        return self._renderer.redirect(f"/erasures/{quote(vault_id, safe='')}")
 
     def _addresses_page(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
         """Derive addresses from the node's own root keys, for comparison with the coordinator's."""
@@ -128,3 +158,7 @@ class VaultPages:
             raise stale_page_error()
         self._node.pin_anchor(anchor, checked_how=form.get("how", ""), pinned_by=getuser())
         return self._renderer.redirect("/")
+
+
+def _hash_shares(shares: list[retired_shares.RetiredShare]) -> str:
+    return content_hash(*(f"{each.record.session_id} {each.known.own_freeze}" for each in shares))

@@ -13,6 +13,7 @@ from vaults.models import Node
 from wire.ceremonies import share_set_statement
 from wire.ceremonies.envelope import ROUND_MESSAGE
 from wire.codec.canonical_json import Json
+from wire.codec.fields import WireError
 
 
 def accept_share_statement(*, node: Node, value: Json) -> None:
@@ -24,6 +25,8 @@ def accept_share_statement(*, node: Node, value: Json) -> None:
     statement = share_set_statement.SignedSetStatement.from_json(value)
     if statement.node_id != node.tss_node_id:
         raise ItemRefused("foreign_node", "the statement belongs to another node")
+    if statement.state not in share_set_statement.STATES:
+        raise WireError("statement.state", "must be erased or abandoned")
     participant = (
         Participant.objects.select_related("ceremony__request")
         .filter(ceremony=statement.session_id.hex(), ceremony__changes_shares=True, node=node)

@@ -2,7 +2,7 @@
 
 `erased` means that the share is gone from this node. `abandoned` means that this node has not signed
 `activated` for the set and never will. The set can then never become final, so another attempt from the same
-base is safe. Both statements can be shown to anybody.
+base is safe. `saved` means that the holder has a backup of the share. All three can be shown to anybody.
 """
 
 from dataclasses import dataclass
@@ -12,21 +12,22 @@ from mpc.encoding import tagged_hash
 from wire.codec.record import Hash, Id, Signature, Time, integer, text
 from wire.codec.signed_record import SignedRecord
 
-ERASED, ABANDONED = "erased", "abandoned"
+ERASED, ABANDONED, SAVED = "erased", "abandoned", "saved"
+# A sync request carries these two, whereas `SAVED` travels with the policy statement.
 STATES = (ERASED, ABANDONED)
 _TAG = "quorate/set-statement/v1"
 
 
 @dataclass(frozen=True)
 class SignedSetStatement(SignedRecord):
-    """A statement that a share set is `ERASED` or `ABANDONED`, signed with the node's identity key.
+    """A statement that a share set is `ERASED`, `ABANDONED` or `SAVED`, signed with the node's identity key.
 
     `session_id` identifies the ceremony that created the set, and `time` is in Unix milliseconds.
     """
 
     NAME, VERSION = "statement", 1
 
-    state: Annotated[str, text(choices=STATES)]
+    state: Annotated[str, text(choices=(*STATES, SAVED))]
     vault_id: Id
     group_id: Id
     epoch: Annotated[int, integer(low=1, high=2**32 - 1)]

@@ -197,8 +197,9 @@ class HistoryLink(Record):
     PolicyChange that switches an older vault to proved entries. That switch names the live `sets`. A
     settlement lists the entries that it overrules in `settles`, or else repeats `after` there. For each group
     with rival share sets, `keeps` names the set that continues. The settlement needs at least `approvals` of
-    its source holders. `starts_line` marks a Refresh or Reshare of a set from before the switch, which the
-    switch does not name. `repairs` lists the staying holders who get a new share without proving an old one.
+    its source holders, and an Erase can demand all of them in the same way. `starts_line` marks a Refresh or
+    Reshare of a set from before the switch, which the switch does not name. `repairs` lists the staying
+    holders who get a new share without proving an old one.
     """
 
     after: OptionalHash = b""
@@ -408,9 +409,10 @@ class Intent(Record):
         if link.repairs and not (self.makes_shares and self.target.certificate_hash):
             return False
         if link.after:
-            is_plain = link == HistoryLink(link.after, starts_line=link.starts_line, repairs=link.repairs)
+            plain = HistoryLink(link.after, starts_line=link.starts_line, repairs=link.repairs)
+            is_unanimous = self.type == ERASE and link == replace(plain, approvals=self.source.participants)
             is_settlement = bool(link.settles) and self.extends_chain
-            return self.type != SIGN and not link.sets and (is_settlement or is_plain)
+            return self.type != SIGN and not link.sets and (is_settlement or is_unanimous or link == plain)
         is_switch = self.type == POLICY_CHANGE and link == HistoryLink(sets=link.sets)
         return is_switch and self.source.named_set in link.sets
 

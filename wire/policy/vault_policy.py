@@ -83,7 +83,7 @@ class VaultPolicy(Record):
     * `export_approvals` is that number for an Export and for a PolicyChange. A policy that allows Export must
       set it.
     * `erase_grace` is how long a retired share is retained after its successor's certificate, in milliseconds
-      (R26).
+      (R26). With `erase_after_backup`, it also stays until t people of the new set have saved their shares.
     * `shared_nodes` tells whether one node may hold shares in several groups of the vault.
     * `book` is the address book, and `spending` requires more approvals for larger payments (R35). An address
       book that nodes of release 0.2.0 can read is part of the encoded policy. Any other is an attachment
@@ -110,6 +110,7 @@ class VaultPolicy(Record):
         tuple[SpendingTier, ...], replace(list_of(SpendingTier, MAX_SPENDING_TIERS), sparse=True)
     ] = ()
     calls: Annotated[tuple[AllowedCall, ...], replace(list_of(AllowedCall, MAX_CALLS), sparse=True)] = ()
+    erase_after_backup: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
 
     @property
     def request_types(self) -> tuple[str, ...]:

@@ -37,7 +37,8 @@ def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
 def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iterable[ChangeRow]:
     old, new = policy.to_json(), new_policy.to_json()
     for name in (*old, *(name for name in new if name not in old)):
-        before, after = old.get(name), new.get(name)
+        default = False if name == "erase_after_backup" else None
+        before, after = old.get(name, default), new.get(name, default)
         if name not in ("predecessor", "v", "creators", "book", "spending", "calls") and before != after:
             yield ChangeRow(
                 _SETTING_LABELS.get(name, name),
@@ -206,6 +207,7 @@ _SETTING_LABELS = {
     "required_approvals": "Minimum approvals from the source group",
     "export_approvals": "Minimum approvals for a key export",
     "erase_grace": "Grace period before retired shares are erased (milliseconds)",
+    "erase_after_backup": "Retired shares stay until the new shares are backed up",
     "shared_nodes": "A node may be in several groups",
 }
 
@@ -223,6 +225,8 @@ def _is_looser(name: str, before: Json, after: Json) -> bool:
     if name == "export_approvals" and None in (before, after):
         # This setting appears and disappears with the right to request an Export, which has its own row.
         return False
+    if name == "erase_after_backup":
+        return not after
     if not isinstance(before, int) or not isinstance(after, int):
         return True
     if name in ("required_approvals", "export_approvals"):

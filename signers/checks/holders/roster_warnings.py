@@ -3,13 +3,11 @@
 from collections.abc import Iterable, Iterator
 
 from signers.checks.governance.approvals import list_replaced_voters
-from signers.checks.history.proved_history import parse_entries
 from signers.checks.history.removed_holders import list_removed_receivers
 from signers.errors import sanitize
 from signers.store.store import NodeStore
-from wire.history.state import Entry, list_chain
 from wire.holders.manifest import Manifest
-from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
+from wire.intents.intent import RECOVERY, Intent
 
 
 def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> Iterator[str]:
@@ -39,12 +37,6 @@ def list_roster_warnings(store: NodeStore, intent: Intent, roster: Manifest) -> 
             "CHECK THE NEW HOLDERS: they prove no earlier share, and your node may have missed that one of"
             " them was removed from the vault. Compare the whole roster with the last Main holders."
         )
-    if intent.type == ERASE and _has_outdated_source(store, intent):
-        yield (
-            "REFRESH FIRST: the Main group has had no Refresh since the last RoleChange or settlement, so"
-            " some of its nodes and backups may not know of that change. The coordinator could make them"
-            " erase their shares with an earlier request. Refresh the Main group, and then repeat this Erase."
-        )
 
 
 def list_returning_nodes(store: NodeStore, intent: Intent, roster: Manifest) -> dict[str, str]:
@@ -63,16 +55,3 @@ def list_returning_nodes(store: NodeStore, intent: Intent, roster: Manifest) -> 
 def _name(store: NodeStore, node_ids: Iterable[str]) -> str:
     labels = store.pins.labels() | {store.card().node_id: "your node"}
     return ", ".join(sanitize(labels.get(each) or each) for each in node_ids)
-
-
-def _has_outdated_source(store: NodeStore, intent: Intent) -> bool:
-    """Return whether the request follows a RoleChange or a settlement that its source set does not follow.
-
-    Only a dealing needs every holder, so only a later dealing shows that all of them know of such a change.
-    """
-    stored = parse_entries(store, intent.vault_id)
-    entries, source = {each.digest: each for each in stored}, intent.source
-    dealings = (each for each in stored if source and each.set_hash == source.certificate_hash)
-    known = {each.digest for dealing in dealings for each in list_chain(entries, dealing.link.after)}
-    newer = (each for each in list_chain(entries, Entry(intent).link.after) if each.digest not in known)
-    return any(each.intent.type == ROLE_CHANGE or each.link.settles for each in newer)

@@ -6,6 +6,8 @@ promotion is not dated after any approval of the Erase. No holder approves a pro
 approvers of a later promotion refuse the Erase. In a proved vault, they also prove their shares.
 """
 
+from collections.abc import Collection
+
 from mpc.certificate import Certificate
 from signers.checks.decision_facts import load_approved_changes
 from signers.checks.share_sets.certificate_chain import CertificateVerifier
@@ -14,8 +16,10 @@ from signers.store.store import NodeStore
 from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.requests import NEVER
 from signers.store.tables.shares import ACTIVATED
+from wire.history.erase_safety import MainKnowledge
+from wire.history.state import Entry
 from wire.intents import erase_proof
-from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, Intent
+from wire.intents.intent import ERASE, RECOVERY, ROLE_CHANGE, GroupReference, Intent
 from wire.trust_anchor import TrustAnchor
 from wire.votes.approval import APPROVE
 
@@ -73,6 +77,33 @@ def check_not_promoted(
                 "may_be_main",
                 f"this node approved RoleChange request {change.request_id}, which would make this group the"
                 f" Main group: create a new Erase request after {format_utc(change.expires)}",
+            )
+
+
+def check_main_stays(
+    store: NodeStore, intent: Intent, source: GroupReference, entries: Collection[Entry]
+) -> None:
+    """Refuse an Erase if a withheld request could still make the Main group erase its shares too.
+
+    Raises RefusalError: refresh_first, recovery_undecided.
+    """
+    link = Entry(intent).link
+    main = MainKnowledge(entries, link.after, source.certificate_hash, is_unanimous=bool(link.approvals))
+    if main.may_miss_change():
+        raise RefusalError(
+            "refresh_first",
+            "some Main nodes may not know of the last RoleChange or settlement: refresh the Main group, or"
+            " create an Erase request that all its holders must approve",
+        )
+    running = {each.digest for each in store.sessions.active()}
+    for recovery, _ in load_approved_changes(store, intent, RECOVERY):
+        is_open = not intent.history and recovery.digest().hex() in running
+        is_undecided = main.may_follow(recovery.history) if recovery.history else is_open
+        if is_undecided and recovery.source and recovery.source.group_id == intent.target.group_id:
+            raise RefusalError(
+                "recovery_undecided",
+                f"this group's Recovery request {recovery.request_id} can still retire the Main group:"
+                " complete it, or a PolicyChange in a proved history, and then create a new Erase request",
             )
 
 

@@ -137,6 +137,7 @@ def verify_share_sets(
         erase_checks.check_not_promoted(store, intent, anchor)
         erase_checks.check_erases_own_line(store, intent, verifier)
         erase_checks.check_remaining_recovery(store, intent, verifier)
+        erase_checks.check_main_stays(store, intent, source, history.list_entries(anchor))
     try:
         for retired in intent.retires:
             _check_retired_is_newest(anchors, vault_id, retired, verifier, hearsay)

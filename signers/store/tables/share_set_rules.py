@@ -26,9 +26,10 @@ from wire.intents.intent import RetiredSets
 
 # The states of a share set on this node. PREPARED: the share is stored and the node has signed `prepared`.
 # ACTIVATED: it has all `prepared` signatures and has signed `activated`. FINAL: the set is certified.
-# ABANDONED: the node has signed that it will never activate the set, or a settlement has dropped the
-# certified set. ERASED: only the certificate is left. Nodes exchange these values in round 0, and released
-# nodes accept no other, which is why a dropped set has no state of its own.
+# ABANDONED: the node has signed that it will never activate the set, or has restored it without a
+# certificate, or a settlement has dropped the certified set. ERASED: only the certificate is left. Nodes
+# exchange these values in round 0, and released nodes accept no other, which is why a dropped set has no
+# state of its own.
 PREPARED, ACTIVATED, FINAL, ABANDONED, ERASED = "prepared", "activated", "final", "abandoned", "erased"
 
 

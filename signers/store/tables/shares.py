@@ -9,6 +9,7 @@ from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase
 from signers.store.engine.encryption import AssociatedData
 from signers.store.engine.rows import Table, insert, select, upsert
+from signers.store.tables.requests import NEVER
 from signers.store.tables.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED, HeldShareSet
 
 __all__ = ["ABANDONED", "ACTIVATED", "ERASED", "FINAL", "PREPARED", "Quarantine", "ShareRecord", "ShareStore"]
@@ -19,8 +20,8 @@ class ShareRecord(HeldShareSet):
     """This node's stored share of one share set.
 
     `sealed` is the encrypted share, and is empty once erased. `certificate` is encoded, and is empty until
-    the set is final. `erase_at` is when a retired set will be erased, in Unix milliseconds, or 0 if the set
-    is not retired.
+    the set is final. `erase_at` is when a retired set's grace period ends, in Unix milliseconds, or 0 if the
+    set is not retired.
     """
 
     vault_id: str
@@ -197,6 +198,16 @@ class ShareStore(Table):
         disputed = [record for record in self._where(condition, FINAL, ABANDONED) if record.certificate]
         return list(dict.fromkeys((*disputed, *self.active())))
 
+    def undecided(self) -> list[ShareRecord]:
+        """Return the sets that this node has activated, and whose certificate may exist elsewhere."""
+        return self._where("state = ? AND erase_at = 0", ACTIVATED) + self.restored_undecided()
+
+    def restored_undecided(self) -> list[ShareRecord]:
+        """Return the activated sets from a backup. Without their session, they hold up no other ceremony."""
+        condition = """state = ? AND erase_at = 0 AND certificate = ?
+            AND NOT EXISTS (SELECT 1 FROM sessions WHERE session_id = share_sets.session_id)"""
+        return self._where(condition, ABANDONED, b"")
+
     def set_activated(self, session_id: str) -> None:
         sql = "UPDATE share_sets SET state = ? WHERE session_id = ? AND state = ?"
         self._execute(sql, ACTIVATED, session_id, PREPARED)
@@ -237,12 +248,10 @@ class ShareStore(Table):
         """Reschedule every erasure that is due after `latest` for that time, in Unix milliseconds."""
         self._execute("UPDATE share_sets SET erase_at = ? WHERE erase_at > ?", latest, latest)
 
-    def due_for_erasure(self, now: int) -> list[ShareRecord]:
-        """Return the sets whose time of erasure has come, except in vaults that have a conflict (R39)."""
+    def retired(self, due_by: int = NEVER) -> list[ShareRecord]:
+        """Return the retired sets that are not erased yet, and whose grace period ends by this time."""
         states = PREPARED, ACTIVATED, FINAL, ABANDONED
-        condition = """state IN (?, ?, ?, ?) AND erase_at > 0 AND erase_at <= ? AND NOT EXISTS
-            (SELECT 1 FROM history_status WHERE vault_id = share_sets.vault_id AND conflict <> '')"""
-        return self._where(condition, *states, now)
+        return self._where("state IN (?, ?, ?, ?) AND erase_at > 0 AND erase_at <= ?", *states, due_by)
 
     def erase(self, session_id: str) -> None:
         """Wipe a share and its pairwise secrets. The certificate stays.
@@ -290,7 +299,7 @@ class ShareStore(Table):
             "DELETE FROM quarantine WHERE vault_id = ? AND role = ? AND epoch < ?", vault_id, role, epoch
         )
 
-    def _where(self, condition: str, *values: str | int) -> list[ShareRecord]:
+    def _where(self, condition: str, *values: str | int | bytes) -> list[ShareRecord]:
         source = f"share_sets WHERE {condition} ORDER BY vault_id, group_id, epoch, attempt"
         return select(self._database, ShareRecord, source, *values)
 

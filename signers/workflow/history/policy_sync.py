@@ -27,6 +27,7 @@ from signers.workflow.context import NodeContext, NodePart
 from signers.workflow.history.history_sync import HistorySync
 from signers.workflow.shares.group_erasure import EraseHandler
 from signers.workflow.shares.share_lifecycle import ShareLifecycle
+from signers.workflow.shares.successor_statements import SuccessorStatements
 from signers.workflow.sync.attachment_fetch import AttachmentFetcher
 from wire.holders.manifest import Manifest
 from wire.policy.policy_statement import KnownGroup, SignedPolicyStatement
@@ -53,6 +54,7 @@ class PolicySync(NodePart):
         super().__init__(node)
         self._lifecycle = lifecycle
         self._history_sync = HistorySync(node, attachment_fetcher)
+        self._successors = SuccessorStatements(node)
         self._erase_handler = erase_handler
         self._attachment_fetcher = attachment_fetcher
         self._due: dict[str, None] = {}
@@ -104,6 +106,8 @@ class PolicySync(NodePart):
         candidates, store.anchors.changed = store.anchors.changed | announced | self._unsettled, set()
         if not self._started:
             candidates |= set(store.anchors.vault_ids())
+            # The announcement of a statement that an erasure needs may have been lost with the last process.
+            announced |= {each.vault_id for each in store.shares.retired()}
         for vault_id in sorted(each for each in candidates if each not in self._due):
             has_held_share = any(share.certificate for share in store.shares.of_vault(vault_id))
             if has_held_share and (vault_id in announced or self._is_outdated(vault_id)):
@@ -113,7 +117,9 @@ class PolicySync(NodePart):
         self._due |= {
             each[1]: None for each in sorted(self.waiting) if each not in asked or each[1] in announced
         }
-        self._due |= dict.fromkeys(sorted(self._lifecycle.awaiting_entry))
+        restored = announced and announced & {each.vault_id for each in store.shares.restored_undecided()}
+        news = self._successors.list_vaults_with_news()
+        self._due |= dict.fromkeys(sorted(self._lifecycle.awaiting_entry | restored | news))
         self._lifecycle.awaiting_entry, self._started = set(), True
 
     def _is_outdated(self, vault_id: str) -> bool:
@@ -131,8 +137,8 @@ class PolicySync(NodePart):
         changed.
         """
         anchor = self._anchor(vault_id)
-        sent = self._sign_statement(anchor)
-        response = transport.policies(sent)
+        sent, saved = self._sign_statement(anchor), self._successors.sign(vault_id)
+        response = transport.policies(sent, *saved)
         # An Erase is verified against the policy of its time.
         self._erase_handler.handle(response.erasures)
         self._lifecycle.adopt_known(response.certificates)
@@ -145,6 +151,7 @@ class PolicySync(NodePart):
             self._lifecycle.adopt_known()
         self._attachment_fetcher.fetch_for_changes(transport, response.decrees)
         rosters = [self._verify_roster(self._anchor(vault_id), verifier, group) for group in response.groups]
+        self._successors.record(vault_id, (*saved, *response.saved), response.statements)
         current = self._sign_statement(self._anchor(vault_id))
         # `current` covers this exchange's own writes, which must not cause another turn at once.
         self._store.anchors.changed.discard(vault_id)

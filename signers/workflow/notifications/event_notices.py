@@ -108,9 +108,9 @@ def notify_group_erased(store: NodeStore, intent: Intent, policy: VaultPolicy) -
         f"The Main group of vault {store.vault_names.label(intent.vault_id)} approved"
         f" Erase request {intent.request_id}. Your node no"
         f" longer uses its shares of group {intent.target.group_id}, and will erase them at"
-        f" {format_utc(store.now() + policy.erase_grace)}. Confirm this with a holder of the Main group,"
-        " then destroy the backups that contain these shares. Keep this node until the Main group has"
-        " completed its next Refresh."
+        f" {format_utc(store.now() + policy.erase_grace)} at the earliest. Confirm this with a holder of"
+        " the Main group. Once your node has erased the shares, destroy the backups that contain them. Keep"
+        " this node until the Main group has completed its next Refresh."
     )
     store.notices.add(HolderNotice(f"{EVENT} erase {intent.digest().hex()}", text, store.now()))
     store.log("group_retired", text)

@@ -8,12 +8,15 @@ from mpc.certificate import Certificate
 from mpc.dealing import FINISHED as FINISHED_ROUND
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
+from signers.checks.share_sets import retired_shares
 from signers.checks.share_sets.certificate_chain import CertificateVerifier, parse_certificates
+from signers.checks.share_sets.erasure_rules import OVERDUE_MS
 from signers.checks.share_sets.lineage import may_replace
 from signers.checks.unproved_gate import open_unproved_past
 from signers.errors import NodeError, RefusalError, SessionAbort
 from signers.store.tables import share_set_rules
 from signers.store.tables.anchors import holders_of
+from signers.store.tables.notice_queue import EVENT, HolderNotice
 from signers.store.tables.requests import SUCCEEDED
 from signers.store.tables.sessions import ABORTED, ACTIVE_STATES, FINISHED, SessionRecord
 from signers.store.tables.shares import Quarantine, ShareRecord, share_associated_data
@@ -121,6 +124,23 @@ class ShareLifecycle(NodePart):
                 with suppress(MPCError, SessionAbort):
                     self.adopt_and_finish(record, certificate)
                     del sessions[record.session_id]
+        for held in self._store.shares.restored_undecided():
+            for certificate in parse_certificates(
+                x.certificate for x in self._store.history.get([held.digest])
+            ):
+                self._adopt_restored(held, certificate)
+
+    def _adopt_restored(self, held: ShareRecord, certificate: Certificate) -> None:
+        """Make an activated share from a backup usable, if this stored certificate is that of its set."""
+        store, vault_id = self._store, held.vault_id
+        is_superseded = share_set_rules.is_superseded(
+            store.shares.of_group(held.group_id), held.group_id, held.epoch
+        )
+        if not is_superseded and certificate.statement == self.open_pending(held).statement:
+            with store.database.transaction():
+                store.shares.set_final(held.session_id, certificate.encode())
+                store.shares.lift_older_quarantine(vault_id, held.role, held.epoch + 1)
+                self._checks.history.enforce(store.anchors.require(vault_id, self._data_key).anchor)
 
     def _anchor(self, intent: Intent) -> TrustAnchor:
         return self._store.anchors.require(intent.vault_id, self._data_key).anchor
@@ -278,21 +298,32 @@ class ShareLifecycle(NodePart):
             if share.vault_id == intent.vault_id and not share.erase_at
         ]
         self._store.shares.retire(held, erase_at)
+        self.awaiting_entry.add(intent.vault_id)  # The erasure may need the Main holders' statements.
         return [share.session_id for share in held]
 
     def erase_due(self, forget: Callable[[str], None]) -> bool:
-        """Erase the shares whose grace period has ended, and sign a statement for each (R26, R28).
+        """Erase the shares that the node has no reason to keep, and sign a statement for each (R26, R28).
 
         `forget` is first called with the id of the session that created the share, so that decrypted copies
         are dropped. Return whether anything was erased.
         """
-        due = self._store.shares.due_for_erasure(self._store.now())
-        for record in due:
-            forget(record.session_id)
-            self._ceremonies.forget(record.session_id)
+        store, now, has_erased = self._store, self._store.now(), False
+        due = retired_shares.examine(store, store.shares.retired(due_by=now), now)
+        for vault_id, text in retired_shares.map_alerts(store, due).items():
+            text += " See Old key shares under Vaults on your node's page, or run `erasures list`."
+            if store.notices.add(HolderNotice(f"{EVENT} kept {vault_id} {now // OVERDUE_MS}", text, now)):
+                store.log("share_kept", text)
+        for record in (each.record for each in due if not each.reasons):
             # With one transaction, a crash leaves either the share and no statement, or the statement and no
-            # share.
-            with self._store.database.transaction():
+            # share. The decision is repeated under the lock, because a command may have paused erasures.
+            with store.database.exclusive_transaction():
+                if retired_shares.examine(store, [store.shares.of_session(record.session_id) or record], now)[
+                    0
+                ].reasons:
+                    continue
+                has_erased = True
+                forget(record.session_id)
+                self._ceremonies.forget(record.session_id)
                 self._store.shares.erase(record.session_id)
                 self._sign_statement(
                     ERASED, record.vault_id, record.group_id, record.epoch, record.session_id
@@ -303,7 +334,7 @@ class ShareLifecycle(NodePart):
                     f"the retired share of group {record.group_id}, epoch {record.epoch}, was erased",
                 )
         self._store.scrub()
-        return bool(due)
+        return has_erased
 
     # Certificates that the coordinator sends
 
@@ -348,6 +379,7 @@ class ShareLifecycle(NodePart):
         if vault_id is None or self._has_held_share(session_id):
             return False
         if self._store.card().signing_key in holders_of(certificate).values():
+            self.awaiting_entry |= {vault_id} & {x.vault_id for x in self._store.shares.restored_undecided()}
             return self._quarantine_restored(vault_id, certificate)
         return self._handle_left_out(vault_id, certificate)
 

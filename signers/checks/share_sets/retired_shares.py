@@ -1,0 +1,156 @@
+"""The records from which `signers/checks/share_sets/erasure_rules.py` decides about retired shares."""
+
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, replace
+from functools import cache, partial
+
+from signers.checks.share_sets.erasure_rules import (
+    HOLDER_CAN_END,
+    OVERDUE_MS,
+    ErasureFacts,
+    Reason,
+    Successor,
+    list_reasons_to_keep,
+)
+from signers.errors import format_utc
+from signers.store.store import NodeStore
+from signers.store.tables.anchors import holders_of, parse_certificate
+from signers.store.tables.facts import Fact
+from signers.store.tables.held_keys import find_certified_share
+from signers.store.tables.shares import ShareRecord
+from wire.ceremonies.share_set_statement import SAVED
+from wire.holders.manifest import Manifest
+from wire.intents.intent import RECOVERY, Intent
+from wire.policy.vault_policy import VaultPolicy
+
+INFORMED = "informed"
+
+
+@dataclass(frozen=True)
+class RetiredShare:
+    """A retired share, with the facts about it and the reasons to keep it."""
+
+    record: ShareRecord
+    known: ErasureFacts
+    reasons: list[Reason]
+
+    @property
+    def can_be_released(self) -> bool:
+        return not HOLDER_CAN_END.isdisjoint(self.reasons)
+
+    def describe(self, store: NodeStore) -> str:
+        share, new = self.record, self.known.successor
+        why = "; ".join(each.value for each in self.reasons)
+        text = f"Your share of epoch {share.epoch} of the {share.role.title()} group {share.group_id} is "
+        text += f"kept, because {why}." if why else "due for erasure."
+        if Reason.GRACE in self.reasons:
+            text += f" The grace period ends at {format_utc(share.erase_at)}."
+        if Reason.UNSAVED in self.reasons and new:
+            labels = store.pins.labels() | {store.card().node_id: "you"}
+            text += (
+                f" Not saved yet by: {', '.join(sorted(labels.get(x) or x for x in new.people - new.saved))}."
+            )
+        return text
+
+
+def examine(store: NodeStore, shares: Iterable[ShareRecord], now: int) -> list[RetiredShare]:
+    """Return the shares with the reasons to keep each of them."""
+    load, examined = cache(partial(_load_group_facts, store, now)), []
+    for share in shares:
+        releases = frozenset(int(each.digest) for each in store.facts.about(f"released {share.session_id}"))
+        known = replace(load(share.vault_id, share.group_id), erase_at=share.erase_at, releases=releases)
+        examined.append(RetiredShare(share, known, list_reasons_to_keep(known)))
+    return examined
+
+
+def list_retired(store: NodeStore, vault_id: str = "") -> list[RetiredShare]:
+    """Return the retired shares of one vault or of all, even while the clock is behind."""
+    shares = (each for each in store.shares.retired() if vault_id in ("", each.vault_id))
+    return examine(store, shares, store.latest_time())
+
+
+def map_alerts(store: NodeStore, shares: Iterable[RetiredShare]) -> dict[str, str]:
+    """Return a text for each vault in which a kept share is overdue, or could help a thief."""
+    alerts = {}
+    for share in (each for each in shares if each.reasons):
+        record = share.record
+        old = holders_of(parse_certificate(record.certificate)) if record.certificate else {}
+        text = f"Vault {store.vault_names.label(record.vault_id)}: "
+        if share.known.now >= record.erase_at + OVERDUE_MS:
+            alerts[record.vault_id] = f"{text}the erasure of an old key share is overdue."
+        elif share.can_be_released and not store.anchors.revoked(record.vault_id).isdisjoint(old):
+            text += (
+                "a node was replaced. If it was stolen, stop keeping the old share that matches the thief's."
+            )
+            alerts.setdefault(record.vault_id, text)
+    return alerts
+
+
+def is_paused(store: NodeStore, vault_id: str) -> bool:
+    return bool(store.facts.about(f"erasures paused {vault_id}"))
+
+
+def set_paused(store: NodeStore, vault_id: str, paused: bool) -> None:
+    """Pause or resume the erasures of a vault on this node, at the holder's request."""
+    with store.database.exclusive_transaction():
+        (store.facts.add if paused else store.facts.delete)(Fact(f"erasures paused {vault_id}", "", "", 0))
+        store.log("erasures_paused" if paused else "erasures_resumed", f"by the holder, in vault {vault_id}")
+
+
+def release(store: NodeStore, vault_id: str, shown: Collection[RetiredShare]) -> None:
+    """End the pause, and for the `shown` shares also the effect of the freeze and the wait for backups."""
+    with store.database.exclusive_transaction():
+        for share in shown:
+            store.facts.add(Fact(f"released {share.record.session_id}", str(share.known.own_freeze), "", 0))
+            store.log("share_released", f"after a theft, the holder stopped waiting: {share.describe(store)}")
+        set_paused(store, vault_id, False)
+
+
+def waits_for_backups(store: NodeStore, vault_id: str) -> bool:
+    """Return whether the vault's policy has `erase_after_backup`, which only a proved vault can have."""
+    status = store.history.status(vault_id)
+    texts = (each.new_policy or each.policy for each in store.history.get([status.tip] if status else []))
+    return any(VaultPolicy.parse(text.encode()).erase_after_backup for text in texts)
+
+
+def record_statement(store: NodeStore, kind: str, set_hash: bytes, node_id: str) -> None:
+    """Record a holder's verified statement that it is `INFORMED` of a set, or has `SAVED` its share."""
+    store.facts.add(Fact(f"{kind} {set_hash.hex()}", node_id, "", 0))
+
+
+def list_stating_nodes(store: NodeStore, kind: str, set_hash: bytes) -> frozenset[str]:
+    return frozenset(each.digest for each in store.facts.about(f"{kind} {set_hash.hex()}"))
+
+
+def _load_group_facts(store: NodeStore, now: int, vault_id: str, group_id: str) -> ErasureFacts:
+    status, anchor = store.history.status(vault_id), store.anchors.unauthenticated(vault_id)
+    if anchor and store.anchors.is_out_of_use(vault_id, group_id):
+        group_id = anchor.main_group_id
+    freezes = {each.card.node_id: each.time for each in store.freezes.active(vault_id)}
+    return ErasureFacts(
+        now,
+        has_conflict=bool(status and status.conflict),
+        waits_for_backups=waits_for_backups(store, vault_id),
+        successor=_load_successor(store, group_id, status.tip) if status else None,
+        is_paused=is_paused(store, vault_id),
+        own_freeze=freezes.get(store.card().node_id, 0),
+    )
+
+
+def _load_successor(store: NodeStore, group_id: str, tip: str) -> Successor | None:
+    if (certificate := store.anchors.newest_certificate(group_id)) is None:
+        return None
+    context, key = certificate.statement.context, certificate.hash()
+    # A Main set from before the switch has no entry, but the latest governance entry has its roster.
+    for documents in store.history.get([context.digest.hex(), tip]):
+        roster, intent = Manifest.parse(documents.manifest.encode()), Intent.parse(documents.intent.encode())
+        if roster.hash() == context.manifest_hash:
+            return Successor(
+                roster.threshold,
+                people=frozenset(card.node_id for card in roster.holders if card.kind != "service"),
+                informed=list_stating_nodes(store, INFORMED, key),
+                saved=list_stating_nodes(store, SAVED, key),
+                is_recovered=intent.type == RECOVERY,
+                is_held=find_certified_share(store.shares, group_id, key) is not None,
+            )
+    return None

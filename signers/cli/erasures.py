@@ -1,0 +1,66 @@
+"""Commands for retired key shares: see why they are kept, and pause or resume their erasure."""
+
+import click
+
+from signers.checks.share_sets import retired_shares
+from signers.cli.arguments import vault_argument
+from signers.cli.context import CliContext, pass_context
+from signers.errors import sanitize
+
+
+@click.group()
+def erasures() -> None:
+    """Inspect and pause the erasure of old key shares."""
+
+
+@erasures.command("list")
+@pass_context
+def list_erasures(context: CliContext) -> None:
+    """Show why each retired share is still kept.
+
+    Needs no password.
+    """
+    with context.open_node_store() as store:
+        shares = retired_shares.list_retired(store)
+        paused = (each for each in store.anchors.vault_ids() if retired_shares.is_paused(store, each))
+        lines = [f"vault {each}: Erasures are paused." for each in paused]
+        lines += [f"vault {each.record.vault_id}: {each.describe(store)}" for each in shares]
+        lines += [f"ALERT: {text}" for text in retired_shares.map_alerts(store, shares).values()]
+    click.echo("\n".join(map(sanitize, lines)) or "This node has no retired shares.")
+
+
+@erasures.command("pause")
+@vault_argument
+@pass_context
+def pause(context: CliContext, vault: str) -> None:
+    """Keep all shares of VAULT until you resume.
+
+    Do this if holders may have lost their new shares.
+    """
+    with context.unlock_node() as node:
+        retired_shares.set_paused(node.store, node.anchor(vault).vault_id, True)
+    click.echo(f"This node erases no share of vault {vault} until you run `erasures resume`.")
+
+
+@erasures.command("resume")
+@vault_argument
+@click.option(
+    "--after-theft",
+    is_flag=True,
+    help="For the shares that are retired now, also stop waiting for backups and for the end of your freeze.",
+)
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@pass_context
+def resume(context: CliContext, vault: str, after_theft: bool, yes: bool) -> None:
+    """End your pause of the erasures in VAULT.
+
+    The grace period, a conflict and an unconfirmed Recovery still keep a share.
+    """
+    with context.unlock_node() as node:
+        shares = retired_shares.list_retired(node.store, node.anchor(vault).vault_id)
+        for share in shares:
+            click.echo(sanitize(share.describe(node.store)))
+        if shares and not yes:
+            click.confirm("Have enough holders told you that they still have their new shares?", abort=True)
+        retired_shares.release(node.store, vault, shares if after_theft else ())
+    click.echo("Erasures are not paused any more. `erasures list` shows what still keeps a share.")

@@ -1,0 +1,85 @@
+"""The statements by which holders show that a new share set is safe, so that old shares can go (R26)."""
+
+from collections.abc import Iterable
+
+from mpc.certificate import Certificate
+from signers.checks.share_sets.retired_shares import (
+    INFORMED,
+    list_stating_nodes,
+    record_statement,
+    waits_for_backups,
+)
+from signers.store.backup_records import DRILL, SAVED_COPY, load_event_sets, load_event_time
+from signers.store.tables.anchors import holders_of, parse_certificate
+from signers.store.tables.held_keys import find_certified_share
+from signers.store.tables.shares import ShareRecord
+from signers.workflow.context import NodePart
+from wire.ceremonies.share_set_statement import SAVED, SignedSetStatement
+from wire.policy.policy_statement import SignedPolicyStatement
+
+_EVENTS = (SAVED_COPY, DRILL)
+
+
+class SuccessorStatements(NodePart):
+    """The signer and verifier of these statements. They travel with the exchange of policy statements."""
+
+    _event_times: list[int | None] | None = None
+
+    def list_vaults_with_news(self) -> set[str]:
+        """Return the vaults whose share the holder has saved since the last call, without saying so yet."""
+        before, self._event_times = self._event_times, [load_event_time(self._store, x) for x in _EVENTS]
+        saved, own_id = self._map_saved() if before != self._event_times else {}, self._identity.node_id
+        return {
+            x.vault_id
+            for key, x in saved.items()
+            if own_id not in list_stating_nodes(self._store, SAVED, key)
+        }
+
+    def sign(self, vault_id: str) -> list[SignedSetStatement]:
+        """Return a statement for each saved share. It has no time, so that repeating it is no news."""
+        return [
+            SignedSetStatement(
+                SAVED,
+                vault_id,
+                each.group_id,
+                each.epoch,
+                bytes.fromhex(each.session_id),
+                self._identity.node_id,
+                0,
+            ).signed_by(self._identity.sign)
+            for each in self._map_saved(vault_id).values()
+        ]
+
+    def record(
+        self, vault_id: str, saved: Iterable[SignedSetStatement], policies: Iterable[SignedPolicyStatement]
+    ) -> None:
+        """Record the valid statements by the holders of each group's live set, and ignore the others."""
+        store = self._store
+        for each in saved:
+            live = store.anchors.newest_certificate(each.group_id)
+            if live and (each.state, each.session_id) == (SAVED, live.statement.context.session_id()):
+                self._record_if_signed(SAVED, live, each)
+        main_id = store.anchors.require(vault_id, self._data_key).anchor.main_group_id
+        main = store.anchors.newest_certificate(main_id)
+        # A node that has a share of that set needs no statement that it has arrived.
+        if main and not find_certified_share(store.shares, main_id, main.hash()):
+            for statement in policies:
+                if any(group.certificate_hash == main.hash() for group in statement.groups):
+                    self._record_if_signed(INFORMED, main, statement)
+
+    def _record_if_signed(
+        self, kind: str, certificate: Certificate, statement: SignedSetStatement | SignedPolicyStatement
+    ) -> None:
+        key = holders_of(certificate).get(statement.node_id)
+        if key is not None and statement.verify(key):
+            record_statement(self._store, kind, certificate.hash(), statement.node_id)
+
+    def _map_saved(self, vault_id: str = "") -> dict[bytes, ShareRecord]:
+        """Return the saved shares by certificate hash, in the vaults whose policy asks for statements."""
+        store = self._store
+        saved = {bytes.fromhex(key) for event in _EVENTS for key in load_event_sets(store, event)}
+        held = {
+            parse_certificate(x.certificate).hash(): x
+            for x in (store.shares.active(vault_id) if saved else ())
+        }
+        return {key: x for key, x in held.items() if key in saved and waits_for_backups(store, x.vault_id)}
