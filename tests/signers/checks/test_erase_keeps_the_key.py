@@ -1,0 +1,109 @@
+"""Whichever results the coordinator withholds, the people of some group keep t shares."""
+
+import pytest
+
+from signers.backups import backup_restore, file_format
+from signers.backups.saved_copy import SavedCopy
+from signers.checks.share_sets import erase_checks
+from signers.checks.share_sets.erasure_rules import Reason
+from signers.errors import NodeError
+from tests.signers.backup_files import PASSWORD
+from tests.signers.erasure_steps import (
+    by_everybody,
+    complete_erase,
+    held_epochs,
+    lose_and_restore,
+    reasons,
+    save_backup,
+    show_erase,
+    withhold_recovery,
+)
+from tests.signers.holder_actions import change_policy
+from tests.signers.node_records import code_after_sync, logged_codes
+from tests.signers.proved_vaults import NEW, SIGNING, SPARE, Withholding, announce, complete, unproved, world
+from tests.signers.world import GROUP
+from wire.policy.required_approvals import required_votes
+
+__all__ = ["unproved", "world"]
+pytestmark = pytest.mark.slow
+
+
+def promote(world):
+    complete(world, world.ask.role_change(SIGNING), "abst")
+    announce(world, "abst")
+
+
+def test_an_erase_after_a_promotion_needs_a_refresh(world):
+    promote(world)
+    assert code_after_sync(world, world.ask.erase(GROUP, SIGNING), "s") == "refresh_first"
+    world.run(world.ask.refresh(SIGNING))
+    announce(world, "a")
+    show_erase(world, complete_erase(world, world.ask.erase(GROUP, SIGNING), "st"), "a")
+    assert held_epochs(world, "a") == []
+
+
+def test_the_approval_of_all_main_holders_replaces_that_refresh(world):
+    erase = by_everybody(world, world.ask.erase(SPARE))
+    assert [vote.needed for vote in required_votes(erase.intent, erase.manifest, erase.policy)] == [4]
+    promote(world)
+    show_erase(world, complete_erase(world, by_everybody(world, world.ask.erase(GROUP, SIGNING)), "st"), "a")
+    assert held_epochs(world, "a") == []
+
+
+def test_the_erased_group_refuses_what_older_main_nodes_have_approved(world, monkeypatch):
+    promote(world)
+    with monkeypatch.context() as older:
+        older.setattr(erase_checks, "check_main_stays", lambda *_: None)
+        erasure = complete_erase(world, world.ask.erase(GROUP, SIGNING), "st")
+    show_erase(world, erasure, "a")
+    assert "refresh_first" in logged_codes(world, "a")
+    assert held_epochs(world, "a") == [1]
+
+
+def test_the_dealers_of_an_undecided_recovery_refuse_their_erase_even_after_a_restore(world):
+    withhold_recovery(world)
+    lose_and_restore(world, "g", save_backup(world, "g"))
+    with Withholding(world, "ab"):
+        erasure = complete_erase(world, world.ask.erase(SPARE), "ab")
+    show_erase(world, erasure, "fg")
+    for name in "fg":
+        assert "recovery_undecided" in logged_codes(world, name)
+        assert held_epochs(world, name, SPARE) == [1]
+
+
+def test_the_dealers_refuse_it_in_an_unproved_vault_too(unproved):
+    unproved.approve(unproved.ask.recovery_into(NEW, "xy", SPARE))
+    unproved.sync("f")
+    assert code_after_sync(unproved, unproved.ask.erase(SPARE), "f") == "recovery_undecided"
+
+
+def test_the_group_can_be_erased_once_all_of_main_know_a_later_change(world):
+    withhold_recovery(world)
+    assert code_after_sync(world, by_everybody(world, world.ask.erase(SPARE)), "f") == "recovery_undecided"
+    complete(world, change_policy(world), "ab")
+    assert code_after_sync(world, world.ask.erase(SPARE), "f") == "recovery_undecided"
+    show_erase(world, complete_erase(world, by_everybody(world, world.ask.erase(SPARE)), "abcd"), "f")
+    assert held_epochs(world, "f", SPARE) == []
+
+
+def test_the_old_main_group_erases_only_when_t_new_holders_have_the_recoverys_result(world):
+    withhold_recovery(world).release("a")
+    for name in "xy":
+        assert reasons(world, "a") == [Reason.UNCONFIRMED]
+        world.nodes[name].runner.lifecycle.awaiting_entry.add(world.ask.policy.vault_id)
+        announce(world, f"{name}a")
+    assert held_epochs(world, "a") == []
+
+
+def test_the_activated_shares_of_a_withheld_recovery_survive_the_loss_of_their_nodes(world):
+    before = file_format.read(save_backup(world, "x"))
+    withheld = withhold_recovery(world)
+    with pytest.raises(NodeError, match="unfinished request"):
+        backup_restore.run_restore_test(world.nodes["x"], before, PASSWORD)
+    for name in "xyx":
+        lose_and_restore(world, name, save_backup(world, name))
+    assert SavedCopy(world.store("x")).is_outdated
+    assert held_epochs(world, "x", NEW) == []
+    withheld.release("xy")
+    assert world.epochs(NEW) == {"x": 1, "y": 1}
+    assert world.roots("x") == world.roots("y") == world.roots("f")

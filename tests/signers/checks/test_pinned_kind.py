@@ -1,0 +1,152 @@
+"""A node pins whether a vault is proved, so former holders get nowhere with their identity keys."""
+
+import pytest
+
+from signers.coordinator.transport import TransportError
+from signers.errors import RefusalError
+from signers.store.tables.vault_kinds import PROVED, SWITCHED, UNKNOWN, UNPROVED
+from tests.signers.erasure_steps import lose_and_restore, save_backup
+from tests.signers.forgeries import forge_change, invent_set
+from tests.signers.holder_actions import change_policy
+from tests.signers.node_records import code_after_sync
+from tests.signers.proved_vaults import (
+    INVENTED,
+    NEW,
+    SIGNING,
+    Withholding,
+    announce,
+    complete,
+    policies,
+    status,
+    switch,
+    unproved,
+    with_intent,
+    world,
+)
+from tests.signers.world import DAY, GROUP, VAULT, now_ms
+from wire.intents.intent import LiftedFreeze
+from wire.votes.freeze import SignedFreeze
+
+__all__ = ["unproved", "world"]
+pytestmark = pytest.mark.slow
+
+
+def kind(world, name):
+    return world.store(name).vault_kinds.get(VAULT)
+
+
+def forget_kind(world, name):
+    """Leave the store as 0.5.0 has written it."""
+    store = world.store(name)
+    for fact in store.facts.of_kind("first key"):
+        store.facts.delete(fact)
+
+
+def withhold_first_intent(monkeypatch, world, name):
+    def refuse(_):
+        raise TransportError("not_found", "withheld")
+
+    forget_kind(world, name)
+    monkeypatch.setattr(world.nodes[name].transport, "fetch_vault_origin", refuse)
+
+
+def show_freeze(world, by, to, time=0):
+    freeze = SignedFreeze(VAULT, world.card(by), time or now_ms(), "").signed_by(
+        world.nodes[by].identity.sign
+    )
+    return world.nodes[to].updates.accept_freeze(freeze, world.mailbox.certificates)
+
+
+def lift_of(world, name, time):
+    lifts = (LiftedFreeze(world.node_id(name), time),)
+    return with_intent(world, change_policy(world), history=None, lifts=lifts, min_software="0.4.0")
+
+
+@pytest.mark.parametrize("expected", [PROVED, UNKNOWN])
+def test_a_node_without_entries_accepts_no_unproved_change(world, monkeypatch, expected):
+    if expected == UNKNOWN:
+        withhold_first_intent(monkeypatch, world, "x")
+    lose_and_restore(world, "y", save_backup(world, "y"))
+    assert kind(world, "y") == PROVED
+    before, world.mailbox.decrees = policies(world, "x"), []
+    world.ask.policy = forge_change(world, lift_of(world, "a", now_ms()), "bc").new_policy
+    assert code_after_sync(world, world.ask.share_to(NEW, "xy", history=None), "x") == "unproved_request"
+    assert (kind(world, "x"), status(world, "x"), policies(world, "x")) == (expected, None, before)
+
+
+def test_a_node_joins_an_unproved_vault_once_it_has_the_first_intent(unproved, monkeypatch):
+    request = unproved.ask.share_to(NEW, "xy")
+    with monkeypatch.context() as patch:
+        withhold_first_intent(patch, unproved, "x")
+        assert code_after_sync(unproved, request, "x") == "unproved_request"
+    assert (code_after_sync(unproved, request, "x"), kind(unproved, "x")) == ("", UNPROVED)
+
+
+def test_the_first_intent_of_another_key_says_nothing_about_the_pinned_one(world):
+    forget_kind(world, "x")
+    world.store("x").vault_kinds.record_first_key(bytes(32), is_proved=False)
+    assert kind(world, "x") == UNKNOWN
+
+
+def test_an_upgraded_node_derives_that_its_vault_is_proved(world):
+    forget_kind(world, "f")
+    assert kind(world, "f") == PROVED
+
+
+def test_an_upgraded_node_derives_that_its_vault_is_unproved_or_has_switched(unproved):
+    complete(unproved, switch(unproved), "ab")
+    announce(unproved, "a")
+    for name in "af":
+        forget_kind(unproved, name)
+    assert (kind(unproved, "a"), kind(unproved, "f")) == (SWITCHED, UNPROVED)
+    announce(unproved, "f")
+    assert kind(unproved, "f") == SWITCHED
+
+
+def check_freezes_after_a_removal(world):
+    first = world.mailbox.groups[GROUP]
+    world.run(world.ask.reshare("ab"))
+    announce(world, "s")
+    world.mailbox.groups[GROUP], world.mailbox.certificates = first, [first.certificate.encode()]
+    with pytest.raises(RefusalError, match="holds no share"):
+        show_freeze(world, "c", "s")
+    invent_set(world, world.ask.share_to(INVENTED, "xy", history=None), first.certificate, "cd")
+    with pytest.raises(RefusalError, match="holds no share"):
+        show_freeze(world, "x", "s")
+    assert not world.store("s").freezes.active(VAULT)
+    assert show_freeze(world, "f", "s")
+
+
+def test_strangers_and_removed_holders_cannot_freeze(world):
+    check_freezes_after_a_removal(world)
+
+
+def test_nor_can_they_freeze_an_unproved_vault_on_a_node_that_knows_of_the_removal(unproved):
+    check_freezes_after_a_removal(unproved)
+
+
+def test_the_holders_of_every_side_of_a_conflict_can_freeze(world):
+    with Withholding(world, "cd") as other_side:
+        complete(world, change_policy(world), "cd")
+    complete(world, world.ask.role_change(SIGNING), "abst")
+    announce(world, "s")
+    with pytest.raises(RefusalError, match="holds no share"):
+        show_freeze(world, "c", "s")
+    other_side.release("s")
+    assert show_freeze(world, "c", "s")
+
+
+def test_a_lift_that_was_forged_before_the_upgrade_no_longer_silences_a_holder(world):
+    world.store("b").freezes.lift(lift_of(world, "a", now_ms() + 1000 * DAY).intent)
+    assert show_freeze(world, "a", "b")
+
+
+def test_a_joining_node_forgets_unproved_lifts_when_it_learns_of_the_switch(unproved):
+    time = now_ms()
+    complete(unproved, switch(unproved), "ab")
+    for name in "xs":
+        unproved.store(name).freezes.lift(lift_of(unproved, "a", time).intent)
+        unproved.mailbox.requests.pop()
+    unproved.ask.share_to(NEW, "xs")
+    unproved.sync("x", "s")
+    assert (show_freeze(unproved, "a", "x", time), show_freeze(unproved, "a", "s", time)) == (True, False)

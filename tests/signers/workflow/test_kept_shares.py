@@ -1,0 +1,234 @@
+"""A retired share stays during a pause or the holder's freeze, and until the new shares are saved."""
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from signers.backups import backup_restore, file_format, retention, rotation
+from signers.backups.automatic import AutomaticBackups
+from signers.backups.saved_copy import SavedCopy
+from signers.checks.share_sets import retired_shares
+from signers.checks.share_sets.erasure_rules import OVERDUE_MS, Reason
+from signers.web.alerts import list_alerts
+from tests.signers.backup_files import PASSWORD
+from tests.signers.builders import vault_policy
+from tests.signers.checks.client_requests import move_clock
+from tests.signers.erasure_steps import held_epochs, lose_and_restore, reasons, save_backup
+from tests.signers.forgeries import replace_holder
+from tests.signers.holder_actions import change_policy, freeze
+from tests.signers.node_records import code_after_sync, description_after_sync, logged_codes
+from tests.signers.proved_vaults import complete
+from tests.signers.web.page_client import holder, words
+from tests.signers.world import DAY, VAULT, now_ms
+
+__all__ = ["holder"]
+pytestmark = pytest.mark.slow
+
+
+def erasures(world, *arguments):
+    result = world.command("a", "erasures", *arguments)
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+def rotate(world):
+    world.run(world.ask.refresh())
+
+
+def exchange(world):
+    world.sync()
+    world.announce("a")
+
+
+@pytest.fixture
+def waiting(keyed):
+    """Return a vault with `erase_after_backup`, after a Refresh."""
+    complete(keyed, change_policy(keyed, erase_after_backup=True), "ab")
+    rotate(keyed)
+    return keyed
+
+
+def test_a_pause_keeps_the_share_on_that_node_until_the_holder_resumes(both_kinds, keyed):
+    erasures(keyed, "pause", VAULT)
+    rotate(keyed)
+    keyed.restart("a")
+    assert (held_epochs(keyed, "a"), held_epochs(keyed, "b")) == ([1, 2], [2])
+    assert "is kept, because you have paused erasures" in erasures(keyed, "list")
+    assert keyed.command("a", "erasures", "resume", VAULT, input="n\n").exit_code == 1
+    assert held_epochs(keyed, "a") == [1, 2]
+    erasures(keyed, "resume", VAULT, "--yes")
+    assert held_epochs(keyed, "a") == [2]
+    assert "no retired shares" in erasures(keyed, "list")
+
+
+def test_a_pause_that_comes_at_the_last_moment_counts(keyed, monkeypatch):
+    retired_shares.set_paused(store := keyed.store("a"), VAULT, True)
+    rotate(keyed)
+    retired_shares.set_paused(store, VAULT, False)
+    monkeypatch.setattr(
+        retired_shares, "map_alerts", lambda *_: retired_shares.set_paused(store, VAULT, True) or {}
+    )
+    assert held_epochs(keyed, "a") == [1, 2]
+
+
+def test_only_the_holders_own_freeze_keeps_the_share_and_only_while_it_lasts(keyed):
+    freeze(keyed, "a")
+    keyed.nodes["b"].updates.accept_freeze(*keyed.store("a").freezes.active(VAULT))
+    rotate(keyed)
+    assert (reasons(keyed, "a"), held_epochs(keyed, "b")) == ([Reason.FROZEN], [2])
+    complete(keyed, change_policy(keyed), "ab")
+    keyed.announce("a")
+    assert held_epochs(keyed, "a") == [2]
+
+
+def test_a_paused_share_and_its_pause_survive_the_loss_of_the_disk(keyed):
+    erasures(keyed, "pause", VAULT)
+    rotate(keyed)
+    for _ in range(2):
+        lose_and_restore(keyed, "a", save_backup(keyed, "a"))
+        assert (held_epochs(keyed, "a"), reasons(keyed, "a")) == ([1, 2], [Reason.PAUSED])
+    erasures(keyed, "resume", VAULT, "--yes")
+    assert held_epochs(keyed, "a") == [2]
+
+
+def test_automatic_backups_keep_a_share_for_as_long_as_the_node_does(keyed):
+    old, later = set(file_format.read(save_backup(keyed, "a")).sets()), now_ms() + 100 * DAY
+    erasures(keyed, "pause", VAULT)
+    rotate(keyed)
+    assert retention.find_needed_shares(keyed.store("a"), keyed.folder, old, later, later) == old
+    erasures(keyed, "resume", VAULT, "--yes")
+    keyed.sync("a")
+    assert not retention.find_needed_shares(keyed.store("a"), keyed.folder, old, later, later)
+
+
+def test_the_old_share_stays_until_t_people_have_saved_the_new_one(waiting):
+    path = save_backup(waiting, "b")
+    assert [each.epoch for each in file_format.read(path).sets()] == [2]
+    exchange(waiting)
+    assert "Not saved yet by: c, you." in erasures(waiting, "list")
+    assert held_epochs(waiting, "a") == [1, 2]
+    save_backup(waiting, "c")
+    waiting.sync("c")
+    waiting.restart("a").sync_once(0)
+    assert held_epochs(waiting, "a") == [2]
+
+
+def test_a_pause_does_not_outdate_a_good_backup(waiting):
+    path = save_backup(waiting, "a")
+    erasures(waiting, "pause", VAULT)
+    label = backup_restore.run_restore_test(waiting.nodes["a"], file_format.read(path), PASSWORD)
+    assert [each.epoch for each in label.sets] == [2]
+
+
+def test_statements_for_another_set_or_by_another_key_erase_nothing(waiting):
+    save_backup(waiting, "b")
+    exchange(waiting)
+    (earlier,) = waiting.mailbox.saved[waiting.node_id("b")]
+    rotate(waiting)
+    save_backup(waiting, "c")
+    exchange(waiting)
+    (true,) = waiting.mailbox.saved[waiting.node_id("c")]
+    claim, sign_b, sign_c = (
+        replace(true, node_id=earlier.node_id),
+        *(waiting.nodes[x].identity.sign for x in "bc"),
+    )
+    waiting.mailbox.saved["forged"] = (
+        earlier,
+        true,
+        claim.signed_by(sign_c),
+        replace(claim, state="erased").signed_by(sign_b),
+        replace(claim, node_id="stranger").signed_by(sign_b),
+        replace(claim, group_id="unknown").signed_by(sign_b),
+    )
+    waiting.announce("a")
+    assert held_epochs(waiting, "a") == [1, 2, 3]
+    waiting.mailbox.saved["forged"] += (claim.signed_by(sign_b),)
+    waiting.announce("a")
+    assert held_epochs(waiting, "a") == [3]
+
+
+def test_a_service_signers_backup_does_not_count(make_world):
+    world = make_world(kinds={"c": "service"})
+    world.ask.policy = vault_policy(erase_after_backup=True)
+    world.keygen(policy=world.ask.policy)
+    rotate(world)
+    for name, left in (("c", [1, 2]), ("a", [1, 2]), ("b", [2])):
+        save_backup(world, name)
+        exchange(world)
+        assert held_epochs(world, "a") == left
+
+
+def test_a_file_that_would_be_lost_with_the_node_is_not_saved(waiting):
+    server, laptop = waiting.nodes["a"], waiting.nodes["b"]
+    AutomaticBackups(laptop).set_confirmed(True)
+    automatic = rotation.rotate_backups(server, waiting.folder, PASSWORD, 7).newest
+    backup_restore.run_restore_test(
+        laptop, file_format.read(save_backup(waiting, "b")), PASSWORD, is_local=True
+    )
+    exchange(waiting)
+    assert not any(waiting.mailbox.saved.values())
+    backup_restore.run_restore_test(server, file_format.read(automatic), PASSWORD)
+    SavedCopy(laptop.store).confirm("in the safe")
+    exchange(waiting)
+    assert held_epochs(waiting, "a") == [2]
+
+
+def test_nothing_is_signed_without_the_policy_option(keyed):
+    save_backup(keyed, "a")
+    exchange(keyed)
+    assert not any(keyed.mailbox.saved.values())
+    assert "are backed up" in description_after_sync(keyed, change_policy(keyed, erase_after_backup=True))
+
+
+@pytest.mark.unproved
+def test_an_unproved_vault_cannot_have_the_policy_option(keyed):
+    assert code_after_sync(keyed, change_policy(keyed, erase_after_backup=True)) == "unproved_request"
+
+
+def test_an_overdue_erasure_raises_an_alert(waiting, monkeypatch):
+    assert not list_alerts(waiting.store("a"))
+    move_clock(monkeypatch, OVERDUE_MS)
+    waiting.sync("a", "a")
+    assert logged_codes(waiting).count("share_kept") == 1
+    assert "is overdue" in list_alerts(waiting.store("a"))[0][0]
+    assert "is overdue" in waiting.store("a").notices.recent(now_ms())[0].text
+    assert held_epochs(waiting, "a") == [1, 2]
+
+
+def test_after_a_theft_the_holder_ends_the_pause_and_the_wait_but_not_the_grace(make_world, monkeypatch):
+    world = make_world(*"abcd")
+    world.ask.policy = vault_policy(erase_after_backup=True, erase_grace=DAY)
+    world.keygen("abc", policy=world.ask.policy)
+    freeze(world, "a")
+    erasures(world, "pause", VAULT)
+    replace_holder(world, "c", "d", "abd")
+    assert "If it was stolen" in list_alerts(world.store("a"))[-1][0]
+    erasures(world, "resume", VAULT, "--yes")
+    assert reasons(world, "a") == [Reason.GRACE, Reason.UNSAVED, Reason.FROZEN]
+    erasures(world, "resume", VAULT, "--after-theft", "--yes")
+    assert reasons(world, "a") == [Reason.GRACE]
+    assert "stolen" not in erasures(world, "list")
+    rotate(world)
+    move_clock(monkeypatch, DAY)
+    assert held_epochs(world, "a") == [2, 3]
+    assert world.store("a").freezes.active(VAULT)
+
+
+def test_the_page_releases_only_the_shares_that_it_showed(waiting, holder):
+    path = f"/erasures/{VAULT}"
+
+    def read_hash():
+        return re.search(r'name="shown" value="(\w+)"', holder.get(path)[1])[1]
+
+    holder.post(path, token=holder.token, confirmed="pause")
+    assert "erasures are paused" in words(holder.get("/vaults")[1])
+    shown = read_hash()
+    rotate(waiting)
+    holder.post(path, token=holder.token, confirmed="theft", shown=shown)
+    holder.post(path, token=holder.token, shown=read_hash())
+    assert reasons(waiting, "a") == [Reason.UNSAVED, Reason.PAUSED] * 2
+    holder.post(path, token=holder.token, confirmed="resume", shown=read_hash())
+    assert reasons(waiting, "a") == [Reason.UNSAVED] * 2
+    holder.post(path, token=holder.token, confirmed="theft", shown=read_hash())
+    assert held_epochs(waiting, "a") == [3]
