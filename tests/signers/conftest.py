@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 import pytest
 
+from signers.checks import unproved_gate
 from signers.store.store import NodeStore
 from tests import fixture_cache
 from tests.services.databases import temporary_database
@@ -19,6 +20,18 @@ T = TypeVar("T", World, VaultHistory)
 @pytest.fixture(params=["proved", pytest.param("unproved", marks=pytest.mark.unproved)])
 def both_kinds() -> None:
     """Run the test on a proved vault, and again on an unproved vault."""
+
+
+@pytest.fixture(autouse=True)
+def _close_unproved_package(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Fail each test without the marker `unproved` that enters `signers/checks/unproved/`."""
+    with pytest.MonkeyPatch.context() as patch:
+        if request.node.get_closest_marker("unproved") is None:
+            # `pytest.fail` raises no `Exception`, so the node cannot turn it into a refusal.
+            patch.setattr(
+                unproved_gate, "UnprovedPast", lambda *_, **__: pytest.fail("The vault is not proved.")
+            )
+        yield
 
 
 @pytest.fixture

@@ -28,7 +28,7 @@ from signers.coordinator.responses import (
     PolicySyncResponse,
     RequestDocuments,
 )
-from tests.signers.pairing_relay import PairingRelay
+from tests.signers.pairing_relay import PairingRelay, origin_of
 from wire.ceremonies.abort import Abort
 from wire.ceremonies.ceremony_context import choose_dealers, dealing_source, session_context, signing_context
 from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope
@@ -221,6 +221,7 @@ class Mailbox:
         self.evidence: list[dict[str, str]] = []
         self.introductions: list[SignedIntroduction] = []
         self.policy_statements: dict[str, SignedPolicyStatement] = {}
+        self.saved: dict[str, tuple] = {}
         self.epochs: dict[str, dict[str, int]] = {}
         self.tamper: Tamper | None = None
         self.tamper_policies: Tamper | None = None
@@ -470,11 +471,11 @@ class Mailbox:
         self.introductions += [each for each in words if each not in self.introductions]
         return tuple(each for each in self.introductions if each.digest.hex() in digests)
 
-    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
+    def policies(self, statement: SignedPolicyStatement, *saved) -> PolicySyncResponse:
         """Store a node's policy statement and return the policy update. `World.announce` triggers this
         request.
         """
-        self.policy_statements[statement.node_id] = statement
+        self.policy_statements[statement.node_id], self.saved[statement.node_id] = statement, saved
         groups = [each for each in (*self.former, *self.groups.values()) if each.manifest.role != "recovery"]
         news = {
             "certificates": [b64encode(each).decode() for each in self.certificates],
@@ -489,6 +490,8 @@ class Mailbox:
             "statements": [each.to_json() for each in self.policy_statements.values()],
         }
         news |= {"history": list(self.entries_by_id())} if self.entries else {}
+        if shown := [each.to_json() for of_node in self.saved.values() for each in of_node]:
+            news["saved"] = shown
         if self.tamper_policies is not None:
             self.tamper_policies(statement.node_id, news)
         return PolicySyncResponse.from_json(news)
@@ -600,15 +603,19 @@ class MailboxTransport:
     ) -> tuple[SignedIntroduction, ...]:
         return self._mailbox.introduce(words, digests)
 
-    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
-        return self._mailbox.policies(statement)
+    def policies(self, statement: SignedPolicyStatement, *saved) -> PolicySyncResponse:
+        return self._mailbox.policies(statement, *saved)
 
     def fetch_entries(self, vault_id, digests):
         entries = self._mailbox.entries_by_id()
         return [entries[each] for each in digests if each in entries]
 
     def fetch_vault_origin(self, vault_id):
-        return self._mailbox.pairing.origin
+        keys = (x for x in self._mailbox.requests if x.intent.source is None and x.state == SUCCEEDED)
+        first = next((each for each in keys if each.intent.vault_id == vault_id and each.ceremonies), None)
+        if not (origin := self._mailbox.pairing.origin or (first and origin_of(first))):
+            raise TransportError("not_found", "the vault has no key")
+        return origin
 
     def account_passkeys(self):
         return self._mailbox.account_passkeys

@@ -10,6 +10,7 @@ from signers.store.identity import NodeIdentity
 from signers.store.tables.anchors import first_anchor
 from signers.store.tables.sessions import RUNNING, SessionRecord
 from signers.store.tables.shares import FINAL, ShareRecord
+from tests import fixture_cache
 from tests.signers.empty_store import create_empty_store
 from tests.signers.vault_history import SECRET
 from tests.wire.builders import NOW, VAULT, encryption_key, signing_key
@@ -37,6 +38,9 @@ class HistoryNode:
         self.store.create_identity(self.identity.card("api"), self.identity.sealed(self.data_key), keyring)
         self.checks, self.anchors = RequestChecks(self.store, self.data_key), self.store.anchors
         anchor = first_anchor(first.intent, first.certificate)
+        self.store.vault_kinds.record_first_key(
+            first.set_hash, is_proved=fixture_cache.PROVED and bool(first.intent.history)
+        )
         self.anchors.pin(anchor, checked_how="test", pinned_by="test", pinned_at=NOW, data_key=self.data_key)
 
     @property

@@ -3,7 +3,9 @@
 from contextlib import suppress
 from typing import Any
 
+from signers.checks.governance import acceptances
 from signers.coordinator.transport import TransportError
+from signers.store.tables.facts import Fact
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.fake_coordinator import Request
 from tests.signers.node_records import stored_record
@@ -72,3 +74,17 @@ def relay_not_frozen(world: World, name: str, messages=()) -> list:
         node.decisions.recheck_waiting(node.policy())
     sent, node.transport.sent_not_frozen = node.transport.sent_not_frozen, []
     return sent
+
+
+def record_acceptance(store, digest: str) -> None:
+    """Waive the refusals that the node has recorded so far, as `changes accept` does."""
+    acceptances.waive(store, digest, acceptances.list_open_refusals(store, digest))
+
+
+def record_old_acceptance(store, digest: str) -> None:
+    """Store an acceptance as 0.5.0 did, which waives every refusal that can be waived."""
+    store.facts.add(Fact(f"accepted change {digest}", digest, "", 1))
+
+
+def is_accepted(store, intent) -> bool:
+    return bool(store.facts.about(f"waiver of {intent.digest().hex()}"))

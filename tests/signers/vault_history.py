@@ -30,6 +30,7 @@ from signers.store.tables.pins import Pin
 from signers.store.tables.requests import ASK, OPERATOR, RequestRecord
 from signers.store.tables.shares import FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode
+from signers.workflow.shares.share_lifecycle import record_certified_set
 from tests.signers.builders import first_link, now_ms
 from tests.signers.empty_store import create_empty_store
 from wire.ceremonies.ceremony_context import allowed_protocols, session_context
@@ -229,6 +230,9 @@ class VaultHistory:
         """Pin the giver's anchor on these nodes, as the operators of joining nodes do (R6)."""
         for name in names:
             member = self.members[name]
+            member.store.vault_kinds.record_first_key(
+                self.anchor(giver).certificate_hash, is_proved=bool(self.lines)
+            )
             member.store.anchors.pin(
                 self.anchor(giver),
                 checked_how="telephone",
@@ -504,9 +508,7 @@ class VaultHistory:
         for name, member in names.values():
             if name in unseen:
                 continue
-            member.store.anchors.apply_final_certificate(
-                intent, certificate, member.data_key, now_ms(), is_proved=is_proved
-            )
+            record_certified_set(member.store, member.data_key, intent, certificate)
             if is_proved:
                 if name in shares:
                     member.keep(shares[name], held)

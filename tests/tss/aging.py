@@ -16,10 +16,12 @@ from django.utils import timezone
 from mpc.certificate import Certificate, activated_message, prepared_message
 from mpc.keyshare import KeyShare
 from mpc.session import SessionContext
+from signers.checks.unproved.governance_changes import apply_change
 from signers.store.tables.held_keys import open_share
 from signers.store.tables.requests import AUTO, SUCCEEDED, RequestRecord
 from signers.store.tables.shares import ERASED, FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode
+from signers.workflow.shares.share_lifecycle import record_certified_set
 from tests.signers.world import now_ms
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.simulation import drive_ceremony, reload_request, run_job, submit_decision
@@ -90,7 +92,7 @@ def change_policy_quickly(coordinator: CoordinatorWithRealNodes, **policy: Any) 
         node = coordinator.nodes[name]
         with node.store.database.transaction():
             _mark_request_known(node, request)
-            node.store.anchors.apply_change(Intent.parse(request.intent.encode()), node.data_key)
+            apply_change(node.store, node.data_key, Intent.parse(request.intent.encode()))
 
 
 def add_history(coordinator: CoordinatorWithRealNodes, refreshes: int, changes: int) -> None:
@@ -159,12 +161,12 @@ def _store_history(node: SignerNode, notes: list[tuple[TssRequest, Certificate |
             _store_request(node, request)
             intent = Intent.parse(request.intent.encode())
             if certificate is None:
-                store.anchors.apply_change(intent, key)
+                apply_change(store, key, intent)
                 continue
             context = certificate.statement.context
             record = ShareRecord.for_ceremony(context, intent.vault_id, intent.target.group_id, ERASED)
             store.shares.add(replace(record, certificate=certificate.encode(), erase_at=1))
-            store.anchors.apply_final_certificate(intent, certificate, key, now_ms())
+            record_certified_set(store, key, intent, certificate)
         request, certificate = notes[-1]
         assert certificate is not None
         _store_share_set(node, request, certificate)
@@ -214,9 +216,7 @@ def _store_share_set(node: SignerNode, request: TssRequest, certificate: Certifi
         store.shares.finish_pairs(record.session_id, paired)
         store.shares.retire([before], now_ms())
         store.shares.erase(before.session_id)
-        store.anchors.apply_final_certificate(
-            Intent.parse(request.intent.encode()), certificate, key, now_ms()
-        )
+        record_certified_set(store, key, Intent.parse(request.intent.encode()), certificate)
 
 
 def _row(node: SignerNode) -> NodeRow:

@@ -18,12 +18,10 @@ class MainKnowledge:
     ) -> None:
         self._entries = {each.digest: each for each in entries}
         self._chain = list_chain(self._entries, tip)
-        dealings = (
-            x.digest if x.intent.extends_chain else x.link.after for x in entries if x.set_hash == set_hash
-        )
-        self._known = {
-            x.digest for x in list_chain(self._entries, tip if is_unanimous else next(dealings, b""))
-        }
+        dealing = next((each for each in entries if each.set_hash == set_hash), None)
+        last = tip if is_unanimous else dealing.link.after if dealing else b""
+        self._known = {each.digest for each in list_chain(self._entries, last)}
+        self._own_entry = {dealing.digest} if dealing and dealing.intent.extends_chain else set[bytes]()
 
     def may_miss_change(self) -> bool:
         """Return whether a holder may not know of a RoleChange or a settlement."""
@@ -33,4 +31,4 @@ class MainKnowledge:
     def may_follow(self, change: HistoryLink) -> bool:
         """Return whether a holder could still get a governance entry with this link, and see no conflict."""
         chains = (list_chain(self._entries, each) for each in (change.after, *change.settles))
-        return self._known <= {each.digest for chain in chains for each in chain}
+        return self._known | self._own_entry <= {each.digest for chain in chains for each in chain}

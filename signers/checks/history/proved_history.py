@@ -213,7 +213,7 @@ class ProvedHistory:
             return False
         if not (has_ended or key in dropped) or not may_use_ended_source(self._store, intent):
             return False
-        for share in own if self._store.card().node_id in intent.eligible else ():
+        for share in own if key in dropped and self._store.card().node_id in intent.eligible else ():
             self._store.shares.set_dropped(share.session_id, False)
         return True
 

@@ -14,6 +14,8 @@ from signers.checks.share_sets.erasure_rules import OVERDUE_MS
 from signers.checks.share_sets.lineage import may_replace
 from signers.checks.unproved_gate import open_unproved_past
 from signers.errors import NodeError, RefusalError, SessionAbort
+from signers.store.engine.encryption import DataKey
+from signers.store.store import NodeStore
 from signers.store.tables import share_set_rules
 from signers.store.tables.anchors import holders_of
 from signers.store.tables.notice_queue import EVENT, HolderNotice
@@ -26,7 +28,7 @@ from signers.workflow.context import NodeContext, NodePart
 from wire.ceremonies.ceremony_handshake import ShareSetNote
 from wire.ceremonies.share_set_statement import ABANDONED, ERASED, SignedSetStatement
 from wire.history.proofs import find_unproved_receiver
-from wire.intents.intent import ExpectedKey, Intent
+from wire.intents.intent import ExpectedKey, Intent, RetiredSets
 from wire.policy.vault_policy import VaultPolicy
 from wire.trust_anchor import TrustAnchor
 
@@ -39,6 +41,21 @@ _INSTRUCTION = (
 
 class ShareMissing(SessionAbort):
     """The node has signed a final certificate, but has no share of its set."""
+
+
+def record_certified_set(
+    store: NodeStore, data_key: DataKey, intent: Intent, certificate: Certificate
+) -> list[RetiredSets]:
+    """Write a verified final certificate into the vault's records, and return the sets that it retires."""
+    if intent.source is None:
+        store.vault_kinds.record_first_key(certificate.hash(), is_proved=intent.history is not None)
+    store.anchors.apply_final_certificate(intent, certificate, data_key, store.now())
+    # In a proved vault, only an entry changes other groups.
+    past = None if intent.history else open_unproved_past(store, data_key, intent.vault_id)
+    is_main = past is not None and past.apply_dealing(intent, certificate)
+    retired = [each for each in intent.retires if is_main or each.group_id == intent.target.group_id]
+    store.anchors.retire(intent.vault_id, retired)
+    return retired
 
 
 class ShareLifecycle(NodePart):
@@ -216,14 +233,7 @@ class ShareLifecycle(NodePart):
         """
         digest = certificate.statement.context.digest.hex()
         now = self._store.now()
-        if intent.source is None:
-            self._store.vault_kinds.record_first_key(certificate.hash(), is_proved=intent.history is not None)
-        self._store.anchors.apply_final_certificate(intent, certificate, self._data_key, now)
-        # In a proved vault, only an entry changes other groups.
-        past = None if intent.history else open_unproved_past(self._store, self._data_key, intent.vault_id)
-        is_main = past is not None and past.apply_dealing(intent, certificate)
-        retired = [each for each in intent.retires if is_main or each.group_id == intent.target.group_id]
-        self._store.anchors.retire(intent.vault_id, retired)
+        retired = record_certified_set(self._store, self._data_key, intent, certificate)
         self._store.requests.set_result(digest, SUCCEEDED)
         # The private keys that this node imported are now shared, so they are erased.
         if intent.importer and self._store.private_keys.erase(import_name(intent.vault_id, intent.expected)):

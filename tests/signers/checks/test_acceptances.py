@@ -5,7 +5,7 @@ import pytest
 from signers.checks.governance.acceptances import is_waived
 from signers.store.tables.facts import Fact
 from signers.workflow import repairs
-from tests.signers.holder_actions import change_policy, freeze
+from tests.signers.holder_actions import change_policy, freeze, record_old_acceptance
 from tests.signers.node_records import code_after_sync, stored_record
 from tests.signers.proved_vaults import NEW, announce, complete
 
@@ -47,7 +47,7 @@ def test_a_refusal_that_arises_while_the_holder_reads_is_not_waived(keyed):
 def test_an_acceptance_of_an_older_release_keeps_its_meaning(keyed):
     freeze(keyed)
     store, request = keyed.store("a"), keyed.ask.share_to(NEW, "ab")
-    store.facts.add(Fact(f"accepted change {request.digest}", request.digest, "", 1))
+    record_old_acceptance(store, request.digest)
     assert is_waived(store, request.intent, "any refusal")
     assert code_after_sync(keyed, request) == "frozen"
     (held,) = store.freezes.all_active()

@@ -5,6 +5,8 @@ from dataclasses import replace
 
 import pytest
 
+from signers.checks.share_sets.erasure_rules import Reason
+from signers.checks.share_sets.retired_shares import examine
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import code_after_sync, description_of, logged_codes
@@ -131,7 +133,9 @@ def test_r39_a_conflict_stops_a_pending_erasure_and_the_old_main_group_can_keep_
     assert active_groups(world, "c") == []
     withheld.release("abcd")
     store = world.store("c")
-    assert store.shares.due_for_erasure(store.now() + 2 * DAY) == []
+    assert [each.reasons for each in examine(store, store.shares.retired(), store.now() + 2 * DAY)] == [
+        [Reason.CONFLICT]
+    ]
     world.ask.policy = change.new_policy
     complete(world, settlement(world, change.intent.digest(), recovery.intent.digest()), "ac")
     announce(world, "abcdx")

@@ -6,11 +6,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.checks.decision_facts import record_acceptance
+from signers.checks.decision_facts import record_erased_group
 from signers.checks.history import proved_history
 from signers.checks.history.proved_history import (
     CONFLICT,
-    DISPUTED_SOURCE,
     MISSING_ENTRIES,
     UNKNOWN_HISTORY,
     UNPROVED_REQUEST,
@@ -19,7 +18,8 @@ from signers.checks.history.proved_history import (
     verify_for_vault,
 )
 from signers.checks.share_sets.source_and_target import check_new_group_id
-from signers.checks.unproved.vouching import record_erased_group
+from signers.checks.unproved.governance_changes import apply_change
+from signers.checks.unproved.switch import SwitchChecks
 from signers.errors import RefusalError
 from signers.store.tables.anchors import first_anchor
 from signers.store.tables.history import HistoryStatus
@@ -27,6 +27,7 @@ from signers.store.tables.notice_queue import EVENT
 from signers.store.tables.requests import OPERATOR
 from signers.store.tables.shares import ABANDONED, FINAL, PREPARED
 from tests.signers.history_node import HistoryNode, documents
+from tests.signers.holder_actions import record_acceptance
 from tests.wire.builders import VAULT, card
 from tests.wire.history.entry_builders import (
     build,
@@ -168,7 +169,7 @@ def test_a_switch_from_another_policy_is_refused_by_a_node_that_has_or_receives_
     node, take_part, code
 ):
     take_part(node, ROOT)
-    node.anchors.apply_change(CHANGE.intent, node.data_key)
+    apply_change(node.store, node.data_key, CHANGE.intent)
     outdated = switch(ROOT)
     assert refusal(node.add, outdated) == code
     record_acceptance(node.store, outdated.digest.hex())
@@ -366,14 +367,18 @@ def test_a_recovery_may_drop_its_own_source(node):
 def test_a_set_of_a_switch_is_hearsay_unless_it_is_main_or_held_or_has_an_entry(node):
     node.hold(own := new_group(None, ROOT, "own", "ad"))
     node.add(switch(ROOT, own, LEGACY, SPARE), SPARE)
-    assert node.checks.history.find_hearsay(node.anchor) == {LEGACY.set_hash}
+    assert SwitchChecks(node.store, node.data_key).find_hearsay(
+        node.checks.history.list_entries(node.anchor)
+    ) == {LEGACY.set_hash}
 
 
-def reinstate(node, source, *, is_accepted=False) -> bool:
+def reinstate(node, source, *, is_accepted=True) -> bool:
     recovery = recover(ROOT, source, ROOT, "ax")
+    arguments = node.anchor, recovery.intent, source.entry.created_set
+    assert not node.checks.history.reinstate(*arguments, has_ended=True)
     if is_accepted:
         record_acceptance(node.store, recovery.digest.hex())
-    return node.checks.history.reinstate(node.anchor, recovery.intent, source.entry.created_set)
+    return node.checks.history.reinstate(*arguments, has_ended=True)
 
 
 @pytest.mark.unproved
@@ -385,10 +390,13 @@ def test_a_set_without_an_entry_is_reinstated_unless_the_nodes_share_of_it_is_re
 
 
 @pytest.mark.parametrize(("is_accepted", "state"), [(False, ABANDONED), (True, FINAL)])
-def test_a_dropped_set_is_reinstated_but_its_share_is_usable_only_after_acceptance(node, is_accepted, state):
+def test_a_dropped_set_is_reinstated_only_after_acceptance(node, is_accepted, state):
     node.hold(DROPPED)
     node.add(ROOT, SPARE, KEPT, DROPPED, keep(ROOT, ROOT, KEPT))
-    assert [reinstate(node, each, is_accepted=is_accepted) for each in (KEPT, DROPPED)] == [False, True]
+    assert [reinstate(node, each, is_accepted=is_accepted) for each in (KEPT, DROPPED)] == [
+        False,
+        is_accepted,
+    ]
     assert node.share(DROPPED).state == state
 
 
@@ -410,9 +418,9 @@ RENAMED = build("Reshare", None, LEGACY, roster("other", "af", "recovery", epoch
     [
         pytest.param(reshare(SWITCH, LEGACY), "", id="named source"),
         pytest.param(reshare(SWITCH, reshare(None, LEGACY)), "", id="its successor"),
-        pytest.param(reshare(SWITCH, RENAMED), DISPUTED_SOURCE, id="its successor in another group"),
+        pytest.param(reshare(SWITCH, RENAMED), "disputed_source", id="its successor in another group"),
         pytest.param(reshare(SWITCH, SIGNING), "", id="source with an entry"),
-        pytest.param(reshare(SWITCH, OMITTED), DISPUTED_SOURCE, id="omitted source"),
+        pytest.param(reshare(SWITCH, OMITTED), "disputed_source", id="omitted source"),
         pytest.param(reshare(None, OMITTED), "", id="unproved request"),
         pytest.param(promote(SWITCH, ROOT, LEGACY), "target_not_certified", id="promotion of a named set"),
         pytest.param(promote(SWITCH, ROOT, REFRESHED), "", id="promotion after a Refresh"),
@@ -421,10 +429,15 @@ RENAMED = build("Reshare", None, LEGACY, roster("other", "af", "recovery", epoch
 @pytest.mark.unproved
 def test_a_set_without_an_entry_is_never_promoted_and_deals_only_if_named_or_accepted(node, built, code):
     node.add(SWITCH, REFRESHED, SIGNING)
-    check = (node.checks.history.check_unproved_sets, node.anchor, built.intent, built.source.certificate)
+    check = (
+        SwitchChecks(node.store, node.data_key).check_sets,
+        node.checks.history.list_entries(node.anchor),
+        built.intent,
+        built.source.certificate,
+    )
     assert refusal(*check) == code
     record_acceptance(node.store, built.digest.hex())
-    assert refusal(*check) == ("" if code == DISPUTED_SOURCE else code)
+    assert refusal(*check) == ("" if code == "disputed_source" else code)
 
 
 @pytest.mark.parametrize(

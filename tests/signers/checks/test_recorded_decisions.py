@@ -11,6 +11,7 @@ from chains.decoders.ethereum import EvmTransaction
 from signers.checks import decision_facts, request_warnings
 from signers.checks.checked_request import CheckedRequest
 from signers.checks.description_context import load_context, parse_documents
+from signers.checks.governance.acceptances import is_waived, waive
 from signers.checks.node_snapshot import take_snapshot
 from signers.checks.payments.double_payments import find_double_payments
 from signers.checks.payments.requesters import VerifiedRequester
@@ -357,8 +358,8 @@ def test_a_veto_marks_each_payment_and_each_message_whatever_its_fee_and_nonce(s
 
 
 def test_accepting_one_governance_change_does_not_accept_another(store) -> None:
-    decision_facts.record_acceptance(store, intent("RoleChange").digest().hex())
-    accepted = [decision_facts.is_accepted(store, intent(type)) for type in ("RoleChange", "PolicyChange")]
+    waive(store, intent("RoleChange").digest().hex(), ["refusal"])
+    accepted = [is_waived(store, intent(type), "refusal") for type in ("RoleChange", "PolicyChange")]
     assert accepted == [True, False]
 
 

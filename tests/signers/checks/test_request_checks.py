@@ -26,6 +26,7 @@ from signers.checks.payments.requesters import (
 )
 from signers.checks.rules.local_policy import DENY_ALL
 from signers.checks.rules.rule_input import RuleInput
+from signers.checks.share_sets import source_and_target
 from signers.checks.unproved import former_main_group
 from signers.coordinator.responses import HistoryDocuments, RequestDocuments
 from signers.errors import NodeError, RefusalError
@@ -240,8 +241,10 @@ def test_r16_the_applied_changes_tell_what_became_of_each_former_main_group(chan
     assert former_main_group._replay_outcomes(known, changes, first) == outcomes
 
 
+@pytest.mark.unproved
 def test_r16_an_upgraded_node_reads_the_role_changes_of_each_vault_separately(lone, store) -> None:
     pin_anchor(lone, replace(anchor(), main_group_id="z", main_since=9))
+    store.vault_kinds.record_first_key(anchor().certificate_hash, is_proved=False)
     foreign = replace(role_change(1, "b", "z", "signing"), vault_id="other")
     for change in (role_change(1, "a", "z", "signing"), foreign):
         store.history.save(
@@ -263,7 +266,8 @@ def test_r16_a_recovery_group_s_role_change_keeps_only_the_main_group_of_its_tim
     shown = SimpleNamespace(verify_past_main_changes=lambda _: changes)
     known, source = replace(anchor(), main_group_id="z", main_since=9), intent("Sign").source
     source = replace(source, group_id="a", role=role)
-    assert check_result(former_main_group.check_kept_for_signing, store, known, source, shown) == code
+    is_former = source_and_target._is_former_main(store, known, source)
+    assert (is_former and not former_main_group.was_kept_for_signing(store, known, "a", shown)) == bool(code)
 
 
 # Freezes

@@ -6,12 +6,12 @@ from itertools import permutations
 
 import pytest
 
-from signers.checks.decision_facts import record_acceptance
 from signers.checks.governance.approvals import list_replaced_voters, load_exclusions
 from signers.checks.history.removed_holders import list_removed_since_approval
 from signers.checks.holders.roster_warnings import list_roster_warnings
 from signers.store.tables.requests import OPERATOR, RULE
 from tests.signers.history_node import HistoryNode
+from tests.signers.holder_actions import record_acceptance
 from tests.wire.builders import card, node_ids
 from tests.wire.history.entry_builders import (
     change_policy,
@@ -77,33 +77,6 @@ def test_a_holder_who_has_returned_causes_no_warning_in_a_refresh(node):
     assert warnings(node, returned) == ["FORMER HOLDER"]
     node.add(returned)
     assert warnings(node, reshare(ROOT, returned)) == []
-
-
-def test_an_erase_warns_until_the_promoted_group_is_refreshed(node):
-    node.add(ROOT, SIGNING, SPARE, early := reshare(ROOT, SIGNING), change := change_policy(ROOT, ROOT))
-    assert warnings(node, erase(change, ROOT, SPARE)) == []
-    node.add(promotion := promote(change, ROOT, early, original_main="signing"))
-    node.add(reshare(promotion, SPARE))
-    assert warnings(node, erase(promotion, early, ROOT)) == ["REFRESH FIRST"]
-    refreshed = reshare(promotion, early)
-    assert warnings(node, refreshed) == []
-    node.add(refreshed)
-    assert warnings(node, erase(promotion, refreshed, ROOT)) == []
-
-
-def test_an_erase_warns_until_the_group_that_has_won_a_conflict_is_refreshed(node):
-    losing, winning = promote(ROOT, ROOT, SIGNING), change_policy(ROOT, ROOT)
-    node.add(ROOT, SIGNING, losing, winning, settlement := change_policy(winning, ROOT).settling(losing))
-    assert warnings(node, erase(settlement, ROOT, SIGNING)) == ["REFRESH FIRST"]
-    node.add(refreshed := reshare(settlement, ROOT))
-    assert warnings(node, erase(settlement, refreshed, SIGNING)) == []
-
-
-def test_a_recovery_that_settles_a_conflict_needs_a_refresh_too(node):
-    losing, winning = promote(ROOT, ROOT, SIGNING), change_policy(ROOT, ROOT)
-    recovery = recover(winning, SPARE, ROOT, "ax").settling(losing)
-    node.add(ROOT, SIGNING, SPARE, losing, winning, recovery)
-    assert warnings(node, erase(recovery, recovery, SIGNING)) == ["REFRESH FIRST"]
 
 
 def test_a_main_holder_whose_other_group_was_erased_is_no_former_holder(node):

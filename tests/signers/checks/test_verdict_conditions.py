@@ -285,7 +285,7 @@ def test_r12_only_a_mere_settlement_may_keep_a_number_that_the_group_cannot_meet
     status = HistoryStatus(intent.vault_id, tip.hex(), "", "", "")
     known = {"history": status, "policy_hash": policy.hash()}
     assert outcome(change, **known) == "locks_vault"
-    assert outcome(change, accepted=True, **known) == ("locks_vault" if locks else "node")
+    assert outcome(change, is_waived=lambda _: True, **known) == ("locks_vault" if locks else "node")
 
 
 def test_r12_a_new_policy_must_allow_a_policy_change() -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from signers.checks.decision_facts import list_binding_freezes
+from signers.checks.governance.freeze_checks import list_binding_freezes
 from signers.workflow.repairs import describe_acceptance
 from tests.signers.builders import now_ms
 from tests.signers.fake_coordinator import SUCCEEDED

@@ -8,8 +8,8 @@ from signers.checks.governance import freeze_checks, pending_restrictions
 from signers.checks.payments import requesters, sweeps
 from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.spending_limits import SpendingLimits
-from signers.checks.share_sets import erase_checks
-from signers.checks.unproved import former_main_group, governance_changes
+from signers.checks.share_sets import erase_checks, source_and_target
+from signers.checks.unproved import governance_changes
 from signers.checks.unproved.governance_changes import VaultChanges
 from signers.store.tables.anchors import AnchorStore
 from signers.store.tables.pins import PinStore
@@ -54,7 +54,7 @@ FIXES = {
     "retired Main": (
         [
             (AnchorStore, "retire_group", _returns(None)),
-            (former_main_group, "check_kept_for_signing", _returns(None)),
+            (source_and_target, "_is_former_main", _returns(False)),
         ],
         "retired",
     ),

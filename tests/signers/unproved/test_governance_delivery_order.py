@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from signers.checks.decision_facts import is_accepted
 from signers.errors import RefusalError
 from tests.refusals import refusal_code
 from tests.signers.checks.governance_steps import (
@@ -14,6 +13,7 @@ from tests.signers.checks.governance_steps import (
     withdraw,
 )
 from tests.signers.holder_actions import change_policy as withdrawable_change
+from tests.signers.holder_actions import is_accepted
 from tests.signers.node_records import stored_record
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT, VaultHistory
 

@@ -6,12 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
+from signers.checks.decision_facts import record_erased_group, was_erased
+from signers.checks.share_sets.lineage import may_replace
 from signers.checks.unproved.vouching import (
     Vouching,
-    may_replace,
-    record_erased_group,
     retire_replaced,
-    was_erased,
 )
 from signers.errors import RefusalError
 from signers.store.tables.sessions import FINISHED, RUNNING

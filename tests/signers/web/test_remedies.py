@@ -7,7 +7,7 @@ import click
 import pytest
 
 from product import ROOT
-from signers.checks.decision_facts import is_accepted
+from signers.checks.governance.acceptances import is_waived
 from signers.cli import commands
 from signers.store.store import HIGH_WATER, RESTORED_UNTIL
 from signers.store.tables.shares import Quarantine
@@ -83,11 +83,16 @@ def test_each_repair_needs_its_tick_and_ends_its_state(keyed, troubled, holder):
     for name, text in (("clock", "clock went back"), ("quarantine", "in quarantine"), ("rules", "suspended")):
         assert text in holder.get("/repairs")[1]
         assert text not in holder.post("/repairs", token=holder.token, confirmed=name, vault=VAULT)[1]
+    assert (
+        "Accept the change"
+        not in holder.post("/repairs/review", token=holder.token, request=troubled.digest)[1]
+    )
+    assert not is_waived(keyed.store("a"), troubled.intent, "a refusal")
     page = holder.post("/repairs/review", token=holder.token, request=troubled.intent.request_id)[1]
     assert "PolicyChange: Change the policy" in page
     for changes, accepts in (({"shown": ""}, False), ({}, True)):
         holder.post("/repairs", **hidden_fields(page) | changes, confirmed="change")
-        assert is_accepted(keyed.store("a"), troubled.intent) == accepts
+        assert is_waived(keyed.store("a"), troubled.intent, "a refusal") == accepts
 
 
 def test_the_clock_repair_is_offered_only_while_the_clock_is_behind(keyed, holder):

@@ -7,11 +7,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.checks.decision_facts import record_acceptance
-from signers.checks.unproved.vouching import was_erased
+from signers.checks.decision_facts import was_erased
 from signers.workflow.context import NodeContext
 from signers.workflow.history import history_sync
 from tests.signers.history_node import HistoryNode, documents
+from tests.signers.holder_actions import record_acceptance, record_old_acceptance
 from tests.wire.builders import NOW, VAULT, policy
 from tests.wire.history.entry_builders import erase, first_key, new_group, recover, reshare, switch
 
@@ -102,6 +102,7 @@ def test_r28_a_node_that_was_replaced_while_it_slept_erases_its_share(node, hold
 def test_an_accepted_set_retires_no_share_of_its_own_epoch(node):
     node.hold(own := reshare(None, FIRST))
     rival = reshare(None, FIRST, "bc")
+    node.learn(rival)
     record_acceptance(node.store, rival.digest.hex())
     node.learn(rival)
     assert (node.has(rival), node.share(own).erase_at) == (True, 0)
@@ -118,14 +119,14 @@ def test_r40_a_set_from_former_holders_waits_for_the_holders_acceptance(node):
 
 def test_even_an_accepted_set_needs_a_chain_to_the_trust_anchor(node):
     foreign = reshare(None, first_key())
-    record_acceptance(node.store, foreign.digest.hex())
+    record_old_acceptance(node.store, foreign.digest.hex())
     node.learn(foreign)
     assert (node.is_filed(foreign), node.logged()) == (False, ["bad_decree"])
 
 
 def test_a_proved_vault_silently_ignores_even_an_accepted_set_without_proofs(node):
     node.add(SWITCH)
-    record_acceptance(node.store, SIGNING.digest.hex())
+    record_old_acceptance(node.store, SIGNING.digest.hex())
     node.learn(SIGNING)
     assert (node.has(SIGNING), node.is_filed(SIGNING), node.logged()) == (False, False, [])
 

@@ -10,6 +10,7 @@ from dataclasses import replace
 import pytest
 
 from signers.checks import CheckedRequest
+from signers.checks.unproved.governance_changes import apply_change
 from signers.errors import RefusalError
 from signers.store.engine.cache import RevisionCache
 from signers.store.engine.opening import open_database
@@ -42,8 +43,8 @@ CHANGES: dict[str, Change] = {
     "revoked_node": lambda vault, store: store.anchors.revoke(VAULT, vault.id("x")),
     "card_rolled_back": add_newer_card,
     "frozen": add_freeze,
-    "unknown_policy": lambda vault, store: store.anchors.apply_change(
-        vault.change_policy(required_approvals=3).intent, vault.members["a"].data_key
+    "unknown_policy": lambda vault, store: apply_change(
+        store, vault.members["a"].data_key, vault.change_policy(required_approvals=3).intent
     ),
     "source_superseded": add_newer_share_set,
     "source_retired": lambda vault, store: store.anchors.retire(VAULT, [vault.sets[MAIN].retired()]),

@@ -36,7 +36,9 @@ def test_r6_a_new_node_joins_a_vault_by_comparing_only_the_vault_fingerprint(
     coordinator.step(asked)
     assert dave.store.requests.get(asked.digest).code == "no_anchor"
     cancel_request(actor=Actor.system("test"), request=asked)
-    offered = anchor_from_origin(vault_id, fetch_anchor(coordinator, "Dave", vault_id))
+    offered = anchor_from_origin(
+        coordinator.nodes["Dave"].store, vault_id, fetch_anchor(coordinator, "Dave", vault_id)
+    )
     assert {
         each.anchor(vault_id).vault_fingerprint() for each in coordinator.nodes.values() if each is not dave
     } == {offered.vault_fingerprint()}
@@ -57,10 +59,13 @@ def test_r6_an_altered_trust_anchor_is_refused_or_has_another_fingerprint(
         (replace(good, intent=good.intent.replace(vault_id, other)), other),
     ):
         with pytest.raises(NodeError) as caught:
-            anchor_from_origin(vault, wrong)
+            anchor_from_origin(coordinator.nodes["Dave"].store, vault, wrong)
         assert caught.value.code == "bad_anchor"
     moved = replace(coordinator.nodes["Alice"].anchor(vault_id), certificate_hash=bytes(32))
-    assert moved.vault_fingerprint() != anchor_from_origin(vault_id, good).vault_fingerprint()
+    assert (
+        moved.vault_fingerprint()
+        != anchor_from_origin(coordinator.nodes["Dave"].store, vault_id, good).vault_fingerprint()
+    )
     for unknown in (other, "Treasury"):
         with pytest.raises(ServiceError, match="The vault does not exist"):
             fetch_anchor(coordinator, "Alice", unknown)
