@@ -82,6 +82,7 @@ nav:
       - holders/key-storage.md
       - holders/disk-usage.md
       - holders/rotating-shares.md
+      - holders/old-shares.md
       - holders/freeze.md
       - holders/backups.md
       - holders/disaster-recovery.md

@@ -28,6 +28,7 @@ from signers.coordinator.responses import (
     PolicySyncResponse,
     RequestDocuments,
 )
+from signers.coordinator.transport import TransportError
 from tests.signers.pairing_relay import PairingRelay, origin_of
 from wire.ceremonies.abort import Abort
 from wire.ceremonies.ceremony_context import choose_dealers, dealing_source, session_context, signing_context

@@ -104,6 +104,7 @@ def test_an_upgraded_node_derives_that_its_vault_is_unproved_or_has_switched(unp
 
 
 def check_freezes_after_a_removal(world):
+    assert show_freeze(world, "f", "t")
     first = world.mailbox.groups[GROUP]
     world.run(world.ask.reshare("ab"))
     announce(world, "s")
@@ -114,7 +115,7 @@ def check_freezes_after_a_removal(world):
     with pytest.raises(RefusalError, match="holds no share"):
         show_freeze(world, "x", "s")
     assert not world.store("s").freezes.active(VAULT)
-    assert show_freeze(world, "f", "s")
+    assert show_freeze(world, "b", "s")
 
 
 def test_strangers_and_removed_holders_cannot_freeze(world):
