@@ -31,8 +31,8 @@ from wire.intents.intent import (
     GOVERNANCE_TYPES,
     MAX_LIFETIME_MS,
     POLICY_CHANGE,
-    REFRESH,
     RECOVERY,
+    REFRESH,
     Intent,
 )
 from wire.intents.payloads import DecodedPayload

@@ -180,7 +180,7 @@ def test_a_switch_that_names_the_nodes_own_set_ends_the_authority_of_a_later_set
     assert not node.is_filed(SUCCESSOR)
 
 
-@pytest.mark.parametrize("is_proved", [False, True])
+@pytest.mark.parametrize("is_proved", [pytest.param(False, marks=pytest.mark.unproved), True])
 def test_r26_the_nodes_own_set_gives_way_to_a_rival_only_if_it_has_an_entry(node, is_proved):
     node.hold(REFRESHED)
     node.add(ROOT, SIGNING, RESHARED, keep(ROOT, ROOT, RESHARED), *[REFRESHED] * is_proved)

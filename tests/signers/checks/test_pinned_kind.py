@@ -151,3 +151,20 @@ def test_a_joining_node_forgets_unproved_lifts_when_it_learns_of_the_switch(unpr
     unproved.ask.share_to(NEW, "xs")
     unproved.sync("x", "s")
     assert (show_freeze(unproved, "a", "x", time), show_freeze(unproved, "a", "s", time)) == (True, False)
+
+
+@pytest.mark.variation
+def test_r38_a_node_that_joins_forgets_the_groups_that_it_was_shown_before(unproved):
+    world, box, first_policy = unproved, unproved.mailbox, unproved.ask.policy
+    world.names = list("abcd")
+    complete(world, switch(world), "ab")
+    with Withholding(world, "x"):
+        box.tip, box.decrees, box.entries, world.ask.policy = b"", [], {}, first_policy
+        invent_set(world, world.ask.share_to(INVENTED, "bc"), box.groups[GROUP].certificate, "bc")
+        invented = box.groups[INVENTED]
+        assert code_after_sync(world, world.ask.reshare("bcx", group_id=INVENTED), "x") == ""
+        del box.requests[-2:]
+    world.names = list("abcdx")
+    world.run(world.ask.reshare("abdx"))
+    box.groups[INVENTED] = invented
+    assert code_after_sync(world, world.ask.role_change(INVENTED), "x") == "target_not_certified"

@@ -90,21 +90,6 @@ def test_r38_a_node_that_slept_is_not_deceived_by_former_holders(world, link):
     assert INVENTED not in world.store("s").anchors.groups(VAULT)
 
 
-@pytest.mark.variation
-def test_r38_a_node_that_joins_forgets_the_groups_that_it_was_shown_before(world):
-    box = world.mailbox
-    with Withholding(world, "x"):
-        box.tip, box.decrees, box.entries = b"", [], {}
-        invent_set(world, world.ask.share_to(INVENTED, "bc"), box.groups[GROUP].certificate, "bc")
-        invented = box.groups[INVENTED]
-        assert code_after_sync(world, world.ask.reshare("bcx", group_id=INVENTED), "x") == ""
-        del box.requests[-2:]
-    world.names = list("abcdx")
-    world.run(world.ask.reshare("abdx"))
-    box.groups[INVENTED] = invented
-    assert code_after_sync(world, world.ask.role_change(INVENTED), "x") == "target_not_certified"
-
-
 def test_r38_nobody_activates_a_set_whose_dealer_gave_no_valid_proof(world):
     request = world.ask.refresh(SIGNING)
     world.approve(request)

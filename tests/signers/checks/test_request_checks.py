@@ -281,7 +281,9 @@ def test_a_freeze_shows_its_reason_and_blocks_signing_but_not_a_refresh() -> Non
 
 
 @pytest.mark.slow
-def test_only_a_valid_freeze_of_a_certified_holder_is_accepted(vault: VaultHistory, monkeypatch) -> None:
+def test_only_a_valid_freeze_of_a_certified_holder_is_accepted(
+    both_kinds, vault: VaultHistory, monkeypatch
+) -> None:
     node, now = vault.members["d"], now_ms()
     monkeypatch.setattr(node.store, "now", lambda: now)
 
@@ -296,6 +298,9 @@ def test_only_a_valid_freeze_of_a_certified_holder_is_accepted(vault: VaultHisto
     node.store.anchors.revoke(VAULT, vault.id("a"))
     assert offer("a", vault.certificates[0]) == "revoked_node"
     assert node.store.freezes.active(VAULT) == []
+    if vault.lines:
+        assert offer("f", *vault.certificates) == "not_a_holder"
+        vault.download("d", "recovery-1")
     assert offer("f", *vault.certificates) == offer("e", time=now + MAX_AHEAD_MS) == ""
     newer = replace(vault.members["e"].card, version=2)
     node.store.cards.remember(

@@ -15,6 +15,7 @@ from tests.signers.checks.governance_steps import (
 from tests.signers.holder_actions import change_policy as withdrawable_change
 from tests.signers.holder_actions import is_accepted
 from tests.signers.node_records import stored_record
+from tests.signers.proved_vaults import announce
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT, VaultHistory
 
 pytestmark = [pytest.mark.slow, pytest.mark.unproved]
@@ -181,10 +182,11 @@ def test_a_holder_can_accept_a_valid_change_that_the_node_would_ignore(
         run(vault, vault.reshare("axy", 2), "ab", told="a")
     promotion, too_few = (vault.decree(vault.decide(proposal, *names)) for names in ("abde", "abd"))
     if obstacle == "Erase":
+        # The Erase also makes the group's holders former holders, which is a second refusal.
         deliver(vault, promotion, to="a")
-    else:
-        with pytest.raises(RefusalError, match=f"run `changes accept {promotion.digest}`"):
-            deliver(vault, promotion, to="a")
+        vault.node("a").accept_change(promotion.digest)
+    with pytest.raises(RefusalError, match=f"run `changes accept {promotion.digest}`"):
+        deliver(vault, promotion, to="a")
     assert vault.anchor("a").main_group_id == MAIN
     vault.node("a").accept_change(promotion.digest)
     assert refusal_code(RefusalError, lambda: deliver(vault, too_few, to="a")) == "bad_decree"
@@ -201,6 +203,9 @@ def test_an_approver_of_an_erase_of_the_new_main_group_can_accept_the_recovery(v
     advice = f"run `changes accept {recovery.digest}`"
     assert sum(advice in entry.message for entry in vault.node("a").store.log_entries()) == 1
     vault.node("a").accept_change(recovery.digest)
+    with pytest.raises(RefusalError, match="only former holders vouch"):
+        deliver(vault, recovery, to="a")
+    vault.node("a").accept_change(recovery.digest)
     deliver(vault, recovery, to="a")
     assert vault.anchor("a").main_group_id == "new-main"
 
@@ -211,23 +216,24 @@ def test_changes_accept_takes_only_a_governance_change_that_is_not_yet_applied(k
     keyed.nodes["a"].withdraw(stored_record(keyed, change), "it was reported as failed")
     assert "give the whole digest" in keyed.command("a", "changes", "accept", "17", "--yes").output
     assert "not_a_change" in keyed.command("a", "changes", "accept", refresh.digest, "--yes").output
+    announce(keyed, "a")
     declined = keyed.command("a", "changes", "accept", change.digest, input="n\n")
     assert (declined.exit_code, "2 -> 3" in declined.output) == (1, True)
     assert not is_accepted(keyed.store("a"), change.intent)
     assert keyed.command("a", "changes", "accept", change.intent.request_id, input="y\n").exit_code == 0
-    keyed.announce("a")
+    announce(keyed, "a")
     assert keyed.nodes["a"].anchor(change.intent.vault_id).policy_hash == change.new_policy.hash()
     assert "already_applied" in keyed.command("a", "changes", "accept", change.digest.upper(), "--yes").output
 
 
-def test_changes_accept_records_the_acceptance_of_a_stored_recovery(make_world) -> None:
+def test_changes_accept_records_nothing_for_a_recovery_that_the_node_does_not_refuse(make_world) -> None:
     world = make_world(*"abfgx")
     world.keygen("ab")
     world.run(world.ask.share_to("spare", "fg", role="recovery"))
     recovery = world.ask.recovery_into("new-main", "fx", source="spare")
     world.approve(recovery, "g")
     assert world.command("g", "changes", "accept", recovery.intent.request_id, "--yes").exit_code == 0
-    assert is_accepted(world.store("g"), recovery.intent)
+    assert not is_accepted(world.store("g"), recovery.intent)
 
 
 def test_a_change_of_another_vault_is_refused_and_one_without_an_anchor_is_ignored(

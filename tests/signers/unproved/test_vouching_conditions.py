@@ -8,6 +8,7 @@ import pytest
 
 from signers.checks.decision_facts import record_erased_group, was_erased
 from signers.checks.share_sets.lineage import may_replace
+from signers.checks.share_sets.source_and_target import file_set
 from signers.checks.unproved.vouching import (
     Vouching,
     retire_replaced,
@@ -78,8 +79,8 @@ def test_a_participant_files_no_set_before_its_ceremony_ends(node, state, expect
 
 def test_in_a_proved_vault_vouching_files_no_further_set(node):
     node.add(switch(FIRST))
-    assert vouching(node).file(FIRST.certificate, "main")
-    assert not vouching(node).file(SIGNING.certificate, "signing")
+    assert file_set(node.store, node.data_key, VAULT, FIRST.certificate, "main")
+    assert not file_set(node.store, node.data_key, VAULT, SIGNING.certificate, "signing")
 
 
 def test_r36_the_group_id_of_another_vault_is_refused_even_for_an_unconfirmed_set(node):
