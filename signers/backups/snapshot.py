@@ -19,7 +19,7 @@ from signers.backups.contents import BackupContents, BackupPart, SavedShare, roo
 from signers.backups.file_format import BackupSet
 from signers.checks.rules.toml_file import MAX_FILE_BYTES
 from signers.checks.share_sets.erasure_rules import Reason
-from signers.checks.share_sets.retired_shares import list_retired
+from signers.checks.share_sets.retired_shares import examine
 from signers.errors import NodeError
 from signers.platforms import files
 from signers.rooms.key_store import RoomKey, RoomKeyStore
@@ -53,8 +53,9 @@ class StoreSnapshot:
             self.node_state = _read_node_state(node)
             self.certificates = store.anchors.all_trusted(data_key)
             records, undecided = store.shares.to_back_up(), store.shares.undecided()
+            kept = examine(store, store.shares.retired(), clock())
             # An ordinary backup must not outlive a rotation with the old share, so only a doubt adds that.
-            doubted = (x.record for x in list_retired(store) if {*x.reasons} - {Reason.GRACE, Reason.UNSAVED})
+            doubted = (x.record for x in kept if {*x.reasons} - {Reason.GRACE, Reason.UNSAVED})
             self.retired = {x.session_id: x for x in doubted if x.state == FINAL and x not in records}
             records += self.retired.values()
             scratch.executemany(

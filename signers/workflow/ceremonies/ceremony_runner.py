@@ -71,7 +71,7 @@ class CeremonyRunner(NodePart):
         context = self._checks.session_context(checked, start)
         if context.session_id().hex() != start.session_id:
             raise RefusalError("session_id_mismatch", "the session id does not match the request")
-        if self._store.shares.of_session(start.session_id):
+        if any(each.session_id == start.session_id for each in self._store.shares.restored_undecided()):
             raise RefusalError("stale_attempt", "this node has a share of this attempt from its backup")
         vault_id, group_id = checked.intent.vault_id, checked.intent.target.group_id
         check_group_vault(self._store.database, vault_id, group_id)  # R36: before any set is abandoned.

@@ -132,9 +132,9 @@ def test_an_erased_share_is_needed_again_if_a_settlement_overrules_the_erase(wor
     assert SavedCopy(store).is_obsolete != is_overruled
 
 
-def test_a_retired_share_is_needed_only_until_the_cutoff_reaches_its_end(keyed, tmp_path):
+def test_an_erased_share_is_needed_only_until_the_cutoff_reaches_its_end(keyed, tmp_path):
     store, (share,) = keyed.store("a"), file_format.read(back_up(keyed)).sets()
     keyed.run(keyed.ask.refresh())
     (end,) = (each.erase_at for each in store.shares.all() if each.epoch == share.epoch)
-    assert find_needed_shares(store, tmp_path, [share], end + DAY, end - 1) == {share}
+    assert find_needed_shares(store, tmp_path, [share], end, end - 1) == {share}
     assert find_needed_shares(store, tmp_path, [share], end + DAY, end) == set()
