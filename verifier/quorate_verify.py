@@ -1803,6 +1803,11 @@ def check_request(
     people = [each["card"]["node_id"] for each in target["holders"] if each["card"]["kind"] != "service"]
     votes = required_votes(intent, holders, policy, only_settles, people)
     check_votes(votes, decisions, is_open, report)
+    if is_open and kind in FIRST_TYPES and "history" not in intent:
+        report.notes.append(
+            "UNPROVED KEY: until this vault switches to a proved history, a compromised coordinator and"
+            " former holders could take it over and steal its funds"
+        )
 
     if anchor is None:
         require(
