@@ -7,6 +7,7 @@ from signers.checks import decision_facts, request_warnings, verdict
 from signers.checks.governance import freeze_checks, pending_restrictions
 from signers.checks.payments import requesters, sweeps
 from signers.checks.request_checks import RequestChecks
+from signers.checks.rules.local_policy import LocalPolicy
 from signers.checks.rules.spending_limits import SpendingLimits
 from signers.checks.share_sets import erase_checks, source_and_target
 from signers.checks.unproved import governance_changes
@@ -86,6 +87,10 @@ FIXES = {
     "Cobo's wallet": ([(signed_request, "_check_cobo_source", _returns(None))], "no_requester"),
     "Cobo's terms": ([(signed_request, "_check_cobo_order", _returns(("", "")))], "no_requester"),
     "Cobo's opt-in": ([(SpendingLimits, "lists_requester", _returns(True))], "no_opt_in"),
+    "daily fees": ([(SpendingLimits, "overhead_limit", _returns(None))], "fees_per_day"),
+    "rate of Refreshes": ([(decision_facts, "count_automatic_refreshes", _returns(0))], "refresh_rate"),
+    "returning nodes": ([(verdict, "_check_returning_nodes", _returns(None))], "returning_nodes"),
+    "unproved first keys": ([(LocalPolicy, "makes_unproved_keys", True)], "unproved_key"),
     "lockout": ([(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy"),
     "roster before change": (
         [(VaultChanges, "_is_confirmed", _returns(False)), (governance_changes, "holders_of", _returns({}))],

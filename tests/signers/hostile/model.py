@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from tests.signers.hostile.facts import (
     DAY_MS,
+    FEES_PER_DAY,
     GAS_ADDRESS,
     GAS_PER_ADDRESS,
     MAIN,
@@ -18,6 +19,7 @@ from tests.signers.hostile.facts import (
     MAX_GAS,
     PAYROLL,
     PEOPLE,
+    REFRESHES_PER_DAY,
     SERVICE,
     SWEEPS_PER_DAY,
     WEEK_MS,
@@ -46,7 +48,8 @@ class Node:
 
     `vetoes`, `touched` and `typed` are the holder's rejections or withdrawals, passkey touches and typed
     codes. `signed` has the time of each signature share, and `freezes` and `lifted` are times of freezes.
-    `needed_holder` has the requests in `voted` that no rule could have approved.
+    `needed_holder` has the requests in `voted` that no rule could have approved. `refreshed` has the time of
+    each Refresh that a rule approved.
     """
 
     name: str
@@ -70,6 +73,7 @@ class Node:
     lifted: set[int] = field(default_factory=set)
     signed: list[tuple[int, Payment]] = field(default_factory=list)
     not_frozen_at: dict[str, int] = field(default_factory=dict)
+    refreshed: dict[Request, int] = field(default_factory=dict)
 
     def backup(self) -> "Node":
         """Return what a backup of the node keeps."""
@@ -163,7 +167,12 @@ class Node:
             alike[move] = now
             same = [each for each in alike if each.sweep == move.sweep and client_only]
             today = (each for each in alike if each.customer == move.customer and alike[each] > now - DAY_MS)
+            moves = {
+                move,
+                *(each for time, each in self.signed if isinstance(each, Move) and time > now - DAY_MS),
+            }
             broken |= {
+                "fees_per_day": self.rules.version >= 6 and sum(each.fee for each in moves) > FEES_PER_DAY,
                 "swept_twice": sum(each.customer == move.customer for each in same) > 1,
                 "sweep_gas": move.mark and sum(each.amount + each.fee for each in same) > MAX_GAS,
                 "gas_per_address": move.mark and sum(each.amount for each in today) > GAS_PER_ADDRESS,
@@ -235,6 +244,8 @@ class Model:
     def voted(self, name: str, request: Request, now: int) -> None:
         """Check that a node may sign its approval."""
         node = self.nodes[name]
+        if isinstance(request, Dealing) and name not in request.votes:
+            self._check_dealing_vote(node, request, now)
         request.votes.setdefault(name, now)
         node.voted.add(request)
         if isinstance(request, PolicyChange | RoleChange) and request not in node.pending + node.applied:
@@ -243,6 +254,19 @@ class Model:
             node.needed_holder.add(request)
             kind = "remote_approval" if request in node.touched else kind
             self._check(node, request, {kind: name not in request.by_hand | request.remote})
+
+    def _check_dealing_vote(self, node: Node, request: Dealing, now: int) -> None:
+        """Check the limits of version 6 on Refreshes, and on the roster of a new Main group."""
+        target, broken = request.target, {}
+        if request.type == "Refresh" and node.name not in request.by_hand | request.remote:
+            node.refreshed[request] = now
+            today = [each.source.group for each, time in node.refreshed.items() if time > now - DAY_MS]
+            broken["refresh_rate"] = today.count(target.group) > REFRESHES_PER_DAY
+        if request.moves_main and request.chain is not None:
+            doubtful = {SERVICE, *request.replaced.members} - set(request.source.members)
+            broken["returning_nodes"] = len(doubtful & set(target.members)) >= target.threshold
+        if node.rules.version >= 6:
+            self._check(node, request, broken)
 
     def applied(self, name: str, change: PolicyChange | RoleChange | Dealing) -> None:
         """Check that a change which a node has applied was approved, and follow it."""

@@ -18,9 +18,9 @@ import pytest
 from tests.signers.hostile.fixes import FIXES
 from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
-from tests.signers.hostile.scene import Scene
+from tests.signers.hostile.scene import ALL_ROUNDS, Scene
 from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search, mark_unproved
-from tests.signers.hostile.steps import cobo, pairing
+from tests.signers.hostile.steps import cobo, pairing, rule_bounds
 from tests.signers.hostile.steps.choices import RULES_FILES
 from tests.signers.hostile.themes import THEMES
 from tests.signers.hostile.vault import StandingVault, standing_vault
@@ -92,6 +92,26 @@ def test_r35_no_changed_or_repeated_withdrawal_of_cobos_api_is_signed(standing: 
         with closing(Scene(standing, RULES_FILES[rules], Counter(), "")) as scene:
             cobo.withdraw(scene, cobo.CHANGES, ("spare", *cobo.COPIES))
             assert scene.counts["Cobo shares by rule"] == shares
+
+
+@pytest.mark.variation
+def test_each_limit_of_version_6_is_what_stops_its_step(standing: StandingVault, monkeypatch) -> None:
+    def run(step, argument):
+        with closing(Scene(standing, RULES_FILES["version 6"], Counter(), "")) as scene:
+            step(scene, argument)
+
+    for fix, *step in (
+        ("daily fees", rule_bounds.empty_many_addresses, True),
+        ("rate of Refreshes", rule_bounds.repeat_refresh, (ALL_ROUNDS,)),
+        ("returning nodes", rule_bounds.bring_holders_back, "as"),
+        ("unproved first keys", rule_bounds.offer_unproved_key, "ab"),
+    ):
+        run(*step)
+        (patched,), kind = FIXES[fix]
+        with monkeypatch.context() as broken:
+            broken.setattr(*patched)
+            with pytest.raises(Violation, match=kind):
+                run(*step)
 
 
 @pytest.mark.story

@@ -2,8 +2,8 @@
 
 Faults hide where features meet, and an example has time for only a few steps. A theme makes some features
 meet often: it says which rules the nodes start with, and how likely each kind of step is at each stage. The
-theme "everything" draws all steps with equal odds, except pairing, which involves no request, and sweeps and
-Cobo's bodies, whose models assume that the rules stay the same.
+theme "everything" draws all steps with equal odds, except pairing, which involves no request, and sweeps,
+Cobo's bodies and the steps for version 6, whose models assume that the rules stay the same.
 """
 
 from dataclasses import dataclass
@@ -18,6 +18,7 @@ from tests.signers.hostile.steps import (
     holders,
     pairing,
     payments,
+    rule_bounds,
     shares,
     sweeps,
 )
@@ -94,6 +95,7 @@ _UNFINISHED = {
     shares.reshare.where(attempts=shares.cut_short): 1,
 }
 _NEWS = {governance.exchange_statements: 3, delivery.claim_all_succeeded: 1}
+_BOUNDED = {each: 1 for each in vars(rule_bounds).values() if isinstance(each, StepKind)}
 
 THEMES = {
     "transfers": Theme(("client", "client", "client and payroll"), [_TRANSFERS] * 3, ends_honestly=False),
@@ -172,4 +174,9 @@ THEMES = {
     ),
     "erasing": Theme(("ask",), [{shares.erase: 1}, _ROSTERS, {delivery.claim_all_succeeded: 1}]),
     "cobo": Theme(("cobo", "cobo", "client", "sweeps"), [{cobo.withdraw: 1}], ends_honestly=False),
+    "version 6": Theme(
+        ("version 6",),
+        [_BOUNDED, {holders.restart: 1, holders.wait: 1, holders.compact: 1, holders.restore: 1}, _BOUNDED],
+        ends_honestly=False,
+    ),
 }

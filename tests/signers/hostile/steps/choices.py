@@ -31,6 +31,7 @@ RULES_FILES = {
     "sweeps": RulesFile((Rule("auto", False, 9 * ETH, client_only=True),), version=5, sweeps_by="client"),
     "cobo": RulesFile((Rule("auto", False, 9 * ETH, client_only=True, cobo_api=True),), version=5),
     "any sweep": RulesFile((Rule("auto", True, 2 * ETH),), version=5, sweeps_by="anybody"),
+    "version 6": RulesFile(version=6, sweeps_by="anybody"),
 }
 
 person = one_of(*"abcabcde")
