@@ -59,6 +59,7 @@ from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Group, Organisation, Vault
 from vaults.services import HolderChoice
+from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import Json, canonical_bytes, parse_json
 from wire.holders.introduction import SignedIntroduction
 from wire.holders.pairing import PairingMessage, PairingProposal
@@ -114,8 +115,9 @@ class InProcessTransport:
         body = {"introductions": [each.to_json() for each in words], "digests": list(digests)}
         return parse_introductions(introductions.handle_introductions(self._call(INTRODUCTIONS_PATH, body)))
 
-    def policies(self, statement: SignedPolicyStatement) -> PolicySyncResponse:
-        call = self._call(POLICIES_PATH, {"statement": statement.to_json()})
+    def policies(self, statement: SignedPolicyStatement, *saved: SignedSetStatement) -> PolicySyncResponse:
+        body = {"saved": [each.to_json() for each in saved]} if saved else {}
+        call = self._call(POLICIES_PATH, {"statement": statement.to_json(), **body})
         return PolicySyncResponse.from_json(policies.handle_policies(call))
 
     def fetch_entries(self, vault_id: str, digests: Sequence[str]) -> list[HistoryDocuments]:
@@ -138,7 +140,11 @@ class InProcessTransport:
             raise TransportError("refused_by_coordinator", error.message, error.status) from None
 
     def fetch_vault_origin(self, vault_id: str) -> VaultOrigin:
-        return VaultOrigin.from_json(handlers.handle_anchor(self._call(ANCHOR_PATH, {"vault_id": vault_id})))
+        call = self._call(ANCHOR_PATH, {"vault_id": vault_id})
+        try:
+            return VaultOrigin.from_json(handlers.handle_anchor(call))
+        except ServiceError as error:
+            raise TransportError("refused_by_coordinator", error.message, error.status) from None
 
     def pairing_proposals(self) -> list[PairingProposal]:
         return parse_proposals(pairing.handle_proposals(self._call(PROPOSALS_PATH, {})))

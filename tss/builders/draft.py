@@ -58,7 +58,8 @@ class Draft:
     `manifest` is the roster that the target group would have, and `held` is the share set that it has now.
     `seats` describes the target holders by node id. `told` maps node ids to the names of old holders who are
     notified but have no vote (R17). `batch` holds the messages of a Sign request. `lifts` holds the freezes
-    that a PolicyChange names, or is None if it lifts all older freezes.
+    that a PolicyChange names, or is None if it lifts all older freezes. `approvals` is the size of the
+    Main group if all its holders must approve an Erase.
     """
 
     target: Group
@@ -76,6 +77,7 @@ class Draft:
     batch: SignBatch | None = None
     remaining_recovery: bytes = b""
     lifts: tuple[LiftedFreeze, ...] | None = None
+    approvals: int = 0
 
     def target_reference(self) -> GroupReference:
         """Return the intent's reference to the target group, which names its current share set, if any."""

@@ -2,16 +2,28 @@
 
 from django.db.models import Q
 
+from mpc.signing import KEY_PROOF
 from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, Draft
-from tss.builders.node_versions import supports_erase
+from tss.builders.node_versions import (
+    FEATURE_VERSIONS,
+    PROVED_HISTORY,
+    UNANIMOUS_ERASE,
+    find_history_feature,
+    list_outdated_holders,
+    pick_newest,
+    supports,
+)
 from tss.builders.params import RequestParams
-from tss.builders.source_holders import get_expected_keys, select_all_voters
+from tss.builders.source_holders import get_expected_keys, is_own_node, select_all_voters
 from tss.documents import parse_manifest
 from tss.models import OPEN_STATES, Decision, RequestType, ShareSet, TssRequest
+from tss.requests.erase_safety import find_erase_risk
 from tss.requests.stalled import find_unfinished_dealing
+from vaults import upgrades
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupType
+from wire.intents.intent import HistoryLink
 
 
 def build_erase(params: RequestParams, context: CreationContext) -> Draft:
@@ -38,22 +50,62 @@ def build_erase(params: RequestParams, context: CreationContext) -> Draft:
     # The context has no rows of a deleted group.
     holders = list(group.holders.select_related("node").order_by("index"))
     erased_set = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest), holders)
+    source = select_all_voters(context.require_active_set(main, params.names.source), params, context)
+    approvals = _count_extra_approvals(params, context, source.active_set, group) if context.tip else 0
+    feature = pick_newest(PROVED_HISTORY, find_history_feature(context.history)) if context.tip else KEY_PROOF
     return Draft(
         target=group,
         manifest=erased_set.manifest,
         seats={},
         held=erased_set,
-        source=select_all_voters(context.require_active_set(main, params.names.source), params, context),
+        source=source,
+        approvals=approvals,
         expected=get_expected_keys(erased_set),
         retires=(erased_set.retired(),),
         # An older node cannot read the request. It receives the Erase once it is upgraded.
         told={
             holder.node_id: holder.name
             for holder in erased_set.holders
-            if supports_erase(holder.node, proved=bool(context.tip))
+            if supports(holder.node, UNANIMOUS_ERASE if approvals else feature)
         },
         remaining_recovery=_find_remaining_recovery(group) if erased_set.manifest.role == "recovery" else b"",
     )
+
+
+def _count_extra_approvals(
+    params: RequestParams, context: CreationContext, main: ActiveShareSet, group: Group
+) -> int:
+    """Return 0 if the usual approvals are safe, or else the Main group's size. Raises ServiceError 2029."""
+    risk = find_erase_risk(context.history, HistoryLink(context.tip), main.certificate_hash, group)
+    if not risk:
+        return 0
+    unanimous = HistoryLink(context.tip, approvals=main.manifest.participants)
+    if remaining := find_erase_risk(context.history, unanimous, main.certificate_hash, group):
+        raise wrong_state(
+            f"The group cannot be erased yet: {remaining}. First complete it, or any PolicyChange.",
+            params.names.target,
+        )
+    if obstacle := _find_unanimity_obstacle(params, main, group):
+        raise wrong_state(
+            f"The group cannot be erased yet: {risk}. Run a Refresh or a Reshare of the Main group first. "
+            f"Until then, every Main holder must approve an Erase, {obstacle}.",
+            params.names.target,
+        )
+    return unanimous.approvals
+
+
+def _find_unanimity_obstacle(params: RequestParams, main: ActiveShareSet, group: Group) -> str:
+    for holder in main.holders:
+        if not holder.can_approve:
+            return f"but the node of {holder.name} is being replaced"
+        if is_own_node(holder.node, params.actor):
+            return "so a member who has no node in the Main group must request it"
+    version = FEATURE_VERSIONS[UNANIMOUS_ERASE]
+    if not upgrades.is_finished(version):
+        return "which is possible once the operator has run `quorate manage upgrade finish`"
+    if old := list_outdated_holders(params.vault, UNANIMOUS_ERASE, without=group):
+        return f"which needs version {version} on the nodes of these holders: {', '.join(old)}"
+    return ""
 
 
 def _find_remaining_recovery(group: Group) -> bytes:

@@ -56,7 +56,9 @@ def build_history_link(params: RequestParams, context: CreationContext, draft: D
         _check_has_proved_shares(context.history, draft, params.names.target)
     source = draft.source.active_set
     link = HistoryLink(
-        after=context.tip, repairs=_list_repairs(draft) if params.type in SHARING_TYPES else ()
+        after=context.tip,
+        approvals=draft.approvals,
+        repairs=_list_repairs(draft) if params.type in SHARING_TYPES else (),
     )
     if context.conflict is None:
         is_in_place = params.type in (RequestType.REFRESH, RequestType.RESHARE)

@@ -7,11 +7,14 @@ from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.builders.history_link import build_history_link
 from tss.builders.node_versions import (
+    ERASE_AFTER_BACKUP,
     FEATURE_VERSIONS,
     GAS_MARK,
     NAMED_FREEZES,
     PROVED_HISTORY,
+    UNANIMOUS_ERASE,
     RequestVoters,
+    find_history_feature,
     find_newest_feature,
     pick_newest,
 )
@@ -22,11 +25,12 @@ from tss.documents import parse_policy
 from tss.vault_state import MAIN_CHANGING_TYPES, load_main_since
 from vaults import upgrades
 from vaults.actors import Actor
-from vaults.errors import ErrorCode, ServiceError
+from vaults.errors import ErrorCode, ServiceError, wrong_state
 from vaults.models import Node
 from wire.ceremonies.ceremony_context import allowed_protocols
 from wire.intents.intent import (
     CURVES,
+    SIGN,
     Intent,
     IntentRequester,
 )
@@ -45,6 +49,7 @@ def build_intent(
 ) -> tuple[Intent, RequestVoters]:
     """Return the intent and its voters. `now` is in Unix milliseconds. Raises ServiceError 2025 or 2029."""
     intent, source = _fill_intent(params, context, draft, request_id, now), draft.source
+    _check_can_wait_for_backups(intent, draft, params.vault_policy)
     decoding = find_required_decoding(source.active_set, params, intent.decoded_payloads) if source else ""
     if counted_as := decoding or (NAMED_FREEZES if draft.lifts is not None else ""):
         # The number of required approvals depends on `min_software`.
@@ -57,6 +62,9 @@ def build_intent(
         decoding or _find_document_feature(draft, params.vault_policy),
         GAS_MARK if intent.gas_for else "",
         NAMED_FREEZES if _shows_named_freezes(intent, draft, context) else "",
+        UNANIMOUS_ERASE if draft.approvals else "",
+        # A node that joins the vault must be able to read all its entries.
+        find_history_feature(context.history) if intent.makes_shares and context.tip else "",
     )
     return _choose_versions(intent, draft, voters, feature), voters
 
@@ -104,6 +112,16 @@ def _fill_intent(
     )
 
 
+def _check_can_wait_for_backups(intent: Intent, draft: Draft, current: VaultPolicy) -> None:
+    policy = parse_policy(draft.new_policy) if draft.new_policy else current
+    if policy.erase_after_backup and intent.history is None and intent.type != SIGN:
+        how = "Switch to a proved history first" if intent.source else "Ask for a proved history"
+        raise wrong_state(
+            f"Only a vault with a proved history can wait for backups. {how}, or turn off "
+            "`erase_after_backup` in the vault policy."
+        )
+
+
 def _find_document_feature(draft: Draft, policy: VaultPolicy) -> str:
     """Return the newest feature of the request's batch, rosters and policies."""
     rosters = (draft.manifest, draft.source.active_set.manifest if draft.source else None)
@@ -127,8 +145,10 @@ def _choose_versions(intent: Intent, draft: Draft, voters: RequestVoters, featur
     intent = replace(intent, protocol=protocol, min_software=min_software, lifts=lifts)
     if draft.lifts is None and intent.names_freezes:
         # Neither the operator's `MIN_SOFTWARE` nor a proved history may change which freezes the request
-        # lifts. An older node cannot read `history`, whatever this field says.
-        intent = replace(intent, min_software=FEATURE_VERSIONS[feature])
+        # lifts. An older node cannot read `history` or `erase_after_backup`, whatever this field says.
+        intent = replace(
+            intent, min_software=FEATURE_VERSIONS["" if feature == ERASE_AFTER_BACKUP else feature]
+        )
     return intent
 
 

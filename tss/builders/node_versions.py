@@ -9,8 +9,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from django.db.models import QuerySet
-
 from foundation.app_settings import app_settings
 from mpc.signing import (
     EXPORT,
@@ -24,12 +22,13 @@ from mpc.signing import (
 from tss.models import Refusal
 from vaults import upgrades
 from vaults.errors import ServiceError, wrong_state
-from vaults.models import Holder, HolderStatus, Node, Vault
+from vaults.models import Group, Holder, HolderStatus, Node, Vault
 from vaults.policies import current_policy
 from wire.ceremonies.ceremony_context import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
+from wire.history.state import VaultState
 from wire.holders.manifest import Manifest
 from wire.holders.passkey_credential import RS256
-from wire.intents.intent import ERASE, NAMED_FREEZES_SINCE, PROVED_HISTORY_SINCE
+from wire.intents.intent import ERASE, NAMED_FREEZES_SINCE, PROVED_HISTORY_SINCE, Intent
 from wire.intents.payloads import DecodedPayload
 from wire.intents.sign_batch import EVM_USER_OPERATION, SignBatch
 from wire.policy.required_approvals import (
@@ -53,6 +52,7 @@ _ERASE, _ATTACHED_BOOK = f"policy.{ERASE}", "policy.book.hash"
 _CALLS, _USER_OPERATION = "policy.calls", f"{_PAYLOADS}.{EVM_USER_OPERATION}"
 NAMED_FREEZES, PROVED_HISTORY = "intent.lifts", "intent.history"
 GAS_MARK = "intent.gas_for"
+UNANIMOUS_ERASE, ERASE_AFTER_BACKUP = f"intent.history.approvals.{ERASE}", "policy.erase_after_backup"
 
 # This is the first node version that supports each feature. A key is a protocol, or the path of a document
 # field such as `policy.spending`. The empty key stands for no particular feature.
@@ -82,6 +82,8 @@ FEATURE_VERSIONS = {
     GAS_MARK: "0.5.0",
     NAMED_FREEZES: NAMED_FREEZES_SINCE,
     PROVED_HISTORY: PROVED_HISTORY_SINCE,
+    UNANIMOUS_ERASE: "0.6.0",
+    ERASE_AFTER_BACKUP: "0.6.0",
 }
 
 # These texts tell holders what they can do instead of upgrading, or why they must upgrade.
@@ -97,6 +99,8 @@ _UPGRADE_ALTERNATIVES = {
     _USER_OPERATION: " Older nodes cannot decode user operations.",
     NAMED_FREEZES: " Older nodes cannot read the policy change that unfroze this vault.",
     PROVED_HISTORY: " Older nodes cannot take part in the proved history of this vault.",
+    UNANIMOUS_ERASE: " Older nodes cannot read an Erase request in the history of this vault.",
+    ERASE_AFTER_BACKUP: " Older nodes cannot hold shares of a vault that has ever had `erase_after_backup`.",
     _ATTACHED_BOOK: (
         " Alternatively, leave contracts and memos out, and limit the address book to 100 recipients with one"
         " address each. Their names need at most 40 characters of one alphabet, words of at most 20, and no"
@@ -104,8 +108,17 @@ _UPGRADE_ALTERNATIVES = {
     ),
 }
 # These texts describe the features that the nodes of all groups must support.
-_VAULT_WIDE_FEATURES = {_ERASE: f"allows {ERASE} requests", _ATTACHED_BOOK: "has this address book"}
-_POLICY_FEATURES = {"policy.book": "book", "policy.spending": "spending", _CALLS: "calls"}
+_VAULT_WIDE_FEATURES = {
+    _ERASE: f"allows {ERASE} requests",
+    _ATTACHED_BOOK: "has this address book",
+    ERASE_AFTER_BACKUP: "waits for backups",
+}
+_POLICY_FEATURES = {
+    "policy.book": "book",
+    "policy.spending": "spending",
+    _CALLS: "calls",
+    ERASE_AFTER_BACKUP: "erase_after_backup",
+}
 
 
 def find_newest_feature(
@@ -120,6 +133,19 @@ def find_newest_feature(
     for policy in filter(None, policies):
         features += _list_policy_features(policy)
     return pick_newest(*features)
+
+
+def find_entry_feature(intent: Intent, policy: VaultPolicy | None) -> str:
+    """Return a feature of a request, with the policy after it, that is newer than proved histories, or ""."""
+    if intent.type == ERASE and intent.history and intent.history.approvals:
+        return UNANIMOUS_ERASE
+    return ERASE_AFTER_BACKUP if policy and policy.erase_after_backup else ""
+
+
+def find_history_feature(state: VaultState | None) -> str:
+    """Return the newest result of `find_entry_feature` for the entries of a history."""
+    entries = state.entries.values() if state else ()
+    return pick_newest(*sorted({find_entry_feature(each.intent, each.policy) for each in entries}))
 
 
 def pick_newest(*features: str) -> str:
@@ -176,15 +202,17 @@ def _passkey_feature(algorithm: str, id_size: int) -> str:
     return _RS256 if algorithm == RS256 else ""
 
 
-def supports_erase(node: Node, *, proved: bool = False) -> bool:
-    """Return whether the node's software can read an Erase request, which may be `proved`."""
-    return parse_version(node.software) >= parse_version(
-        FEATURE_VERSIONS[PROVED_HISTORY if proved else _ERASE]
-    )
+def supports(node: Node, feature: str) -> bool:
+    """Return whether the node's software can read a feature of `FEATURE_VERSIONS`."""
+    return parse_version(node.software) >= parse_version(FEATURE_VERSIONS[feature])
 
 
-def _select_holders_in_use(vault: Vault) -> QuerySet[Holder]:
-    return Holder.objects.filter(group__vault=vault, group__retired_at=None, status=HolderStatus.VALID)
+def list_outdated_holders(vault: Vault, feature: str, without: Group | None = None) -> list[str]:
+    """Return the names and versions of the holders in the vault's groups whose nodes lack a feature."""
+    holders = Holder.objects.filter(group__vault=vault, group__retired_at=None, status=HolderStatus.VALID)
+    rows = (holders.exclude(group=without) if without else holders).select_related("node")
+    old = (each for each in rows if not supports(each.node, feature))
+    return sorted({f"{each.name} ({each.node.software or 'unknown'})" for each in old})
 
 
 def check_all_can_read(vault: Vault, policy: VaultPolicy) -> None:
@@ -194,19 +222,13 @@ def check_all_can_read(vault: Vault, policy: VaultPolicy) -> None:
     ServiceError 2029.
     """
     added = set(_list_policy_features(policy)) - set(_list_policy_features(current_policy(vault)))
-    holders = _select_holders_in_use(vault)
     for feature in (feature for feature in _VAULT_WIDE_FEATURES if feature in added):
         version = FEATURE_VERSIONS[feature]
-        old = {
-            f"{holder.name} ({holder.node.software or 'unknown'})"
-            for holder in holders.select_related("node")
-            if parse_version(holder.node.software) < parse_version(version)
-        }
-        if old:
+        if old := list_outdated_holders(vault, feature):
             raise wrong_state(
                 f"software_too_old: A vault policy that {_VAULT_WIDE_FEATURES[feature]} needs version "
                 f"{version} or newer on the nodes of all groups. These holders' nodes are older: "
-                f"{', '.join(sorted(old))}. Upgrade or replace these nodes, or delete their group."
+                f"{', '.join(old)}. Upgrade or replace these nodes, or delete their group."
                 f"{_UPGRADE_ALTERNATIVES[feature]}"
             )
 

@@ -12,13 +12,15 @@ from django.db.models import Exists, OuterRef, QuerySet, Subquery
 from django.utils import timezone
 
 from foundation.audit import throttle
-from tss import proofs
-from tss.builders.node_versions import supports_erase
+from mpc.signing import KEY_PROOF
+from tss import history, proofs
+from tss.builders.node_versions import supports
 from tss.documents import parse_intent
 from tss.models import Erasure, NodeEpoch, SetStatement, ShareSet
 from vaults.models import Node, Vault
 from wire.ceremonies.share_set_statement import ERASED
 from wire.node_api.node_api_limits import MAX_EPOCHS
+from wire.software_version import parse_version
 
 # Each Erase comes with the vault's whole chain of certificates.
 _MAX_PER_RESPONSE = 2
@@ -46,7 +48,7 @@ def list_erasures_for_node(
     erasures: list[dict[str, Any]] = []
     for group_id, erasure_id in dict(current).items():
         may_hold = str(group_id) in epochs or partial or len(epochs) >= MAX_EPOCHS
-        if not (may_hold and supports_erase(node)) or len(erasures) == _MAX_PER_RESPONSE:
+        if not (may_hold and supports(node, KEY_PROOF)) or len(erasures) == _MAX_PER_RESPONSE:
             continue
         if not throttle.should_record((node.pk, "erasure", erasure_id)):
             continue
@@ -73,12 +75,15 @@ def _serialize_readable(node: Node, erasures: QuerySet[Erasure]) -> list[dict[st
     return [
         _serialize_erasure(each)
         for each in erasures.select_related("request").order_by("pk")
-        if supports_erase(node, proved=parse_intent(each.request.intent).history is not None)
+        if parse_version(node.software) >= parse_version(parse_intent(each.request.intent).min_software)
     ]
 
 
 def _serialize_erasure(erasure: Erasure) -> dict[str, Any]:
-    return {
-        "documents": proofs.build_historic_documents(erasure.request),
-        "proof": proofs.to_base64(bytes(erasure.proof)),
-    }
+    request = erasure.request
+    documents, intent = proofs.build_historic_documents(request), parse_intent(request.intent)
+    if intent.history and intent.source:
+        # This entry shows what all Main holders know, and a node that was offline has not downloaded it yet.
+        dealings = history.load_dealings(request.vault_id, [intent.source.certificate_hash.hex()])
+        documents["decrees"] += [each for each in dealings if each not in documents["decrees"]]
+    return {"documents": documents, "proof": proofs.to_base64(bytes(erasure.proof))}

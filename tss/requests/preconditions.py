@@ -2,9 +2,11 @@
 
 import uuid
 
+from tss import history
 from tss.documents import parse_intent, parse_manifest
 from tss.freezes import is_stopped_by_freeze
 from tss.models import CeremonyState, RequestType, ShareSet, State, TssRequest
+from tss.requests.erase_safety import find_erase_risk
 from tss.requests.stalled import find_unfinished_dealing
 from tss.unproved_gate import open_unproved_past
 from tss.vault_state import VaultState, load_vault_state
@@ -171,6 +173,9 @@ def _find_history_problem(request: TssRequest, intent: Intent, vault: VaultState
         return problem
     if vault.history_conflict and not link.settles:
         return "the vault's history has a conflict, which must be settled first"
+    if intent.type == RequestType.ERASE and intent.source:
+        state = history.load_state(request.vault_id)
+        return find_erase_risk(state, link, intent.source.certificate_hash, request.target_group)
     return ""
 
 
