@@ -17,7 +17,8 @@ from wire.intents.intent import KEY_CREATION_TYPES, PROVED_HISTORY_SINCE
 PROVED, UNPROVED = HISTORY_KINDS = ("proved", "unproved")
 UNPROVED_RISK = (
     "Without a proved history, former holders and a compromised coordinator can together take over the "
-    "vault. A node whose rules file has version 6 refuses an unproved key unless its holder has opted in."
+    "vault. A node whose rules file has version 6 refuses an unproved key unless its holder has set "
+    "`allow_unproved_keys`."
 )
 
 

@@ -1,0 +1,14 @@
+"""The Python client passes on the caller's choice of history."""
+
+from tests.tss.request_helpers import intent
+from tests.tss.simulation import SYSTEM
+from vaults.services import create_vault
+
+
+def test_a_key_is_proved_unless_the_caller_asks_otherwise(world):
+    coordinator = world.coordinator
+    row = create_vault(actor=SYSTEM, organisation=coordinator.organisation, name="New", type="Org-Controlled")
+    vault = world.client().vault(str(row.pk))
+    for history in ("", "proved", "unproved"):
+        request = vault.generate_key(str(coordinator.new_group(vault=row).pk), history=history)
+        assert (intent(world.row(request)).history is None) == (history == "unproved")
