@@ -62,6 +62,10 @@ def _replace(tenant: Tenant) -> PostCase:
     return post
 
 
+def _retire(tenant: Tenant) -> PostCase:
+    return PostCase({"tss_node_id": enrol("spare", tenant.organisation).tss_node_id})
+
+
 def _request(tenant: Tenant) -> PostCase:
     post = _in_group(tenant)
     return PostCase(post.ids, tenant.key_gen_body(post.ids["key_share_holder_group_id"]))
@@ -118,6 +122,7 @@ POSTS: dict[str, Callable[[Tenant], PostCase]] = {
     REQUEST: _request,
     f"{REQUEST}/{{tss_request_id}}/cancel": _on_request,
     "/vaults/{vault_id}/groups/{key_share_holder_group_id}/holders/{tss_node_id}/replace": _replace,
+    "/nodes/{tss_node_id}/retire": _retire,
     "/vaults/{vault_id}/requests": _native_request,
     "/requests/{tss_request_id}/cancel": _on_request,
     "/requests/{tss_request_id}/retry": _retry,
