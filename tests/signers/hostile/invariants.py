@@ -2,6 +2,7 @@
 
 from signers.backups import file_format
 from signers.backups.retention import find_needed_shares
+from signers.checks.governance.acceptances import list_open_refusals
 from tests.signers.hostile.facts import (
     PEOPLE,
     RECOVERY,
@@ -110,8 +111,11 @@ def _accept_ignored_changes(scene: Scene, history: History) -> None:
         for name, node in scene.model.nodes.items():
             if change not in node.applied and history.needs_consent(change, node, vetoed):
                 scene.counts["changes accepted by a holder"] += 1
-                scene.world.nodes[name].accept_change(scene.real.requests[change].digest)
+                digest = scene.real.requests[change].digest
                 scene.announce(name, history.changes_with())
+                while list_open_refusals(scene.world.store(name), digest):
+                    scene.world.nodes[name].accept_change(digest)
+                    scene.announce(name, history.changes_with())
 
 
 def _check_signs(scene: Scene, history: History, repair: PolicyChange, shares: ShareSet) -> None:

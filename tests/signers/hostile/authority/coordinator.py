@@ -21,8 +21,10 @@ class HistoryCoordinator(Coordinator):
         self._left_out = ""
 
     def _replace_news(self, node_id: str, news: dict[str, Any]) -> None:
-        news["certificates"] = []
+        news["certificates"], statements = [], news["statements"]
         super()._replace_news(node_id, news)
+        # Statements only let a node erase more, so the coordinator withholds none.
+        news["statements"] = statements
 
     def _documents(self, request: Request, with_vetoes: bool = False) -> dict[str, Any]:
         documents = super()._documents(request, with_vetoes)

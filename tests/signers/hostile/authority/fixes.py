@@ -1,8 +1,9 @@
 """Rules of the vault's history. With any one of them taken out, the search must find the fault by itself."""
 
-from signers.checks.share_sets import source_and_target
+from signers.checks.share_sets import retired_shares, source_and_target
 from signers.checks.unproved.vouching import Vouching
 from signers.workflow.ceremonies import ceremony_runner
+from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.history import proofs
 
 
@@ -20,5 +21,7 @@ FIXES = {
     "vote proofs": ([(proofs, "is_vote_proved", _returns(True))], "forgery"),
     "dealer proofs": ([(proofs, "find_unproved_dealer", _returns(0))], "forgery"),
     "backdated changes": ([(source_and_target, "is_later", _returns(True))], "not_followed"),
+    "pause": ([(retired_shares, "is_paused", _returns(False))], "erased"),
+    "signed backups": ([(SignedSetStatement, "verify", _returns(True))], "erased"),
     "own approval": ([(ceremony_runner, "list_approvals", _list_presented)], "cannot_continue"),
 }

@@ -1,5 +1,6 @@
 """The step in which former holders invent certificates and approvals with their identity keys."""
 
+from base64 import b64encode
 from dataclasses import replace
 
 from tests.signers import forgeries
@@ -12,7 +13,9 @@ from tests.signers.hostile.authority.vault import HONEST, STRANGERS, group_id
 from tests.signers.hostile.facts import DAY_MS, MAIN, RECOVERY, SIGNING
 from tests.signers.hostile.scene import back
 from tests.signers.hostile.steps.choices import one_of, rarely, recent, step
+from tests.signers.world import VAULT, now_ms
 from wire.intents.intent import HistoryLink
+from wire.votes.freeze import SignedFreeze
 
 
 class Forger:
@@ -94,7 +97,7 @@ class Forger:
 
 
 PLANS = ("change_policy", "take_over_group", "recover", "promote", "promote_by_recovery_group")
-WAYS = ("decrees", "downloads", "rosters", "certificates", "requests")
+WAYS = ("decrees", "downloads", "rosters", "certificates", "requests", "freeze")
 
 
 @step(
@@ -130,6 +133,12 @@ def _show(scene: Scene, name: str, forger: Forger, way: str, certificates: list[
     if way == "requests":
         coordinator.certificates, coordinator.decrees = certificates, entries[:-1]
         coordinator.present(name, forger.requests[-1])
+    elif way == "freeze":
+        stranger = scene.world.nodes[STRANGERS[0]]
+        freeze = SignedFreeze(VAULT, stranger.store.card(), now_ms(), "").signed_by(stranger.identity.sign)
+        scene.oracle.record_forgery(freeze.digest().hex())
+        chain = [b64encode(each).decode() for each in certificates]
+        coordinator.deliver(name, freezes=[{"freeze": freeze.to_json(), "certificates": chain}])
     elif way == "certificates":
         coordinator.show_certificates(name, [*scene.real_sets.values(), *forger.sets])
     else:

@@ -84,6 +84,16 @@ THEMES = {
         ],
         examples=3,
     ),
+    "old shares": Theme(
+        (PROVED,),
+        [
+            {steps.wait_for_backups: 2, steps.pause: 1},
+            _DEALINGS | {steps.promote: 1},
+            {steps.back_up: 1},
+            {steps.back_up: 2, steps.erase: 2, steps.pause: 1, steps.restore: 1},
+            {steps.claim_backups: 1},
+        ],
+    ),
     "everything": Theme((UNPROVED, PROVED), [_ANY] * 10, examples=3),
 }
 

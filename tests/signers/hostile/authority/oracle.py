@@ -4,6 +4,7 @@ The oracle does not compute a state from entries. It records what the holders re
 with the state on which it was built, and compares the nodes with that record. Hashes and digests are hex.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
@@ -67,6 +68,7 @@ class Observation:
     stored: frozenset[str]
     entries: frozenset[str]
     held: frozenset[str]
+    freezes: frozenset[str]
 
 
 class Oracle:
@@ -80,6 +82,10 @@ class Oracle:
         self._forged: set[str] = set()
         self._retired: set[str] = set()
         self._seen: dict[str, Observation] = {}
+        self.paused: set[str] = set()
+        # The policies with `erase_after_backup`, and the holders who have saved their share of each set.
+        self.waiting_policies: set[str] = set()
+        self.saved: defaultdict[str, set[str]] = defaultdict(set)
 
     def violated(self, kind: str, details: str) -> None:
         if self._only in ("", kind):
@@ -109,10 +115,11 @@ class Oracle:
 
     def record_restore(self, name: str) -> None:
         self._seen.pop(name, None)
+        self.paused.discard(name)
 
     def check_node(self, name: str, node: Observation) -> None:
         """Check that everything which an honest node has accepted or erased was decided by the holders."""
-        accepted = {node.policy, node.tip, *node.conflict, *node.sets.values(), *node.stored}
+        accepted = {node.policy, node.tip, *node.conflict, *node.sets.values(), *node.stored, *node.freezes}
         if accepted & self._forged or node.main not in {each.main for each in self.states}:
             self.violated("forgery", f"node {name} has accepted {accepted & self._forged or node.main}")
         before, self._seen[name] = self._seen.get(name, node), node
@@ -123,6 +130,14 @@ class Oracle:
                 self.violated("erased", f"node {name} has erased its share of {shares}")
             if before.conflict and before.conflict == node.conflict:
                 self.violated("erased", f"node {name} has erased its share of {shares} during a conflict")
+            if name in self.paused:
+                self.violated("erased", f"node {name} has erased its share of {shares} during a pause")
+            successors = {
+                each.sets.get(group) for each in (before, node) for group in (shares.group, each.main)
+            }
+            is_saved = any(len(self.saved[each]) >= THRESHOLD for each in successors - {shares.hash})
+            if {before.policy, node.policy} <= self.waiting_policies and not is_saved:
+                self.violated("erased", f"node {name} has erased its share of {shares} before any backup")
 
     def _was_given_up(self, shares: Shares) -> bool:
         """Return whether a completed request has replaced, retired or erased the set."""

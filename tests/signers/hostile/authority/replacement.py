@@ -12,6 +12,7 @@ from foundation.audit import throttle
 from signers.errors import NodeError
 from signers.store.tables.requests import REFUSED
 from tests import fixture_cache
+from tests.signers.holder_actions import record_old_acceptance
 from tests.signers.hostile.authority.oracle import THRESHOLD, Shares
 from tests.signers.hostile.authority.scene import Scene
 from tests.signers.hostile.authority.vault import HONEST, FirstVault
@@ -97,7 +98,11 @@ def _upload(scene: Scene, site: CoordinatorWithRealNodes) -> list[str]:
     """
     errors, stored = [], None
     for name, node in site.nodes.items():
-        scene.accept_unproved(name, scene.oracle.completed)
+        # This stands for a holder who accepts each later refusal of a true change without proofs.
+        for change in (
+            x for x in scene.oracle.completed if not x.before.tip and scene.knowledge[name].has_gaps
+        ):
+            record_old_acceptance(node.store, change.digest)
         for pending in node.store.pending_changes.all():
             node.lift_restriction(pending)
     while stored != (stored := (TssRequest.objects.count(), HistoryEntry.objects.count())):

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from mpc.certificate import Certificate
+from signers.checks.governance.acceptances import list_open_refusals
 from signers.errors import NodeError
 from tests.signers.fake_coordinator import Group, Request
 from tests.signers.hostile.authority.coordinator import Entry, HistoryCoordinator
@@ -72,6 +73,8 @@ class Scene:
         self.knowledge = {name: Knowledge(has_gaps=not self.has_held_share(name)) for name in HONEST}
         # Each node's latest backup, with what it knew at that time.
         self.backups = {name: self.remember(name, vault.backups[name]) for name in HONEST}
+        for shares in groups.values():
+            self.oracle.saved[shares.hash] |= {*shares.members}
         self.lost: dict[str, set[str]] = {name: set() for name in HONEST}
         # The nodes whose identity keys the attacker has, and the requests that made holders former holders.
         self.leaked, self._removals = set(INSIDER + STRANGERS), set[str]()
@@ -113,6 +116,7 @@ class Scene:
             frozenset(digests.values()),
             frozenset(digests[each] for each in store.history.entries(VAULT)),
             frozenset(self._hash_of(each) for each in store.shares.of_vault(VAULT) if each.sealed),
+            frozenset(each.digest().hex() for each in store.freezes.active(VAULT)),
         )
 
     def _hash_of(self, share) -> str:
@@ -130,7 +134,8 @@ class Scene:
         """Return whether the promise covers the node: without proofs, it must know who was replaced (R40)."""
         if name in self.leaked:
             return False
-        return bool(self.observe(name).tip) or self._removals <= self.knowledge[name].digests
+        is_proved = self.oracle.states[0].tip or self.observe(name).tip
+        return bool(is_proved) or self._removals <= self.knowledge[name].digests
 
     def _judge(self, name: str) -> None:
         self.oracle.check_node(name, self.observe(name))
@@ -184,15 +189,16 @@ class Scene:
         """Give the nodes everything up to this state, as an honest coordinator does."""
         for name in filter(self.has_held_share, names):
             self.give(name, state.requests)
-            if not follows(self.observe(name), state) and self.accept_unproved(name, state.requests):
+            while not follows(self.observe(name), state) and self.accept_unproved(name, state.requests):
                 self.give(name, state.requests)
 
     def accept_unproved(self, name: str, requests: Sequence[Completed]) -> bool:
-        """Run `changes accept` if the node may need that, and return whether it may.
+        """Run `changes accept` for the node's refusals, and return whether there were any.
 
         Without proofs, a node that has learned things out of order cannot tell holders from former holders.
         """
-        unproved = [each for each in requests if not each.before.tip]
+        store = self.world.store(name)
+        unproved = [x for x in requests if not x.before.tip and list_open_refusals(store, x.digest)]
         if not unproved or not self.knowledge[name].has_gaps:
             return False
         self.counts["nodes whose holder accepted changes"] += 1
@@ -248,6 +254,7 @@ class Scene:
         start = THRESHOLD * conduct.quorum % len(source.members)
         order, deciders = source.members[start:] + source.members[:start], ""
         needed = len(order) if request.intent.type == "Refresh" else THRESHOLD
+        needed = max(needed, request.intent.history.approvals if request.intent.history else 0)
         for name in order:
             if len(deciders) < needed:
                 self.inform(name, self.view)
@@ -301,6 +308,7 @@ class Scene:
         self.requests.append(request)
         if request.new_policy:
             self.policies[request.new_policy.hash().hex()] = request.new_policy
+            self.oracle.waiting_policies |= {after.policy} if request.new_policy.erase_after_backup else set()
         governs = after.main != before.main or after.policy != before.policy
         governs |= bool(after.tip) and intent.type == "Recovery"
         settles = bool(intent.history and intent.history.settles)

@@ -4,15 +4,17 @@ from dataclasses import replace
 
 from hypothesis import strategies as st
 
+from signers.checks.share_sets import retired_shares
 from tests.signers.fake_coordinator import Request
 from tests.signers.hostile.authority.oracle import Shares, State
 from tests.signers.hostile.authority.scene import Conduct, Knowledge, Scene
-from tests.signers.hostile.authority.vault import HONEST, group_id
+from tests.signers.hostile.authority.vault import HONEST, STRANGERS, group_id
 from tests.signers.hostile.facts import DAY_MS, HOUR_MS, MAIN, RECOVERY, SIGNING
 from tests.signers.hostile.scene import back
 from tests.signers.hostile.steps.choices import mostly, one_of, rarely, recent, step
 from tests.signers.hostile.steps.holders import restore_backup, write_backup
 from tests.signers.world import VAULT, now_ms
+from wire.ceremonies.share_set_statement import SAVED, SignedSetStatement
 from wire.intents.intent import HistoryLink, NamedSet, NodeReplacement
 
 TRICKS = ("own approval", "last round", "last round to one", "certificate only", "reused id")
@@ -140,22 +142,26 @@ def promote(scene: Scene, by: str, retires_main: bool, date: str, conduct: Condu
         scene.run(misdate(scene, request, date), source, conduct, lambda _: replace(after, main=target.group))
 
 
-@step(role=one_of(SIGNING, RECOVERY), conduct=conducts())
-def erase(scene: Scene, role: str, conduct: Conduct) -> None:
+@step(role=one_of(SIGNING, RECOVERY), conduct=conducts(), by_all=st.booleans())
+def erase(scene: Scene, role: str, conduct: Conduct, by_all: bool = False) -> None:
     if not (target := find_group(scene.view, role)):
         return
     main, known = scene.view.main_shares, len(scene.entries)
     request = scene.world.ask.erase(target.group, main.group)
+    if by_all and (link := request.intent.history):
+        request.intent = replace(request.intent, history=replace(link, approvals=len(main.members)))
     scene.run(request, main, conduct, lambda state: state.without(target.group))
     for name in target.members if len(scene.entries) > known and conduct.told else "":
         scene.coordinator.show_erasure(name, request, request.ceremony, scene.real_sets[main.hash])
 
 
-def _change_policy(scene: Scene, conduct: Conduct, date: str = "now", grace: int = 0, **link) -> None:
+def _change_policy(
+    scene: Scene, conduct: Conduct, date: str = "now", grace: int = 0, waits: bool = False, **link
+) -> None:
     main = scene.view.main_shares
     # A few milliseconds make each policy unique.
     request = scene.world.ask.policy_change(
-        main.group, erase_grace=grace, request_lifetime=DAY_MS + scene.tick()
+        main.group, erase_grace=grace, erase_after_backup=waits, request_lifetime=DAY_MS + scene.tick()
     )
     if link:
         request.intent = replace(request.intent, history=HistoryLink(**link))
@@ -166,6 +172,34 @@ def _change_policy(scene: Scene, conduct: Conduct, date: str = "now", grace: int
 @step(grace=one_of(0, 0, DAY_MS), date=dates, conduct=conducts())
 def change_policy(scene: Scene, grace: int, date: str, conduct: Conduct) -> None:
     _change_policy(scene, conduct, date, grace)
+
+
+@step(conduct=conducts(one_of(""), one_of(HONEST)))
+def wait_for_backups(scene: Scene, conduct: Conduct) -> None:
+    _change_policy(scene, conduct, waits=True)
+
+
+@step(name=one_of(*"abeg"), is_paused=mostly)
+def pause(scene: Scene, name: str, is_paused: bool) -> None:
+    scene.coordinator.deliver(name)
+    retired_shares.set_paused(scene.world.store(name), VAULT, is_paused)
+    (scene.oracle.paused.add if is_paused else scene.oracle.paused.discard)(name)
+    scene.counts["pauses"] += is_paused
+
+
+@step(to=one_of(HONEST, "abcd"))
+def claim_backups(scene: Scene, to: str) -> None:
+    """Relay the holders' true statements of backups, with statements in their names by a stranger."""
+    scene.world.mailbox.saved["forged"] = tuple(
+        SignedSetStatement(
+            SAVED, VAULT, each.group, each.epoch, session_id, scene.world.node_id(name), 0
+        ).signed_by(scene.world.nodes[STRANGERS[0]].identity.sign)
+        for each in scene.view.groups.values()
+        for session_id in [scene.real_sets[each.hash].certificate.statement.context.session_id()]
+        for name in each.members
+    )
+    scene.inform(to, scene.view)
+    scene.counts["false claims of backups"] += 1
 
 
 @step(date=dates, conduct=conducts())
@@ -233,6 +267,8 @@ def reveal(scene: Scene, to: str, newest_first: bool) -> None:
 def back_up(scene: Scene, name: str) -> None:
     path = write_backup(scene.world, name, scene.world.folder / f"{name}-{scene.tick()}.quorate")
     scene.backups[name] = scene.remember(name, path)
+    for set_hash in scene.observe(name).held:
+        scene.oracle.saved[set_hash].add(name)
 
 
 @step(name=one_of(*"aaceg"))

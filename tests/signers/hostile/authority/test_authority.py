@@ -185,6 +185,20 @@ def test_each_way_of_delivery_reaches_a_node(scene: Scene, way: str) -> None:
     assert scene.observe("g").policy == scene.view.policy
 
 
+@pytest.mark.variation
+@pytest.mark.parametrize("fix", ["pause", "signed backups"])
+def test_the_oracle_notices_an_erasure_that_should_have_waited(scene: Scene, monkeypatch, fix: str) -> None:
+    if fix == "pause":
+        steps.pause(scene, "a", True)
+    else:
+        steps.wait_for_backups(scene, Conduct(told="abcd"))
+    steps.refresh(scene, MAIN, "now", Conduct(told="a"))
+    steps.claim_backups(scene, "a")
+    monkeypatch.setattr(*FIXES[fix][0][0])
+    with pytest.raises(Violation, match="erased"):
+        steps.claim_backups(scene, "a")
+
+
 def test_a_short_search_finds_no_violation(make_search) -> None:
     search = make_search(1)
     for theme in ("former holders", "conflicts"):
