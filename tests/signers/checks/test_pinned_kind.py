@@ -1,4 +1,4 @@
-"""A node pins whether a vault is proved, so former holders get nowhere with their identity keys."""
+"""A node pins whether a vault is proved, so former holders get nowhere with their identity keys (R40)."""
 
 import pytest
 

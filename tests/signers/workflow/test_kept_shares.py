@@ -1,4 +1,4 @@
-"""A retired share stays during a pause or the holder's freeze, and until the new shares are saved."""
+"""A retired share stays during a pause or the holder's freeze, and until the new shares are saved (R26)."""
 
 import re
 from dataclasses import replace

@@ -223,8 +223,8 @@ class KilledWhileErasing:
         return getattr(self._database, name)
 
     @contextmanager
-    def transaction(self) -> Iterator[None]:
-        with self._database.transaction():
+    def exclusive_transaction(self) -> Iterator[None]:
+        with self._database.exclusive_transaction():
             before = self._database.rows("SELECT COUNT(*) FROM share_sets WHERE state = 'erased'")
             yield
             if self._database.rows("SELECT COUNT(*) FROM share_sets WHERE state = 'erased'") != before:
