@@ -5,3 +5,9 @@ class TssConfig(AppConfig):
     name = "tss"
     verbose_name = "TSS"
     default_auto_field = "django.db.models.BigAutoField"
+
+    def ready(self) -> None:
+        from tss.rollback import check_rollback
+        from vaults.signals import upgrade_reopening
+
+        upgrade_reopening.connect(check_rollback)

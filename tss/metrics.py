@@ -26,6 +26,7 @@ from tss.models import (
     TssRequest,
 )
 from tss.nodes import backup_status
+from tss.reports.pending_erasures import OVERDUE, list_pending_erasures
 from vaults.models import Vault
 from vaults.selectors import groups_in_use
 from wire.ceremonies.envelope import ROUND_MESSAGE
@@ -44,6 +45,7 @@ def collect() -> Iterator[Metric]:
     yield from _collect_requests()
     yield from _collect_signing()
     yield from _collect_backups()
+    yield _collect_erasures()
     yield _collect_conflicts()
     yield _collect_decisions()
     yield _collect_phases()
@@ -147,6 +149,14 @@ def _collect_backups() -> Iterator[Metric]:
         "quorate_drills_overdue",
         "Number of nodes with key shares whose restore test is overdue.",
         counts["late"],
+    )
+
+
+def _collect_erasures() -> Metric:
+    return GaugeMetricFamily(
+        "quorate_erasures_overdue",
+        "Number of retired share sets that are still usable seven days after their grace period.",
+        sum(each.is_overdue for each in list_pending_erasures(min_age=OVERDUE)),
     )
 
 

@@ -3,13 +3,16 @@
 import threading
 
 from celery import shared_task
+from django.db import transaction
 from django.utils import timezone
 
 from foundation.runtime import heartbeats, task_queue
 from tss import compaction, job_queue, retention, services
 from tss.ceremonies import driver
+from tss.reports.pending_erasures import list_pending_erasures
 from tss.services import scheduled_refresh
-from tss.sync import lost_wakeups
+from tss.sync import lost_wakeups, policy_updates
+from vaults.services import lock_vault
 
 _COMPACT_TASK = "tss.tasks.compact"
 _pruning = threading.Lock()
@@ -41,6 +44,16 @@ def repeat_wakeups() -> None:
     """Wake the nodes that may have missed a new request or a start order."""
     lost_wakeups.wake_absent_participants()
     lost_wakeups.wake_undecided_voters()
+
+
+@shared_task(name="tss.tasks.repeat_statements")
+def repeat_statements() -> None:
+    """Ask again for the statements that a due erasure may need. Nodes cannot tell if a restore lost them."""
+    due = (each for each in list_pending_erasures() if each.due_at <= timezone.now())
+    for vault in {each.share_set.group.vault for each in due}:
+        with transaction.atomic():
+            lock_vault(vault)
+            policy_updates.announce_statements(vault.pk)
 
 
 @shared_task(name="tss.tasks.prune")

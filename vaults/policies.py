@@ -31,11 +31,13 @@ RULES = (
     "required_approvals",
     "export_approvals",
     "erase_grace",
+    "erase_after_backup",
     "shared_nodes",
     "book",
     "spending",
     "calls",
 )
+ERASE_AFTER_BACKUP_SINCE = "0.6.0"
 _DURATION_RULES = ("request_lifetime", "erase_grace")
 
 
@@ -178,11 +180,13 @@ def apply_changes(
             raise invalid(at(name), f"must be in milliseconds: {value} seems to be in seconds")
     book_changes = updates.pop("book", None)
     document = policy.to_json() | updates | {"predecessor": predecessor.hex()}
-    # The canonical form, which is hashed, omits an empty address book, and empty lists of tiers and calls.
+    # The canonical form, which is hashed, omits an empty address book, empty lists and an option that is off.
     document.pop("book", None)
     for name in ("spending", "calls"):
         if document.get(name) == []:
             del document[name]
+    if document.get("erase_after_backup") is False:
+        del document["erase_after_backup"]
     if EXPORT not in document["creators"] and "export_approvals" not in updates:
         document.pop("export_approvals", None)
     try:

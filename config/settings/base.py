@@ -159,6 +159,7 @@ CELERY_BEAT_SCHEDULE = {
     "audit": {"task": "audit.tasks.append", "schedule": 2.0},
     "prune": {"task": "tss.tasks.prune", "schedule": 10.0},
     "compact": {"task": "tss.tasks.compact", "schedule": 10.0},
+    "statements": {"task": "tss.tasks.repeat_statements", "schedule": 3600.0},
     "prune_console": {"task": "dashboard.tasks.prune", "schedule": 600.0},
     "checkpoint": {"task": "audit.tasks.checkpoint", "schedule": 60.0},
     "prune_audit": {"task": "audit.tasks.prune", "schedule": 3600.0},

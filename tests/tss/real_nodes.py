@@ -28,6 +28,7 @@ from signers.coordinator.transport import (
     ANCHOR_PATH,
     ATTACHMENT_PATH,
     ENTRIES_PATH,
+    FREEZE_PATH,
     HISTORY_PATH,
     INTRODUCTIONS_PATH,
     ITEMS_PATH,
@@ -66,6 +67,7 @@ from wire.holders.pairing import PairingMessage, PairingProposal
 from wire.node_api.node_request_signature import sign_request
 from wire.node_api.setup_report import SetupReport
 from wire.policy.policy_statement import SignedPolicyStatement
+from wire.votes.freeze import SignedFreeze
 from wire.votes.not_frozen import NotFrozen
 
 NAMES = ("Alice", "Bob", "Carol")
@@ -127,6 +129,9 @@ class InProcessTransport:
     def not_frozen(self, messages: Sequence[NotFrozen]) -> list[NotFrozen]:
         body = {"items": [each.to_json() for each in messages]}
         return parse_not_frozen(handle_not_frozen(self._call(NOT_FROZEN_PATH, body)))
+
+    def freeze(self, freeze: SignedFreeze) -> None:
+        handlers.handle_freeze(self._call(FREEZE_PATH, {"freeze": freeze.to_json()}))
 
     def report_setup(self, report: SetupReport) -> None:
         setup_reports.handle_setup(self._call(SETUP_PATH, report.to_json()))

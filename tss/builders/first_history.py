@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 from django.db.models import Q
 
+from tss.builders.node_versions import PROVED_HISTORY, supports
 from tss.documents import parse_intent
 from tss.models import TssRequest
 from tss.selectors import list_replaced_nodes
@@ -37,12 +38,16 @@ def starts_proved(group: Group, wanted: str) -> bool:
     return True
 
 
-def list_old_nodes(organisation: Organisation, vault: Vault | None) -> list[Node]:
-    """Return the nodes that may join a new vault, and that cannot read a proved history."""
+def list_old_nodes(
+    organisation: Organisation, vault: Vault | None, feature: str = PROVED_HISTORY
+) -> list[Node]:
+    """Return the nodes that may join a new vault, and that cannot read a feature."""
     has_other_fate = Q(pk__in=list_replaced_nodes(organisation.pk)) | Q(pk__in=selectors.wallet_signers())
     chosen = Q(pk__in=selectors.holders(vault=vault).values("node") if vault else [])
     nodes = selectors.usable_nodes(organisation=organisation).filter(chosen | ~has_other_fate)
-    return [each for each in nodes.only("name", "software").order_by("name", "pk") if not reads_history(each)]
+    return [
+        each for each in nodes.only("name", "software").order_by("name", "pk") if not supports(each, feature)
+    ]
 
 
 def list_obstacles(organisation: Organisation, vault: Vault | None) -> list[str]:

@@ -23,7 +23,7 @@ from tss.models import Refusal
 from vaults import upgrades
 from vaults.errors import ServiceError, wrong_state
 from vaults.models import Group, Holder, HolderStatus, Node, Vault
-from vaults.policies import current_policy
+from vaults.policies import ERASE_AFTER_BACKUP_SINCE, current_policy
 from wire.ceremonies.ceremony_context import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
 from wire.history.state import VaultState
 from wire.holders.manifest import Manifest
@@ -83,7 +83,7 @@ FEATURE_VERSIONS = {
     NAMED_FREEZES: NAMED_FREEZES_SINCE,
     PROVED_HISTORY: PROVED_HISTORY_SINCE,
     UNANIMOUS_ERASE: "0.6.0",
-    ERASE_AFTER_BACKUP: "0.6.0",
+    ERASE_AFTER_BACKUP: ERASE_AFTER_BACKUP_SINCE,
 }
 
 # These texts tell holders what they can do instead of upgrading, or why they must upgrade.

@@ -146,12 +146,14 @@ class PolicyStatement(models.Model):
     """A node's latest signed statement of the policy that it enforces (`wire.policy.policy_statement`).
 
     `statement` is null until the node has sent one. `has_news` is true if the vault has a governance change
-    or a statement that the node has not fetched.
+    or a statement that the node has not fetched. `saved` has the node's signed statements that its holder has
+    saved a share, by the set's session id (`tss.nodes.saved_shares`).
     """
 
     vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)
     node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
     statement = models.JSONField(null=True, blank=True)
+    saved = models.JSONField(null=True, blank=True)
     has_news = models.BooleanField(default=False)
 
     class Meta:

@@ -3,6 +3,7 @@
 The coordinator only relays here: every node verifies the response against its own trust anchor.
 """
 
+from collections.abc import Sequence
 from itertools import islice
 from typing import Any
 
@@ -10,9 +11,10 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef
 
 from tss import history, proofs
+from tss.builders.node_versions import ERASE_AFTER_BACKUP, supports
 from tss.documents import parse_intent, parse_manifest
 from tss.models import PolicyStatement, RequestType, ShareSet
-from tss.nodes import entries, erase_delivery
+from tss.nodes import entries, erase_delivery, saved_shares
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.nodes.held_vaults import require_held_vault
 from tss.sync import policy_updates
@@ -21,6 +23,7 @@ from vaults import services as vaults
 from vaults.errors import invalid
 from vaults.models import Node, Vault
 from vaults.representation import reads_history
+from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.codec.canonical_json import Json
 from wire.intents.intent import POLICY_CHANGE, Intent
 from wire.policy import policy_statement
@@ -40,10 +43,12 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         statement = policy_statement.SignedPolicyStatement.from_json(
             fields.take("statement"), "body.statement"
         )
+        items = fields.list("saved", max_length=policy_statement.MAX_GROUPS) if fields.has("saved") else ()
+        saved = [SignedSetStatement.from_json(each, f"body.saved[{at}]") for at, each in enumerate(items)]
     if statement.node_id != node.pk or not statement.verify(bytes.fromhex(node.signing_key)):
         raise invalid("statement.signature", "is not a valid signature from this node")
     vault = require_held_vault(node, statement.vault_id)
-    _store_statement(node, vault, statement)
+    _store_statements(node, vault, statement, saved)
     # The sets are read before the changes. A node before 0.4.0 that learned of a newer set of the Main group
     # would refuse a change that an older set decided.
     sets = _list_signing_sets(vault)
@@ -65,18 +70,27 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         response["erasures"] = erasures
     if reads_history(node) and (digests := entries.list_digests(vault)):
         response["history"] = digests
+    if supports(node, ERASE_AFTER_BACKUP) and (relayed := saved_shares.list_statements(vault)):
+        response["saved"] = relayed
     return response
 
 
-def _store_statement(node: Node, vault: Vault, statement: policy_statement.SignedPolicyStatement) -> None:
-    signed = statement.to_json()
+def _store_statements(
+    node: Node,
+    vault: Vault,
+    statement: policy_statement.SignedPolicyStatement,
+    saved: Sequence[SignedSetStatement],
+) -> None:
     with transaction.atomic():
         vaults.lock_vault(vault)
-        row = PolicyStatement.objects.filter(vault=vault, node=node)
-        if row.values_list("statement", flat=True).first() != signed:
-            policy_updates.mark_policy_update(vault.pk)
+        values = {
+            "statement": statement.to_json(),
+            "saved": saved_shares.verify_statements(node, vault, saved) or None,
+        }
+        if PolicyStatement.objects.filter(vault=vault, node=node).values(*values).first() != values:
+            policy_updates.announce_statements(vault.pk, sender=node.pk)
         PolicyStatement.objects.update_or_create(
-            vault=vault, node=node, defaults={"statement": signed, "has_news": False}
+            vault=vault, node=node, defaults={**values, "has_news": False}
         )
 
 

@@ -330,9 +330,9 @@ def _explain_erased(request: TssRequest) -> _StateExplanation:
     waiting = [_build_reason("erasure", message, missing), *_find_node_problems(request, missing, names)]
     until = datetime.fromtimestamp(valid_until(parse_intent(request.intent)) / 1000, UTC)
     advice = (
-        "Keep these holders' nodes running. Each node erases its share after the grace period, if it "
-        f"receives the Erase request before {until:%Y-%m-%d %H:%M} UTC. If a node does not erase its share, "
-        "check its log and create a new Erase request."
+        "Keep these holders' nodes running. Each node erases its share after the grace period at the "
+        f"earliest, if it receives the Erase request before {until:%Y-%m-%d %H:%M} UTC. If a node does not "
+        "erase its share, check its log and create a new Erase request."
     )
     if timezone.now() >= until:
         advice = "Nodes no longer accept this Erase request. Start the listed nodes and create a new request."
@@ -365,7 +365,8 @@ def _explain_succeeded(request: TssRequest) -> _StateExplanation:
     return (
         "The request succeeded, but the old key shares can still be used.",
         waiting,
-        "No action is needed. The nodes erase their old shares after the grace period.",
+        "Save a backup of each new share. The nodes erase their old shares after the grace period at the "
+        "earliest.",
     )
 
 

@@ -79,6 +79,7 @@ _RULES: dict[str, Schema] = {
     "required_approvals": _APPROVALS,
     "export_approvals": _APPROVALS,
     "erase_grace": {"type": "integer", "minimum": 0, "maximum": MAX_GRACE_MS},
+    "erase_after_backup": BOOLEAN,
     "shared_nodes": BOOLEAN,
     "book": strict_object(
         {}, {"payees": array(_RECIPIENT), "tokens": array(_TOKEN), "contracts": array(_CONTRACT)}

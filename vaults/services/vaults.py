@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from foundation.db import RawSql, execute_batch
 from foundation.events import outbox
-from vaults import policies, representation, row_counts, selectors
+from vaults import policies, representation, row_counts, selectors, upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, duplicate, invalid, wrong_state
 from vaults.models import Organisation, Project, RootKey, Vault, VaultType
@@ -152,6 +152,8 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
             "To change its policy, create a PolicyChange request for the Main group to approve."
         )
     policy = policies.apply_changes(policies.current_policy(vault), changes, predecessor=b"", path="")
+    if policy.erase_after_backup:
+        upgrades.require_finished(policies.ERASE_AFTER_BACKUP_SINCE, "Waiting for backups")
     with transaction.atomic():
         vault.policy = policy.encode().decode()
         vault.save(update_fields=["policy"])

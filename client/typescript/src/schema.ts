@@ -859,6 +859,7 @@ export type NewRequest = {
     required_approvals?: number | null;
     export_approvals?: number | null;
     erase_grace?: number | null;
+    erase_after_backup?: boolean | null;
     shared_nodes?: boolean | null;
     book?: {
       payees?: Array<{

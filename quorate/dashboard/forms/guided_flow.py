@@ -15,8 +15,8 @@ from tss.models import TssRequest
 
 BACK_UP = "Every holder who receives a share makes a new backup."
 ERASE_OLD_SHARES = (
-    "The nodes erase the old shares after the vault's grace period. The holders destroy the old backups "
-    "when all new shares are backed up."
+    "The nodes erase the old shares after the vault's grace period at the earliest. The holders destroy the "
+    "old backups when all new shares are backed up."
 )
 
 

@@ -17,6 +17,7 @@ from tss.builders import RequestParams
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.selectors import list_replaced_nodes
 from tss.services import create_request
+from tss.services.first_key import choose_erase_after_backup
 from vaults import policies, upgrades
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -125,6 +126,7 @@ def _advance(vault: Vault) -> None:
         return
     group = _ensure_group(plan, actor, nodes)
     if all(has_pinned_all(node, nodes) for node in nodes):
+        choose_erase_after_backup(actor, group)
         create_request(
             RequestParams(actor=actor, vault=vault, type=RequestType.KEY_GEN, target_group_id=str(group.pk))
         )

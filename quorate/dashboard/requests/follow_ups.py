@@ -114,7 +114,7 @@ def _erasure(request: TssRequest, erasure: ErasureProgress) -> FollowUp:
         needed = erasure["worthless_after"]
         text += (
             f" These shares can be used until {needed} {pluralize(needed, 'is,are')} erased. Each node "
-            "erases its share after the vault's grace period, so keep these nodes running: "
+            "erases its share after the vault's grace period at the earliest, so keep these nodes running: "
             f"{', '.join(node.name for node in nodes)}."
         )
     # After an Erase, the remaining shares are those of the Main group, which is its source.

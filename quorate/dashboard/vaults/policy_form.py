@@ -22,7 +22,14 @@ from wire.policy.vault_policy import CREATORS, VaultPolicy
 
 _HOUR_MS = 3600 * 1000
 _CREATORS_FIELD_PREFIX = "may_"
-_SETTINGS = ("required_approvals", "export_approvals", "request_lifetime", "erase_grace", "shared_nodes")
+_SETTINGS = (
+    "required_approvals",
+    "export_approvals",
+    "request_lifetime",
+    "erase_grace",
+    "erase_after_backup",
+    "shared_nodes",
+)
 
 
 class VaultPolicyForm(RequestForm):
@@ -42,7 +49,13 @@ class VaultPolicyForm(RequestForm):
     )
     request_lifetime = forms.IntegerField(label="Request lifetime (hours to collect approvals)", min_value=1)
     erase_grace = forms.IntegerField(
-        label="Grace period (hours to keep old shares after new shares are activated)", min_value=0
+        label="Grace period (minimum hours to keep old shares after new shares are activated)", min_value=0
+    )
+    erase_after_backup = forms.BooleanField(
+        label="Keep old shares until enough holders have saved their new shares",
+        help_text=f"This needs a proved history. Nodes older than {policies.ERASE_AFTER_BACKUP_SINCE} can "
+        "then never hold shares of this vault.",
+        required=False,
     )
     shared_nodes = forms.BooleanField(label="Allow a node to hold shares in several groups", required=False)
     version = forms.CharField(widget=forms.HiddenInput, required=False)
@@ -58,6 +71,7 @@ class VaultPolicyForm(RequestForm):
                 },
                 "request_lifetime": policy.request_lifetime // _HOUR_MS,
                 "erase_grace": policy.erase_grace // _HOUR_MS,
+                "erase_after_backup": policy.erase_after_backup,
                 "version": _settings_version(policy),
             },
         )
@@ -84,6 +98,7 @@ class VaultPolicyForm(RequestForm):
             "export_approvals": values["export_approvals"] if EXPORT in creators else None,
             "request_lifetime": values["request_lifetime"] * _HOUR_MS,
             "erase_grace": values["erase_grace"] * _HOUR_MS,
+            "erase_after_backup": values["erase_after_backup"],
             "shared_nodes": values["shared_nodes"],
         }
         # The form rounds durations to whole hours. Skip unedited fields, so that they keep their exact
@@ -117,6 +132,8 @@ def edit_policy(request: HttpRequest, vault_id: str) -> HttpResponse:
         )
         return HttpResponseRedirect(request.path)
     form, title = VaultPolicyForm(ctx.post_data, policy), f"Vault policy of {vault.name}"
+    if not form.is_bound and request.GET.get("erase_after_backup") == "on":
+        form.initial["erase_after_backup"] = True
     if vault.root_keys.exists():
 
         def create(values: dict[str, Any]) -> TssRequest:

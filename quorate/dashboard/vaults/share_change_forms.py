@@ -253,9 +253,11 @@ def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
         "The Main group proves that it can still use the key. The nodes of the group to be erased then stop "
         "using their shares. This cannot be undone.",
         f"{state.describe_quorum(main, RequestType.ERASE)}. They approve on their nodes' pages, because a "
-        "confirmation code is not enough. The group to be erased has no vote.",
+        "confirmation code is not enough. The group to be erased has no vote. After a recent change of the "
+        "Main group, all its holders may have to approve.",
         (
-            "The group's nodes erase their shares after the vault's grace period, so they must keep running.",
+            "The group's nodes erase their shares after the vault's grace period at the earliest, so they "
+            "must keep running.",
             f"The group's holders destroy the backups that contain these shares. {SAVE_OTHER_SHARES}",
         ),
     )

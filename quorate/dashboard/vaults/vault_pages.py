@@ -16,6 +16,7 @@ from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.vaults import group_page, loss_tolerance, policy_overview, vault_health
 from quorate.dashboard.vaults.freeze_panel import load_freeze_panel
 from quorate.dashboard.vaults.history_panel import load_history_panel
+from quorate.dashboard.vaults.old_shares_panel import load_old_shares_panel
 from quorate.dashboard.views import TemplateAndContext, get_vault_or_404, live_update_response
 from quorate.payments import balance_cache
 from tss.models import OPEN_STATES, RequestType, TssRequest
@@ -87,6 +88,7 @@ def overview(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
         "live_url": reverse("admin:balances", args=[vault.pk]) + query,
         "freezing": load_freeze_panel(viewer, vault),
         "vault_history": load_history_panel(viewer, vault),
+        "old_shares": load_old_shares_panel(viewer, vault),
     }
 
 

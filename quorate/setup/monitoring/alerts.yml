@@ -108,6 +108,13 @@ groups:
         annotations:
           summary: "{{ $value }} active key shares have no backup."
           runbook_url: docs/operators/alerts.md#quorateshareswithoutbackup
+      - alert: QuorateErasureOverdue
+        expr: quorate_erasures_overdue > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Old key shares are still usable a week after their grace period. See the vault's Overview tab.
+          runbook_url: docs/operators/alerts.md#quorateerasureoverdue
       - alert: QuorateDrillsOverdue
         expr: quorate_drills_overdue > 0
         for: 1d

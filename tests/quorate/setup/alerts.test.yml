@@ -224,6 +224,18 @@ tests:
               runbook_url: docs/operators/alerts.md#quoratevaultconflict
   - interval: 1m
     input_series:
+      - {series: 'quorate_erasures_overdue{instance="stuck"}', values: "1x70"}
+      - {series: 'quorate_erasures_overdue{instance="healthy"}', values: "0x70"}
+    alert_rule_test:
+      - alertname: QuorateErasureOverdue
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: warning}
+            exp_annotations:
+              summary: Old key shares are still usable a week after their grace period. See the vault's Overview tab.
+              runbook_url: docs/operators/alerts.md#quorateerasureoverdue
+  - interval: 1m
+    input_series:
       - {series: 'quorate_vaults_allocation_stopped{instance="stuck"}', values: "1x70"}
       - {series: 'quorate_vaults_allocation_stopped{instance="healthy"}', values: "0x70"}
     alert_rule_test:

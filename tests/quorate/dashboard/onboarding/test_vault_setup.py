@@ -95,6 +95,7 @@ def test_one_form_leads_to_the_group_and_then_to_the_request(coordinator, ada, s
         tasks.sweep()
     request = TssRequest.objects.get(type="KeyGen", target_group=groups().get(), requester_member__name="ada")
     assert passkey.credential_id in request.manifest
+    assert policies.parse_policy(request.policy).erase_after_backup
     assert request.id in text_of(ada, "setup")
 
 
