@@ -66,8 +66,9 @@ def test_a_reinstated_recovery_group_recovers_the_vault_after_main_is_lost(site,
         proved.follow_history(SYSTEM, site.vault)
         sync(site)
         recovery = site.ask("Recovery", site.group(*NEWCOMERS), source_group_id=group_id)
-        sync(site)
-        for name in SPARE_HOLDERS:
+        # Each node has two refusals, and shows the second only after the first has been waived.
+        for name in SPARE_HOLDERS * 2:
+            sync(site)
             site.nodes[name].accept_change(recovery.digest)
         run_with_consent(site, recovery)
         settle(site, 3000)
