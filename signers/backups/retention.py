@@ -5,10 +5,14 @@ from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
+from mpc.keyshare import KeyShare
+from signers.backups.contents import BackupPart
 from signers.backups.file_format import BackupSet
+from signers.backups.tables import ACTIVATED_SHARES
 from signers.checks.share_sets.retired_shares import examine
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import parse_certificate
+from signers.store.tables.share_set_rules import is_superseded, of_session
 from signers.store.tables.shares import ERASED, FINAL
 
 
@@ -50,3 +54,14 @@ def _find_end(store: NodeStore, share: BackupSet, now: int) -> int:
     # The node was restored from a backup without this share, so only a later share shows that it has ended.
     later = [replace(x, erase_at=now) for x in held if x.epoch > share.epoch and x.state in (FINAL, ERASED)]
     return now if any(not each.reasons for each in examine(store, later[-1:], now)) else 0
+
+
+def has_lost_activated_share(store: NodeStore, parts: Iterable[BackupPart]) -> bool:
+    """Return whether a backup has an activated share that the node lacks, and that no later set has ended."""
+    for _, group_id, text in (row for part in parts for row in part.tables.get(ACTIVATED_SHARES, ())):
+        context, held = KeyShare.parse(bytes.fromhex(text)).statement.context, store.shares.of_group(group_id)
+        if not of_session(held, context.session_id().hex()) and not is_superseded(
+            held, group_id, context.epoch
+        ):
+            return True
+    return False

@@ -23,6 +23,7 @@ from signers.checks.governance import approvals, vote_counting
 from signers.checks.governance.freeze_checks import check_not_frozen
 from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.history.proved_history import (
+    CONFLICT,
     UNKNOWN_HISTORY,
     UNPROVED_REQUEST,
     ProvedHistory,
@@ -50,6 +51,7 @@ from wire.ceremonies.ceremony_context import MAX_ATTEMPTS, session_context, sign
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.history.proofs import needs_target_proof, needs_vote_proof
+from wire.history.state import Entry, list_chain
 from wire.holders.manifest import Manifest
 from wire.intents.intent import RECOVERY, ROLE_CHANGE, GroupReference, Intent
 from wire.policy.required_approvals import all_voters, required_votes
@@ -431,6 +433,10 @@ class RequestChecks:
         state = self.history.compute(anchor)
         if state is None or not all(intent in (each.intent for each in side.erased) for side in state.sides):
             raise RefusalError(UNKNOWN_HISTORY, "the Erase was overruled, or follows an unknown change")
+        # A settlement can return to a Main group whose nodes have erased their shares on the other side.
+        known = {each.digest for each in list_chain(state.entries, Entry(intent).link.after)}
+        if state.conflict or any(x.link.settles and x.digest not in known for x in state.sides[0].chain):
+            raise RefusalError(CONFLICT, "the Erase is older than a conflict: repeat it after the settlement")
 
     # Inputs of the checks
 

@@ -54,7 +54,7 @@ def pause(context: CliContext, vault: str) -> None:
 def resume(context: CliContext, vault: str, after_theft: bool, yes: bool) -> None:
     """End your pause of the erasures in VAULT.
 
-    The grace period, a conflict and an unconfirmed Recovery still keep a share.
+    The grace period, a conflict and unconfirmed new holders still keep a share.
     """
     with context.unlock_node() as node:
         shares = retired_shares.list_retired(node.store, node.anchor(vault).vault_id)

@@ -174,7 +174,10 @@ def _draft_rule(file: RuleFile, form: Mapping[str, str], book: AddressBook) -> t
     base = file.tables[position] if position < len(rules) else {}
     dropped = (*rule_form.ENTRIES, "bare_digests", "refreshes_per_day")
     kept = {name: value for name, value in base.items() if name not in dropped}
-    return position, *file.draft(position, rule_form.read_rule(form, book) | kept, replaces=replaces)
+    table = rule_form.read_rule(form, book) | kept
+    if not (table.get("fill_gaps") or table.get("collect_to")):
+        table.pop("fees_per_day", None)
+    return position, *file.draft(position, table, replaces=replaces)
 
 
 def _signs_in(rule: LocalRule, *vault_ids: str) -> bool:

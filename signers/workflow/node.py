@@ -8,7 +8,6 @@ from pathlib import Path
 
 from signers.checks import CheckedRequest, RequestChecks, decision_facts
 from signers.checks.governance import acceptances
-from signers.checks.history.proved_history import UNPROVED_REQUEST
 from signers.checks.rules.local_policy import DENY_ALL, POLICY_FILE, LocalPolicy, load_policy
 from signers.checks.rules.rule_advice import list_file_warnings
 from signers.coordinator.backoff import BackOff
@@ -19,7 +18,7 @@ from signers.coordinator.transport import (
     TransportError,
     check_url,
 )
-from signers.errors import NodeError, sanitize
+from signers.errors import NodeError, RefusalError, sanitize
 from signers.store.engine.database import LockTakenOver
 from signers.store.engine.encryption import DataKey, KdfCost, Keyring, UnlockSecret
 from signers.store.engine.opening import open_database
@@ -125,6 +124,7 @@ class SignerNode:
             attachment_fetcher=self.attachment_fetcher,
             transport=lambda: self.transport,
         )
+        self.origins = anchor_fetch.OriginFetcher(store, self.runner.lifecycle)
         self.not_frozen = NotFrozenExchange(context)
         self.state_reporter = StateReporter(store)
         self.restore_uploader = RestoreUploader(store)
@@ -201,13 +201,9 @@ class SignerNode:
             pinned_at=self.store.now(),
             data_key=self.data_key,
         )
-        self._learn_first_key(anchor.vault_id)
-
-    def _learn_first_key(self, vault_id: str) -> None:
-        """Ask for a vault's first intent if the node lacks it, as after an anchor from a file (R40)."""
-        if self.store.vault_kinds.get(vault_id) == UNKNOWN:
-            with suppress(NodeError):  # The node asks again while it refuses an unproved request.
-                self.fetch_anchor(vault_id)
+        if self.store.vault_kinds.get(anchor.vault_id) == UNKNOWN:
+            with suppress(NodeError):  # The running node asks again when it needs the first intent (R40).
+                self.fetch_anchor(anchor.vault_id)
 
     def fetch_anchor(self, vault_id: str) -> TrustAnchor:
         """Fetch a vault's initial trust anchor from the coordinator, for the operator to compare and pin
@@ -308,7 +304,11 @@ class SignerNode:
         with self.store.database.exclusive_transaction():
             at = self.store.freezes.claim_time(vault_id, self.identity.node_id, self.store.latest_time())
             unsigned = SignedFreeze(vault_id, self.store.card(), at, sanitize(reason, MAX_REASON))
-            self.updates.accept_freeze(freeze := unsigned.signed_by(self.identity.sign))
+            try:
+                self.updates.accept_freeze(freeze := unsigned.signed_by(self.identity.sign))
+            except RefusalError as refusal:
+                advice = ". To keep your old share, run `erasures pause`" * bool(self.store.shares.retired())
+                raise RefusalError(refusal.code, refusal.message + advice) from None
             self.store.freezes.mark_unsent(freeze)
         self._send_freeze(freeze)
         return freeze
@@ -378,8 +378,7 @@ class SignerNode:
         """
         policy = self._current_policy()
         self.attachment_fetcher.fetch_for_refused(self.transport)
-        for vault_id in {vault_id for _, vault_id in self.store.requests.refused_as(UNPROVED_REQUEST)}:
-            self._learn_first_key(vault_id)
+        self.origins.fetch_missing(self.transport)
         self.decisions.recheck_refused(policy)
         if introduced := self.introduction_exchange.exchange(self.transport, policy):
             self.decisions.recheck_refused(policy)

@@ -44,7 +44,12 @@ class Stall:
         # A vault without a key has nothing to lose, and its holders cannot be replaced yet.
         is_first_key = request.source_group_id is None
         left_out = self.awaited.keys() - parse_manifest(request.manifest).node_ids
-        leaves_out = request.type in MAIN_CHANGING_TYPES and bool(left_out)
+        # The holders who have activated the stalled set would refuse another set for the same group.
+        is_rival = (
+            request.type == RequestType.RECOVERY
+            and request.target_group_id == self.ceremony.request.target_group_id
+        )
+        leaves_out = request.type in MAIN_CHANGING_TYPES and bool(left_out) and not is_rival
         return not (is_first_key or leaves_out or self._is_repeated_by(request) or self.is_given_up())
 
     def is_given_up(self) -> bool:

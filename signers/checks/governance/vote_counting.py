@@ -189,6 +189,9 @@ def count_votes(
                 if missing
                 else "there are no other eligible holders"
             )
+            causes = [f"{each.node_id} has signed `{each.decision}`" for each in exclusions.vetoes]
+            causes += (f"{each} was replaced" for each in exclusions.revoked.intersection(missing))
+            detail = "; ".join([*sorted(causes), detail])
             raise RefusalError(
                 "missing_approval",
                 f"{vote.needed} holders of the {vote.side} group must approve, but only"

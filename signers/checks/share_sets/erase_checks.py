@@ -130,7 +130,8 @@ def check_erases_own_line(store: NodeStore, intent: Intent, verifier: Certificat
     for share in store.shares.of_group(intent.target.group_id):
         # A share that another set has dealt may be that of a Recovery whose last round is withheld.
         is_newer = all(share.epoch > each.epoch for each in held)
-        if share.state == ACTIVATED and is_newer and share.base not in own_sets:
+        is_activated = share.state == ACTIVATED or share in store.shares.restored_undecided()
+        if is_activated and is_newer and share.base not in own_sets:
             raise RefusalError("may_be_main", "this node is still waiting for the certificate of its share")
     for share in held:
         named = verifier.verify(intent.target.certificate_hash, "target_not_certified")

@@ -13,7 +13,7 @@ class Reason(Enum):
     NOT_RETIRED = "no verified request has retired it"
     GRACE = "its grace period has not ended"
     CONFLICT = "the vault's history has a conflict, whose settlement may need it"
-    UNCONFIRMED = "too few of the new Main holders have stated that the Recovery's result has reached them"
+    UNCONFIRMED = "too few of the new Main holders have stated that their shares have reached them"
     UNSAVED = "too few holders of the new shares have signed that they saved a backup"
     PAUSED = "you have paused erasures"
     FROZEN = "you have frozen the vault"
@@ -28,15 +28,15 @@ class Successor:
     """The set that has the key instead: the group's live set, or the Main group's if the group has ended.
 
     `people` are its holders other than service signers. `informed` are the nodes that have signed that they
-    know the set, and `saved` those that have signed that they have a backup of their share.
+    know the set, and `saved` those that have signed that they have a backup of their share. `replaces_main`
+    says that a Refresh or Reshare of the Main group, or a Recovery, has created the set.
     """
 
     threshold: int
     people: frozenset[str]
     informed: frozenset[str] = frozenset()
     saved: frozenset[str] = frozenset()
-    is_recovered: bool = False
-    is_held: bool = False
+    replaces_main: bool = False
 
     def has_enough(self, node_ids: frozenset[str]) -> bool:
         return len(self.people & node_ids) >= min(self.threshold, len(self.people))
@@ -47,11 +47,13 @@ class ErasureFacts:
     """What decides about one share. Times are in Unix milliseconds, and 0 stands for none.
 
     `own_freeze` is the time of the holder's own active freeze. For each time that the holder has released
-    the share after a theft, `releases` has the value that `own_freeze` had then.
+    the share after a theft, `releases` has the value that `own_freeze` had then. `holders` are those of the
+    share's own set.
     """
 
     now: int
     erase_at: int = 0
+    holders: frozenset[str] = frozenset()
     has_conflict: bool = False
     waits_for_backups: bool = False
     successor: Successor | None = None
@@ -67,8 +69,9 @@ def list_reasons_to_keep(known: ErasureFacts) -> list[Reason]:
         Reason.NOT_RETIRED: not known.erase_at,
         Reason.GRACE: known.now < known.erase_at,
         Reason.CONFLICT: known.has_conflict,
-        # The coordinator can report a Recovery as failed to all its participants, and show it only here.
-        Reason.UNCONFIRMED: new and new.is_recovered and not new.is_held and not new.has_enough(new.informed),
+        # The coordinator can tell joining holders that the request failed, and they may then discard their
+        # nodes.
+        Reason.UNCONFIRMED: new and new.replaces_main and not new.has_enough(new.informed | known.holders),
         Reason.UNSAVED: known.waits_for_backups
         and not known.releases
         and not (new and new.has_enough(new.saved)),

@@ -16,7 +16,6 @@ from signers.errors import format_utc
 from signers.store.store import NodeStore
 from signers.store.tables.anchors import holders_of, parse_certificate
 from signers.store.tables.facts import Fact
-from signers.store.tables.held_keys import find_certified_share
 from signers.store.tables.shares import ShareRecord
 from wire.ceremonies.share_set_statement import SAVED
 from wire.holders.manifest import Manifest
@@ -59,6 +58,10 @@ def examine(store: NodeStore, shares: Iterable[ShareRecord], now: int) -> list[R
     for share in shares:
         releases = frozenset(int(each.digest) for each in store.facts.about(f"released {share.session_id}"))
         known = replace(load(share.vault_id, share.group_id), erase_at=share.erase_at, releases=releases)
+        # The leftover of a failed ceremony is no way to the key, so it waits for no joining holder.
+        people = known.successor.people if known.successor else ()
+        holders = holders_of(parse_certificate(share.certificate)) if share.certificate else people
+        known = replace(known, holders=frozenset(holders))
         examined.append(RetiredShare(share, known, list_reasons_to_keep(known)))
     return examined
 
@@ -74,11 +77,12 @@ def map_alerts(store: NodeStore, shares: Iterable[RetiredShare]) -> dict[str, st
     alerts = {}
     for share in (each for each in shares if each.reasons):
         record = share.record
-        old = holders_of(parse_certificate(record.certificate)) if record.certificate else {}
         text = f"Vault {store.vault_names.label(record.vault_id)}: "
         if share.known.now >= record.erase_at + OVERDUE_MS:
             alerts[record.vault_id] = f"{text}the erasure of an old key share is overdue."
-        elif share.can_be_released and not store.anchors.revoked(record.vault_id).isdisjoint(old):
+        elif share.can_be_released and not store.anchors.revoked(record.vault_id).isdisjoint(
+            share.known.holders
+        ):
             text += (
                 "a node was replaced. If it was stolen, stop keeping the old share that matches the thief's."
             )
@@ -124,6 +128,7 @@ def list_stating_nodes(store: NodeStore, kind: str, set_hash: bytes) -> frozense
 
 def _load_group_facts(store: NodeStore, now: int, vault_id: str, group_id: str) -> ErasureFacts:
     status, anchor = store.history.status(vault_id), store.anchors.unauthenticated(vault_id)
+    is_main = anchor is not None and anchor.main_group_id == group_id
     if anchor and store.anchors.is_out_of_use(vault_id, group_id):
         group_id = anchor.main_group_id
     freezes = {each.card.node_id: each.time for each in store.freezes.active(vault_id)}
@@ -131,13 +136,13 @@ def _load_group_facts(store: NodeStore, now: int, vault_id: str, group_id: str) 
         now,
         has_conflict=bool(status and status.conflict),
         waits_for_backups=waits_for_backups(store, vault_id),
-        successor=_load_successor(store, group_id, status.tip) if status else None,
+        successor=_load_successor(store, group_id, status.tip, was_main=is_main) if status else None,
         is_paused=is_paused(store, vault_id),
         own_freeze=freezes.get(store.card().node_id, 0),
     )
 
 
-def _load_successor(store: NodeStore, group_id: str, tip: str) -> Successor | None:
+def _load_successor(store: NodeStore, group_id: str, tip: str, *, was_main: bool) -> Successor | None:
     if (certificate := store.anchors.newest_certificate(group_id)) is None:
         return None
     context, key = certificate.statement.context, certificate.hash()
@@ -150,7 +155,6 @@ def _load_successor(store: NodeStore, group_id: str, tip: str) -> Successor | No
                 people=frozenset(card.node_id for card in roster.holders if card.kind != "service"),
                 informed=list_stating_nodes(store, INFORMED, key),
                 saved=list_stating_nodes(store, SAVED, key),
-                is_recovered=intent.type == RECOVERY,
-                is_held=find_certified_share(store.shares, group_id, key) is not None,
+                replaces_main=was_main or intent.type == RECOVERY,
             )
     return None

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from signers.coordinator.responses import ShownErasure
 from signers.errors import RefusalError, refuse_on_error, sanitize
+from signers.store.tables.notice_queue import EVENT, HolderNotice
 from signers.workflow.ceremonies.ceremony_runner import CeremonyRunner
 from signers.workflow.ceremonies.signing_sessions import SigningSessions
 from signers.workflow.context import NodeContext, NodePart
@@ -47,6 +48,11 @@ class EraseHandler(NodePart):
             if self._logged != (digest, refusal.code):
                 self._logged = digest, refusal.code
                 self._store.log(refusal.code, f"Erase {digest} was refused: {refusal.message}")
+                if refusal.code in ("refresh_first", "recovery_undecided"):
+                    text = (
+                        f"Your node keeps its shares despite Erase {digest[:16]}, because {refusal.message}."
+                    )
+                    self._store.notices.add(HolderNotice(f"{EVENT} kept {digest}", text, self._store.now()))
                 log.warning("event=erase_refused code=%s detail=%s", refusal.code, sanitize(refusal.message))
             return False
         with self._store.database.transaction():

@@ -142,22 +142,26 @@ class ShareLifecycle(NodePart):
                     self.adopt_and_finish(record, certificate)
                     del sessions[record.session_id]
         for held in self._store.shares.restored_undecided():
-            for certificate in parse_certificates(
-                x.certificate for x in self._store.history.get([held.digest])
-            ):
-                self._adopt_restored(held, certificate)
+            for documents in self._store.history.get([held.digest]):
+                with suppress(MPCError):
+                    self.adopt_restored(held, documents.intent, documents.certificate)
 
-    def _adopt_restored(self, held: ShareRecord, certificate: Certificate) -> None:
-        """Make an activated share from a backup usable, if this stored certificate is that of its set."""
-        store, vault_id = self._store, held.vault_id
+    def adopt_restored(self, held: ShareRecord, intent_text: str, encoded: bytes) -> None:
+        """Make an activated share from a backup usable, if this verified certificate is that of its set."""
+        store, intent, certificate = (
+            self._store,
+            Intent.parse(intent_text.encode()),
+            Certificate.parse(encoded),
+        )
         is_superseded = share_set_rules.is_superseded(
             store.shares.of_group(held.group_id), held.group_id, held.epoch
         )
         if not is_superseded and certificate.statement == self.open_pending(held).statement:
             with store.database.transaction():
-                store.shares.set_final(held.session_id, certificate.encode())
-                store.shares.lift_older_quarantine(vault_id, held.role, held.epoch + 1)
-                self._checks.history.enforce(store.anchors.require(vault_id, self._data_key).anchor)
+                store.shares.set_final(held.session_id, encoded)
+                store.shares.lift_older_quarantine(held.vault_id, held.role, held.epoch + 1)
+                self._record_success(intent, certificate, {x.session_id for x in store.shares.undecided()})
+                self._checks.history.enforce(self._anchor(intent))
 
     def _anchor(self, intent: Intent) -> TrustAnchor:
         return self._store.anchors.require(intent.vault_id, self._data_key).anchor
@@ -238,7 +242,7 @@ class ShareLifecycle(NodePart):
         # The private keys that this node imported are now shared, so they are erased.
         if intent.importer and self._store.private_keys.erase(import_name(intent.vault_id, intent.expected)):
             self._store.scrub_later()
-        request = self._store.requests.get(digest)
+        request = self._store.requests.get(digest) or next(iter(self._store.history.get([digest])), None)
         if request is None:
             return
         policy = VaultPolicy.parse(request.policy.encode())

@@ -3,15 +3,16 @@
 from collections.abc import Iterable
 
 from mpc.certificate import Certificate
+from signers.checks.share_sets.erasure_rules import Reason
 from signers.checks.share_sets.retired_shares import (
     INFORMED,
+    list_retired,
     list_stating_nodes,
     record_statement,
     waits_for_backups,
 )
 from signers.store.backup_records import DRILL, SAVED_COPY, load_event_sets, load_event_time
 from signers.store.tables.anchors import holders_of, parse_certificate
-from signers.store.tables.held_keys import find_certified_share
 from signers.store.tables.shares import ShareRecord
 from signers.workflow.context import NodePart
 from wire.ceremonies.share_set_statement import SAVED, SignedSetStatement
@@ -61,8 +62,7 @@ class SuccessorStatements(NodePart):
                 self._record_if_signed(SAVED, live, each)
         main_id = store.anchors.require(vault_id, self._data_key).anchor.main_group_id
         main = store.anchors.newest_certificate(main_id)
-        # A node that has a share of that set needs no statement that it has arrived.
-        if main and not find_certified_share(store.shares, main_id, main.hash()):
+        if main and any(Reason.UNCONFIRMED in each.reasons for each in list_retired(store, vault_id)):
             for statement in policies:
                 if any(group.certificate_hash == main.hash() for group in statement.groups):
                     self._record_if_signed(INFORMED, main, statement)

@@ -1,5 +1,7 @@
 """Whichever results the coordinator withholds, the people of some group keep t shares."""
 
+from contextlib import closing
+
 import pytest
 
 from signers.backups import backup_restore, file_format
@@ -18,10 +20,14 @@ from tests.signers.erasure_steps import (
     show_erase,
     withhold_recovery,
 )
+from tests.signers.history_node import HistoryNode, documents
 from tests.signers.holder_actions import change_policy
+from tests.signers.interruptions import withhold
 from tests.signers.node_records import code_after_sync, logged_codes
 from tests.signers.proved_vaults import NEW, SIGNING, SPARE, Withholding, announce, complete, unproved, world
-from tests.signers.world import GROUP
+from tests.signers.world import GROUP, VAULT
+from tests.wire.history import entry_builders as built
+from wire.intents.intent import HistoryLink
 from wire.policy.required_approvals import required_votes
 
 __all__ = ["unproved", "world"]
@@ -57,6 +63,7 @@ def test_the_erased_group_refuses_what_older_main_nodes_have_approved(world, mon
         erasure = complete_erase(world, world.ask.erase(GROUP, SIGNING), "st")
     show_erase(world, erasure, "a")
     assert "refresh_first" in logged_codes(world, "a")
+    assert "keeps its shares" in world.store("a").notices.recent(0)[0].text
     assert held_epochs(world, "a") == [1]
 
 
@@ -107,3 +114,31 @@ def test_the_activated_shares_of_a_withheld_recovery_survive_the_loss_of_their_n
     withheld.release("xy")
     assert world.epochs(NEW) == {"x": 1, "y": 1}
     assert world.roots("x") == world.roots("y") == world.roots("f")
+
+
+def test_a_reshare_erases_nothing_while_the_key_would_depend_on_an_uninformed_newcomer(world):
+    world.names = list("abx")
+    world.approve(world.ask.reshare("ax"))
+    withhold(world, 3, "x")
+    world.sync(*"abx" * 10)
+    assert reasons(world, "a") == reasons(world, "b") == [Reason.UNCONFIRMED]
+    with pytest.raises(NodeError, match="run `erasures pause`"):
+        world.nodes["b"].freeze(VAULT, "")
+    world.mailbox.tamper = None
+    world.sync("x", "x")
+    announce(world, "xab")
+    assert (held_epochs(world, "a"), held_epochs(world, "b")) == ([2], [])
+
+
+def test_an_erase_from_before_a_conflict_or_its_settlement_is_not_carried_out(tmp_path):
+    root = built.first_key(history=HistoryLink())
+    group = built.new_group(root, root, "signing", "de")
+    old, (change, rival) = built.erase(root, root, group), (built.change_policy(root, root) for _ in "12")
+    settlement, node = built.change_policy(change, root).settling(rival), HistoryNode(tmp_path, "d", root)
+    with closing(node.store):
+        for entries in ((root, group, change, rival), (settlement,)):
+            node.add(*entries)
+            with pytest.raises(NodeError, match="older than a conflict"):
+                node.checks.add_erasure(old.intent, documents(old))
+        node.checks.add_erasure((new := built.erase(settlement, root, group)).intent, documents(new))
+        assert node.has(new)

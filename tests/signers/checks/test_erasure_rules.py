@@ -14,8 +14,9 @@ def waiting(saved, people="abc"):
     return {"waits_for_backups": True, "successor": Successor(2, frozenset(people), saved=frozenset(saved))}
 
 
-def recovered(informed, is_held=False):
-    return {"successor": replace(NEW, is_recovered=True, informed=frozenset(informed), is_held=is_held)}
+def recovered(informed, staying=""):
+    new = replace(NEW, replaces_main=True, informed=frozenset(informed))
+    return {"successor": new, "holders": frozenset(staying)}
 
 
 @pytest.mark.parametrize(
@@ -40,7 +41,9 @@ def recovered(informed, is_held=False):
         ({"waits_for_backups": True, "successor": None}, Reason.UNSAVED),
         (recovered("ax"), Reason.UNCONFIRMED),
         (recovered("ab"), None),
-        (recovered("", is_held=True), None),
+        (recovered("", "ab"), None),
+        (recovered("a", "b"), None),
+        (recovered("a", "ax"), Reason.UNCONFIRMED),
     ],
 )
 def test_a_share_is_kept_exactly_for_these_reasons(changes, reason):

@@ -186,6 +186,15 @@ def test_a_recovery_closes_the_ceremony_when_it_starts_and_ends_its_retry(keyed,
     assert keyed.finish(recovery).state == "Succeeded"
 
 
+def test_a_repeated_recovery_does_not_give_up_a_sleeping_dealer(keyed, recovery_group, carol):
+    dealers = {*recovery_group.holders.values_list("node", flat=True)}
+    dealer = next(each for each in keyed.others if each.node_id in dealers)
+    replace_holder(keyed, carol, *keyed.join("Dave"))
+    params = {"type": "Recovery", "source_group_id": str(recovery_group.id)}
+    stalled_on(keyed, dealer, **params)
+    assert try_start(keyed, keyed.approved(**params)) == "Approved"
+
+
 def test_a_lost_replacement_is_given_up_by_naming_another(keyed, recovery_group, carol):
     dave, spare = keyed.join("Dave", "Spare")
     replace_holder(keyed, carol, dave)

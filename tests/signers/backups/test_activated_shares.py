@@ -1,0 +1,48 @@
+"""A backup from the last round of a ceremony restores the new share."""
+
+import pytest
+
+from signers.backups import backup_restore, rotation
+from tests.signers.backup_files import PASSWORD
+from tests.signers.erasure_steps import held_epochs, lose_and_restore, save_backup
+from tests.signers.interruptions import all_activated, withhold
+from tests.signers.proved_vaults import announce
+
+pytestmark = pytest.mark.slow
+
+
+def lose_node_in_last_round(world, request):
+    world.approve(request)
+    withhold(world, 3, "a")
+    world.sync(*"abc" * 10)
+    assert world.store("a").shares.undecided()
+    lose_and_restore(world, "a", save_backup(world, "a"))
+    world.mailbox.tamper = None
+
+
+def test_the_share_of_a_first_key_needs_no_anchor_from_the_backup(both_kinds, world):
+    lose_node_in_last_round(world, world.open_request())
+    assert held_epochs(world, "a") == [1]
+    world.run(world.ask.refresh())
+    assert held_epochs(world, "a") == [2]
+
+
+def test_the_restored_share_retires_the_old_one(both_kinds, keyed):
+    lose_node_in_last_round(keyed, request := keyed.ask.reshare("ab"))
+    keyed.mailbox.entries[request.digest] = keyed.mailbox.entry_of(request)
+    keyed.sync("a")
+    announce(keyed, "a")
+    assert held_epochs(keyed, "a") == [2]
+    assert not keyed.store("a").shares.quarantines()
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_rotation_keeps_the_only_backup_of_an_activated_share(keyed, is_lost):
+    earlier, name = save_backup(keyed, "a"), keyed.node_id("a")[:13]
+    all_activated(keyed)
+    backup_restore.create_backup(keyed.nodes["a"], path := keyed.folder / f"{name}-1.quorate", PASSWORD)
+    if is_lost:
+        lose_and_restore(keyed, "a", earlier)
+    backup_restore.create_backup(keyed.nodes["a"], keyed.folder / f"{name}-2.quorate", PASSWORD)
+    rotation.rotate_backups(keyed.nodes["a"], keyed.folder, PASSWORD, 0)
+    assert path.exists() == is_lost
