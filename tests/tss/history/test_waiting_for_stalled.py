@@ -216,9 +216,13 @@ def test_a_retry_waits_too_and_deleting_the_new_group_is_a_way_out(keyed, recove
     retry = services.retry_request(actor=SYSTEM, request=failed.request)
     assert try_start(keyed, retry) == "Approved"
     delete_group(actor=SYSTEM, group=params["group"])
-    assert keyed.request(recovery_group, type="Erase").state == "AwaitingApproval"
+    # The deletion does not show the nodes that the Recovery has ended.
+    assert "any PolicyChange" in request_error(keyed, group=recovery_group, type="Erase").message
     assert try_start(keyed, retry) == "Running"
     assert_closed(keyed, ceremony, hugo)
+    keyed.finish(retry.ceremonies.latest("attempt"))
+    change_policy(keyed, erase_grace=1000)
+    assert keyed.request(recovery_group, type="Erase").state == "AwaitingApproval"
 
 
 def test_another_first_key_closes_a_stalled_first_key(coordinator):
