@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from foundation.events import outbox
 from tss.models import Freeze, Refusal, RequestType, ShareSet, State, TssRequest
-from tss.proofs import load_certificate_chain, to_base64
+from tss.proofs import MAX_CHAIN, load_certificate_chain, to_base64
 from tss.vault_state import select_active_freezes
 from vaults.models import GroupType, Holder, HolderStatus, Node, Vault
 from wire.intents.intent import KEY_GEN_FROM_KEY_GROUP, Intent
@@ -72,7 +72,7 @@ def find_active_freeze(vault_id: uuid.UUID) -> Freeze | None:
 
 def serialize_freezes(freeze_ids: Collection[int]) -> list[dict[str, Any]]:
     """Return these freezes for a node, each with proof that its signer is a holder."""
-    rows = Freeze.objects.filter(pk__in=freeze_ids).order_by("pk")
+    rows = Freeze.objects.filter(pk__in=freeze_ids).select_related("vault").order_by("pk")
     return [
         {"freeze": row.word, "certificates": list(map(to_base64, _load_holder_proof(row)))} for row in rows
     ]
@@ -82,6 +82,9 @@ def _load_holder_proof(row: Freeze) -> tuple[bytes, ...]:
     """Return the certificate chain of an active share set that the freezing node holds, if there is one."""
     sets = ShareSet.objects.filter(group__vault=row.vault_id, active=True, group__holders__node=row.node_id)
     tip = sets.values_list("certificate_hash", flat=True).first()
+    if tip and row.vault.history_tip:
+        # Nodes have the older sets from the entries, and discard a response with too many certificates.
+        return load_certificate_chain([tip], limit=MAX_CHAIN)
     return load_certificate_chain([tip]) if tip else ()
 
 

@@ -21,11 +21,15 @@ from wire.history.entry import CompletedRequest
 from wire.history.state import Entry, VaultState, compute_state
 from wire.intents.intent import HistoryLink, NamedSet
 
+# Databases limit the number of parameters in a query.
+_MAX_PARAMETERS = 10_000
 
-def store_entry(vault_id: uuid.UUID, completed: CompletedRequest) -> None:
+
+def store_entry(vault_id: uuid.UUID, completed: CompletedRequest, *, may_conflict: bool = True) -> None:
     """Store a verified proved request, unless it is stored already. The caller must lock the vault.
 
-    This does not move the tip, and does not tell the nodes (`tss.sync.policy_updates`).
+    This does not move the tip, and does not tell the nodes (`tss.sync.policy_updates`). Without
+    `may_conflict`, the caller knows that the entry neither starts nor ends a conflict.
     """
     fields = {
         "vault_id": vault_id,
@@ -35,7 +39,7 @@ def store_entry(vault_id: uuid.UUID, completed: CompletedRequest) -> None:
         "content": json.dumps(completed.to_json(), separators=(",", ":")),
     }
     _, is_new = HistoryEntry.objects.get_or_create(entry_id=completed.entry_id, defaults=fields)
-    if is_new:
+    if is_new and may_conflict:
         state = load_state(vault_id)
         Vault.objects.filter(pk=vault_id).update(history_conflict=bool(state and state.conflict))
 
@@ -47,7 +51,8 @@ def load_state(vault_id: uuid.UUID) -> VaultState | None:
     """
     rows, parsed = HistoryEntry.objects.filter(vault=vault_id), _get_parsed_entries(vault_id)
     keys = list(rows.values_list("digest", "set_hash"))
-    new = rows.filter(digest__in=[key[0] for key in keys if key not in parsed])
+    unknown = [key[0] for key in keys if key not in parsed]
+    new = rows.filter(digest__in=unknown) if len(unknown) <= _MAX_PARAMETERS else rows
     for digest, set_hash, text in new.values_list("digest", "set_hash", "content"):
         content = json.loads(text)
         policy = parse_policy(content["new_policy"] or content["policy"])

@@ -4,6 +4,7 @@ A node does not trust any of this because it comes from the coordinator. It veri
 pinned trust anchor (R3, R12).
 """
 
+import uuid
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -15,7 +16,7 @@ from tss.approval_cache import get_approvals
 from tss.documents import parse_certificate, parse_intent
 from tss.errors import ItemRefused
 from tss.history import load_chain, load_dealings, load_disputed
-from tss.models import RequestType, ShareSet, TssRequest
+from tss.models import HistoryEntry, RequestType, ShareSet, TssRequest
 from tss.unproved_gate import open_unproved_past
 from vaults.models import Node
 from vaults.representation import reads_history
@@ -30,8 +31,10 @@ WITH RECURSIVE path(id, previous_hash) AS (
     JOIN path ON earlier.certificate_hash = path.previous_hash
     WHERE earlier.certificate_hash NOT IN ({proved})
 )
-SELECT id, certificate FROM tss_shareset WHERE id IN (SELECT id FROM path) ORDER BY id
+SELECT id, certificate FROM tss_shareset WHERE id IN (SELECT id FROM path LIMIT %s) ORDER BY id
 """
+# A request comes with entries in place of a chain that has more certificates.
+MAX_CHAIN = 256
 
 
 @dataclass(frozen=True)
@@ -98,11 +101,13 @@ def _assemble_documents(
 ) -> dict[str, Any]:
     intent = parse_intent(request.intent)
     intents = [intent, *(parse_intent(change["intent"]) for change in changes)]
-    chain = load_certificates_for(intents, verified.sets) if intent.source else ()
-    if _has_gap(chain, verified):
+    tips = collect_certificate_hashes(intents if intent.source else ())
+    chain, dealings = load_set_proofs(request.vault_id, tips, verified.sets, MAX_CHAIN)
+    if not dealings and _has_gap(chain, verified):
         # A restore has lost an earlier set, whose entry was withheld. An entry proves its set by itself.
         dealings = load_dealings(request.vault_id, collect_certificate_hashes([intent]))
-        changes = [*changes, *(each for each in dealings if each not in changes)]
+    shown = {each["intent"]: each for each in changes}
+    changes = [*changes, *(each for each in dealings if each != shown.get(each["intent"]))]
     return {
         **serialize_documents(request),
         # Nodes before 0.3.0 skip fields that they do not know.
@@ -151,10 +156,27 @@ def collect_certificate_hashes(intents: Iterable[Intent]) -> set[str]:
     return hashes
 
 
-def load_certificate_chain(tips: Collection[str], verified: Collection[str] = ()) -> tuple[bytes, ...]:
+def load_set_proofs(
+    vault_id: uuid.UUID, tips: Collection[str], verified: Collection[str], limit: int
+) -> tuple[tuple[bytes, ...], list[dict[str, Any]]]:
+    """Return the certificates and the entries that prove the share sets whose hashes are in `tips`.
+
+    If the chains have more than `limit` certificates, only the sets without an entry get their chain.
+    """
+    if len(chain := load_certificate_chain(tips, verified, limit + 1)) <= limit:
+        return chain, []
+    rows = HistoryEntry.objects.filter(vault=vault_id, set_hash__in={*tips} - {*verified, ""})
+    proved = set(rows.values_list("set_hash", flat=True))
+    return load_certificate_chain(tips, {*verified, *proved}), load_dealings(vault_id, proved)
+
+
+def load_certificate_chain(
+    tips: Collection[str], verified: Collection[str] = (), limit: int = 2**31
+) -> tuple[bytes, ...]:
     """Return the encoded certificates that lead to the certificate hashes in `tips`, oldest first.
 
-    Each chain starts at the KeyGen, or after a share set whose hash is in `verified`.
+    Each chain starts at the KeyGen, or after a share set whose hash is in `verified`. The search goes
+    backwards, and ends after `limit` certificates.
     """
     # The share set of a KeyGen has "" as its previous hash.
     known = {*verified, ""}
@@ -162,7 +184,7 @@ def load_certificate_chain(tips: Collection[str], verified: Collection[str] = ()
     if not missing:
         return ()
     placeholders = {"tips": ", ".join(["%s"] * len(missing)), "proved": ", ".join(["%s"] * len(known))}
-    rows = ShareSet.objects.raw(_CERTIFICATE_CHAIN.format(**placeholders), [*missing, *known])
+    rows = ShareSet.objects.raw(_CERTIFICATE_CHAIN.format(**placeholders), [*missing, *known, limit])
     return tuple(bytes(share_set.certificate) for share_set in rows)
 
 

@@ -196,10 +196,11 @@ class Part:
 class BackupFile:
     """A backup file that is read one part at a time. Raises `Fault` if it is damaged or is not a backup.
 
-    `path` may also be the contents of the file, for a caller that must not write them to a disk.
+    `path` may also be the contents of the file, for a caller that must not write them to a disk, or a
+    file descriptor. A descriptor has one position, so its parts cannot be iterated twice at the same time.
     """
 
-    def __init__(self, path: Path | bytes, name: str) -> None:
+    def __init__(self, path: Path | bytes | int, name: str) -> None:
         self.path, self.name = path, name
         self._key = b""
         self._authentic_parts: set[int] = set()
@@ -308,9 +309,14 @@ def password_forms(text: str) -> Sequence[str]:
 
 
 @contextmanager
-def open_backup(path: Path | bytes, name: str) -> Iterator[IO[bytes]]:
+def open_backup(path: Path | bytes | int, name: str) -> Iterator[IO[bytes]]:
     """Open a backup file, or the backup inside a recovery kit. Raises `OSError`, `Fault`."""
-    with io.BytesIO(path) if isinstance(path, bytes) else path.open("rb") as file:
+    with (
+        io.BytesIO(path)
+        if isinstance(path, bytes)
+        else open(path, "rb", closefd=not isinstance(path, int)) as file
+    ):
+        file.seek(0)
         is_kit, size = file.read(2) == b"PK", file.seek(0, io.SEEK_END)
         file.seek(0)
         if not is_kit:
@@ -328,7 +334,7 @@ def open_backup(path: Path | bytes, name: str) -> Iterator[IO[bytes]]:
             raise Fault(name, "is damaged (it cannot be unpacked): use another copy") from None
 
 
-def split_parts(path: Path | bytes, name: str) -> Iterator[list[bytes]]:
+def split_parts(path: Path | bytes | int, name: str) -> Iterator[list[bytes]]:
     """Yield the non-empty lines of each part of a file, whatever its line endings are. Raises `Fault`."""
     lines: list[bytes] = []
     try:

@@ -258,29 +258,47 @@ def _read_parts(path: Path, name: str) -> Iterator[_SealedPart]:
     yield _parse_part(lines, name)
 
 
+def check_part_sizes(file: IO[bytes], name: str, limit: int) -> None:
+    """Raise NodeError if a part has more than about `limit` bytes, because readers load a whole part."""
+    with _unpack(file, name) as data:
+        size = 0
+        while chunk := data.read(limit // 16):
+            size = 0 if b"\n" + _MAGIC in chunk else size + len(chunk)
+            if size > limit:
+                raise NodeError(
+                    "not_a_backup", f"{name} is not a backup that this page can read: use the command line"
+                )
+
+
 @contextmanager
-def _open(path: Path, name: str) -> Iterator[IO[bytes]]:
-    """Open a backup file, or the backup inside a recovery kit."""
-    with path.open("rb") as file:
-        if not file.peek().startswith(b"PK"):
-            yield file
-            return
-        try:
-            kit = zipfile.ZipFile(file)
-            # macOS adds a hidden twin of each file. Encrypted data hardly shrinks, unlike a zip bomb.
-            found = [each for each in kit.infolist() if Path(each.filename).match("[!.]*.quorate")]
-            if len(found) != 1 or found[0].file_size >= 10 * path.stat().st_size:
-                raise NodeError("not_a_backup", f"{name} is not a recovery kit with exactly one backup")
-            with kit.open(found[0]) as backup:
-                yield backup
-        except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError):
-            raise _damaged(name, "it cannot be unpacked") from None
+def _unpack(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
+    """Yield a backup file from its start, or the backup inside a recovery kit."""
+    file.seek(0)
+    is_kit, size = file.read(2) == b"PK", file.seek(0, io.SEEK_END)
+    file.seek(0)
+    if not is_kit:
+        yield file
+        return
+    try:
+        kit = zipfile.ZipFile(file)
+        # macOS adds a hidden twin of each file. Encrypted data hardly shrinks, unlike a zip bomb.
+        found = [each for each in kit.infolist() if Path(each.filename).match("[!.]*.quorate")]
+        if len(found) != 1 or found[0].file_size >= 10 * size:
+            raise NodeError("not_a_backup", f"{name} is not a recovery kit with exactly one backup")
+        with kit.open(found[0]) as backup:
+            yield backup
+    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError):
+        raise _damaged(name, "it cannot be unpacked") from None
 
 
 def _read_lines(path: Path, name: str) -> Iterator[bytes]:
     """Yield the non-empty lines of a file that starts like a backup, whatever its line endings are."""
     try:
-        with _open(path, name) as data, io.TextIOWrapper(data, "utf-8-sig", "replace") as file:
+        with (
+            path.open("rb") as raw,
+            _unpack(raw, name) as data,
+            io.TextIOWrapper(data, "utf-8-sig", "replace") as file,
+        ):
             # A large file of another kind may have no line ends, so its start is checked first.
             start = split_lines(data.read(1 << 16), name)
             if not start or not start[0].startswith(_MAGIC):

@@ -5,13 +5,12 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 from subprocess import Popen
 
 import click
 
 from product import NODE_PAGE_PORT
-from signers.backups import backup_restore, file_format
+from signers.backups import backup_restore
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.password import correct_typed_password
 from signers.backups.saved_copy import SavedCopy
@@ -22,6 +21,7 @@ from signers.errors import NodeError
 from signers.platforms import program
 from signers.store.engine import encryption
 from signers.store.engine.opening import DATABASE_FILE
+from signers.web.uploads import Upload
 from signers.workflow.machine_binding import bind_to_next_machine
 from signers.workflow.node import SignerNode
 
@@ -81,12 +81,10 @@ class _NodeFolder:
     def join(self, link: str) -> None:
         join_coordinator(self.context, *parse_invitation(link))
 
-    def restore(self, backup: bytes, password: str) -> None:
+    def restore(self, backup: Upload, password: str) -> None:
         secret = encryption.parse_password(password)
         with tempfile.TemporaryDirectory(dir=self.context.sibling_path(".app")) as folder:
-            path = Path(folder, "the chosen file")
-            path.write_bytes(backup)
-            contents = backup_restore.verify_backup(file_format.read(path), secret)
+            contents = backup_restore.verify_backup(backup.read_backup(folder), secret)
             with self.context.open_node_store(create=True) as store:
                 if store.initialised:
                     raise NodeError(

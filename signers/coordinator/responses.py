@@ -411,6 +411,7 @@ class PolicySyncResponse(ResponseRecord):
     anchor. `statements` holds the other nodes' policy statements. `erasures` holds the completed Erase
     requests that precede one of the changes. `history` has the hex digests of the completed requests that the
     node can fetch, oldest first. `saved` holds the holders' statements that they have saved their shares.
+    `next_history_page` is 0 unless `history` leaves out older requests.
     """
 
     NAME = "answer"
@@ -423,6 +424,7 @@ class PolicySyncResponse(ResponseRecord):
         tuple[ShownErasure, ...], replace(list_of(ShownErasure, _MAX_ITEMS), sparse=True)
     ] = ()
     history: Annotated[tuple[str, ...], replace(_DIGESTS, sparse=True)] = ()
+    next_history_page: Annotated[int, replace(integer(), sparse=True)] = 0
     saved: Annotated[
         tuple[SignedSetStatement, ...],
         replace(list_of(SignedSetStatement, MAX_SAVED_STATEMENTS), sparse=True),

@@ -116,7 +116,9 @@ class CoordinatorTransport(Protocol):
         Raises TransportError.
         """
 
-    def policies(self, statement: SignedPolicyStatement, *saved: SignedSetStatement) -> PolicySyncResponse:
+    def policies(
+        self, statement: SignedPolicyStatement, *saved: SignedSetStatement, history_page: int = 0
+    ) -> PolicySyncResponse:
         """Send this node's policy statement, and return the updates for its vault. Raises TransportError."""
 
     def fetch_entries(self, vault_id: str, digests: Sequence[str]) -> list[HistoryDocuments]:
@@ -284,8 +286,11 @@ class HttpTransport:
         }
         return parse_response(self.call(INTRODUCTIONS_PATH, body, 0), parse_introductions)
 
-    def policies(self, statement: SignedPolicyStatement, *saved: SignedSetStatement) -> PolicySyncResponse:
+    def policies(
+        self, statement: SignedPolicyStatement, *saved: SignedSetStatement, history_page: int = 0
+    ) -> PolicySyncResponse:
         body: dict[str, Json] = {"saved": [each.to_json() for each in saved]} if saved else {}
+        body |= {"history_page": history_page} if history_page else {}
         return parse_response(
             self.call(POLICIES_PATH, {"statement": statement.to_json(), **body}, 0),
             PolicySyncResponse.from_json,

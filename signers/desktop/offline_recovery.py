@@ -1,12 +1,13 @@
 """The page that combines recovery kits on an offline computer without a node, with the recovery script.
 
-Kits, passwords and keys stay in this process's memory.
+Passwords and keys stay in this process's memory. So do the kits, unless they are very large.
 """
 
 from collections.abc import Mapping
 
+from signers.errors import NodeError
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.web.uploads import uploaded_file
+from signers.web.uploads import Upload, uploaded_file
 from verifier import quorate_recover as recover
 
 # The page is for people. The script has no such limits.
@@ -19,6 +20,7 @@ class OfflineRecovery:
 
     def __init__(self) -> None:
         self._kits: list[recover.BackupFile] = []
+        self._uploads: list[Upload] = []
 
     @property
     def has_kits(self) -> bool:
@@ -35,6 +37,8 @@ class OfflineRecovery:
                 return renderer.redirect("/recover")
         except recover.Fault as fault:
             error = str(fault)
+        except NodeError as refusal:
+            error = refusal.message
         return renderer.render(
             "desktop/recover.html",
             400 if error else 200,
@@ -47,13 +51,15 @@ class OfflineRecovery:
 
     def _add(self, form: Mapping[str, str]) -> None:
         recover.require(self.has_kits or "offline" in form, "This computer", "confirm that it is offline")
-        kit = recover.BackupFile(uploaded_file(form), f"Kit {len(self._kits) + 1}")
+        upload = uploaded_file(form)
+        kit = recover.BackupFile(upload.load(), f"Kit {len(self._kits) + 1}")
         recover.require(any(kit.shares()), kit.name, "contains no key shares")
         kit.unlock(form.get("password", ""))
         kit.authenticate_other_parts()
-        if all(kit.path != each.path for each in self._kits):
+        if upload not in self._uploads:
             _describe_vaults([*self._kits, kit])  # This refuses shares that do not give the certified key.
             self._kits.append(kit)
+            self._uploads.append(upload)  # This also keeps the file open.
 
     def _reveal(self, form: Mapping[str, str]) -> list[recover.Section]:
         quorums = {

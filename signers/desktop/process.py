@@ -27,6 +27,7 @@ from signers.threads import start_thread
 from signers.web.app import PageRequest, screen_request
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.server import PageServer
+from signers.web.uploads import Upload
 from signers.workflow.node import SignerNode
 
 log = logging.getLogger("quorate.app")
@@ -42,7 +43,7 @@ class NodeFolder(Protocol):
 
     def join(self, link: str) -> None: ...
 
-    def restore(self, backup: bytes, password: str) -> None: ...
+    def restore(self, backup: Upload, password: str) -> None: ...
 
     def unlock(self) -> Callable[[], AbstractContextManager[SignerNode]]:
         """Read the node's key once, and return a function that opens the node in any thread."""
@@ -124,7 +125,7 @@ def _join(node_folder: NodeFolder, link: str) -> None:
     call_outside("create the node", link, partial(node_folder.join, link))
 
 
-def _restore(node_folder: NodeFolder, backup: bytes, password: str) -> None:
+def _restore(node_folder: NodeFolder, backup: Upload, password: str) -> None:
     call_outside("create the node", (backup, password), partial(node_folder.restore, backup, password))
 
 

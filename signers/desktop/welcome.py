@@ -12,7 +12,7 @@ from signers.invitation_links import unwrap_link
 from signers.web.app import PageRequest
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.sessions import BrowserSession, claimed_sessions, split_session_path
-from signers.web.uploads import parse_body, uploaded_file
+from signers.web.uploads import Upload, parse_body, uploaded_file
 
 if TYPE_CHECKING:
     from signers.desktop.offline_recovery import OfflineRecovery
@@ -27,7 +27,7 @@ class WelcomePage:
     def __init__(
         self,
         join: Callable[[str], None],
-        restore: Callable[[bytes, str], None],
+        restore: Callable[[Upload, str], None],
         quit_app: Callable[[], PageResponse],
     ) -> None:
         self._join, self._restore, self._quit = join, restore, quit_app
@@ -48,7 +48,7 @@ class WelcomePage:
         if not any(hmac.compare_digest(each.csrf_token, self.session.csrf_token) for each in claimed):
             text = "Start Quorate Signer again, and paste your invitation link into the page that it opens."
             return PageRenderer().message(403, "Your node is not set up yet", text)
-        form = parse_body(request.body) if request.method == "POST" else None
+        form = parse_body(request.body, request.upload) if request.method == "POST" else None
         if form is not None and not self.session.has_sent(form):
             return self._renderer.message(403, "Page expired", "Reload the page and try again.")
         if form and path == "/quit":

@@ -26,7 +26,7 @@ from signers.web.request_pages import RequestPages
 from signers.web.rule_pages import RulePages
 from signers.web.sessions import BrowserSession, BrowserSessionStore, split_session_path
 from signers.web.setup_pages import SetupPages
-from signers.web.uploads import parse_body
+from signers.web.uploads import Upload, parse_body
 from signers.web.vault_pages import VaultPages
 from signers.workflow.node import SignerNode
 
@@ -56,6 +56,7 @@ class PageRequest:
     path: str
     headers: Mapping[str, str]
     body: bytes = b""
+    upload: Upload | None = None
 
 
 def screen_request(request: PageRequest, origins: tuple[str, ...]) -> PageResponse | None:
@@ -156,7 +157,7 @@ class PageApp:
         """Check the CSRF token of a POST, and pass the request of a logged-in browser to its view."""
         path, _, query = target.partition("?")
         is_post = request.method == "POST"
-        form = parse_body(request.body) if is_post else parse_form(query)
+        form = parse_body(request.body, request.upload) if is_post else parse_form(query)
         if is_post and not session.has_sent(form):
             return renderer.message(403, "Page expired", "Reload the page and try again.")
         if is_post and path == "/log-out":

@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import IO
 
-from signers.backups import backup_restore, file_format, rotation, snapshot
+from signers.backups import backup_restore, rotation, snapshot
 from signers.backups.automatic import AutomaticBackups
 from signers.backups.password import correct_typed_password
 from signers.backups.saved_copy import SavedCopy
@@ -23,7 +23,7 @@ from signers.store.engine.encryption import UnlockSecret
 from signers.store.store import NodeStore, clock
 from signers.web.recovery_kit import write_kit
 from signers.web.rendering import PageRenderer, PageResponse
-from signers.web.uploads import uploaded_file
+from signers.web.uploads import MAX_KIT_BYTES, uploaded_file
 from signers.workflow.node import SignerNode
 
 # The page accepts this many wrong passwords in an hour.
@@ -153,6 +153,11 @@ class BackupPages:
             # Windows cannot delete an open file, so the kit is a file that disappears when it is closed.
             kit = tempfile.TemporaryFile(dir=self._state)  # noqa: SIM115
             write_kit(self._node, backup, kit)
+            if kit.tell() > MAX_KIT_BYTES:
+                kit.close()
+                raise NodeError(
+                    "file_unwritable", "the kit is too large for this page: run `quorate-signer backup make`"
+                )
             backup_restore.run_restore_test(self._node, backup, secret, is_local=True)
         kit.seek(0)
         return f"recovery-kit-{path.stem}.zip", kit
@@ -164,11 +169,9 @@ class BackupPages:
     def _test(self, form: Mapping[str, str]) -> PageResponse:
         """Run the restore test of an uploaded kit. Another node's kit is refused before it is decrypted."""
         with tempfile.TemporaryDirectory(prefix="download-", dir=self._state) as folder:
-            path = Path(folder, "the chosen file")
-            path.write_bytes(uploaded_file(form))
             secret = encryption.parse_password(form.get("password", ""))
             backup_restore.run_restore_test(
-                self._node, file_format.read(path), secret, is_local=not self._copy.place
+                self._node, uploaded_file(form).read_backup(folder), secret, is_local=not self._copy.place
             )
         return self._backup_page(is_tested=True)
 

@@ -21,6 +21,7 @@ from signers.platforms import processes
 from signers.web.app import PageApp, PageRequest
 from signers.web.background_calls import BackgroundCalls
 from signers.web.rendering import PageResponse
+from signers.web.uploads import MAX_FORM_BYTES, MAX_KIT_BYTES, Upload, read_body
 from signers.workflow.node import SignerNode
 
 _SECURITY_HEADERS = {
@@ -39,8 +40,6 @@ _SECURITY_HEADERS = {
 }
 _READ_TIMEOUT_S = 10
 _QUEUE_POLL_S = 1.0
-_MAX_BODY_BYTES = 8192
-MAX_UPLOAD_BYTES = 64 << 20
 _MAX_REMEMBERED_FORMS = 32
 # This is a view's response, and the calls whose answers it has lacked.
 _Outcome = tuple[PageResponse, list[Future[Any]]]
@@ -172,16 +171,21 @@ class _PageRequestHandler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         length = self.headers.get("Content-Length", "")
-        limit = MAX_UPLOAD_BYTES if self.path == self.server.upload_path else _MAX_BODY_BYTES
-        if not (length.isascii() and length.isdigit() and len(length) < 9 and int(length) <= limit):
+        limit = MAX_FORM_BYTES + (MAX_KIT_BYTES if self.path == self.server.upload_path else 0)
+        if not (length.isascii() and length.isdigit() and len(length) < 12 and int(length) <= limit):
             self._send(PageResponse(413, "The request is too large."))
             return
-        self._dispatch(self.rfile.read(int(length)))
+        try:
+            body, upload = read_body(self.rfile, int(length))
+        except (OSError, ValueError) as error:
+            self._send(PageResponse(413, f"The request could not be received: {error}."))
+        else:
+            self._dispatch(body, upload)
 
-    def _dispatch(self, body: bytes) -> None:
+    def _dispatch(self, body: bytes, upload: Upload | None = None) -> None:
         names = ("Host", "Origin", "Sec-Fetch-Site", "Sec-Fetch-Mode", "Cookie")
         headers = {name: self.headers.get(name, "") for name in names}
-        self._send(self.server.submit(PageRequest(self.command, self.path, headers, body)))
+        self._send(self.server.submit(PageRequest(self.command, self.path, headers, body, upload)))
 
     def _send(self, response: PageResponse) -> None:
         self.server.upload_path = response.upload_path or self.server.upload_path

@@ -604,7 +604,7 @@ class MailboxTransport:
     ) -> tuple[SignedIntroduction, ...]:
         return self._mailbox.introduce(words, digests)
 
-    def policies(self, statement: SignedPolicyStatement, *saved) -> PolicySyncResponse:
+    def policies(self, statement: SignedPolicyStatement, *saved, history_page=0) -> PolicySyncResponse:
         return self._mailbox.policies(statement, *saved)
 
     def fetch_entries(self, vault_id, digests):

@@ -117,8 +117,11 @@ class InProcessTransport:
         body = {"introductions": [each.to_json() for each in words], "digests": list(digests)}
         return parse_introductions(introductions.handle_introductions(self._call(INTRODUCTIONS_PATH, body)))
 
-    def policies(self, statement: SignedPolicyStatement, *saved: SignedSetStatement) -> PolicySyncResponse:
+    def policies(
+        self, statement: SignedPolicyStatement, *saved: SignedSetStatement, history_page: int = 0
+    ) -> PolicySyncResponse:
         body = {"saved": [each.to_json() for each in saved]} if saved else {}
+        body |= {"history_page": history_page} if history_page else {}
         call = self._call(POLICIES_PATH, {"statement": statement.to_json(), **body})
         return PolicySyncResponse.from_json(policies.handle_policies(call))
 

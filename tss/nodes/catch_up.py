@@ -45,7 +45,15 @@ def load_missing_certificates(missing: Sequence[ShareSet], epochs: Mapping[str, 
         held |= Q(group=parse_id(group_id), epoch=epoch)
     held_hashes = ShareSet.objects.filter(held).values_list("certificate_hash", flat=True)
     # A node that is further behind verifies the rest with the next request that it receives.
-    return load_certificate_chain([each.certificate_hash for each in newest], held_hashes)[:MAX_CERTIFICATES]
+    tips = [_find_page_end(each, epochs.get(str(each.group_id), 0)).certificate_hash for each in newest]
+    return load_certificate_chain(tips, held_hashes)[:MAX_CERTIFICATES]
+
+
+def _find_page_end(newest: ShareSet, held_epoch: int) -> ShareSet:
+    """Return the group's last set that can fit into a response, so that no sync reads the whole chain."""
+    if newest.epoch <= (last := held_epoch + MAX_CERTIFICATES):
+        return newest
+    return ShareSet.objects.filter(group=newest.group_id, epoch=last).first() or newest
 
 
 def _find_newer_sets(node: Node, epochs: Mapping[str, int], active: QuerySet[ShareSet]) -> Iterator[ShareSet]:

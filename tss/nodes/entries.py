@@ -24,7 +24,16 @@ def list_digests(vault: Vault) -> list[str]:
     """Return the digests of the unproved requests and then the ids of the entries, each oldest first."""
     entries = HistoryEntry.objects.filter(vault=vault).order_by("pk").values_list("entry_id", flat=True)
     past = open_unproved_past(vault)
-    return [*(past.list_digests() if past else ()), *entries][-MAX_LISTED_ENTRIES:]
+    return [*(past.list_digests() if past else ()), *entries]
+
+
+def list_page(vault: Vault, page: int) -> dict[str, Json]:
+    """Return the response fields for one page of `list_digests`. Page 0 has the newest digests."""
+    digests = list_digests(vault)
+    end = max(0, len(digests) - page * MAX_LISTED_ENTRIES)
+    if end > MAX_LISTED_ENTRIES:
+        return {"history": digests[end - MAX_LISTED_ENTRIES : end], "next_history_page": page + 1}
+    return {"history": digests[:end]} if end else {}
 
 
 def handle_entries(request: NodeRequest) -> dict[str, Json]:

@@ -17,7 +17,7 @@ from tss.models import PolicyStatement, RequestType, ShareSet
 from tss.nodes import entries, erase_delivery, saved_shares
 from tss.nodes.handlers import NodeRequest, authenticate, read_body
 from tss.nodes.held_vaults import require_held_vault
-from tss.sync import policy_updates
+from tss.sync import policy_updates, proof_cache
 from tss.unproved_gate import open_unproved_past
 from vaults import services as vaults
 from vaults.errors import invalid
@@ -45,6 +45,7 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         )
         items = fields.list("saved", max_length=policy_statement.MAX_GROUPS) if fields.has("saved") else ()
         saved = [SignedSetStatement.from_json(each, f"body.saved[{at}]") for at, each in enumerate(items)]
+        history_page = fields.integer("history_page") if fields.has("history_page") else 0
     if statement.node_id != node.pk or not statement.verify(bytes.fromhex(node.signing_key)):
         raise invalid("statement.signature", "is not a valid signature from this node")
     vault = require_held_vault(node, statement.vault_id)
@@ -59,17 +60,21 @@ def handle_policies(request: NodeRequest) -> dict[str, Json]:
         *proofs.collect_certificate_hashes(parse_intent(each["intent"]) for each in page),
         *(each.certificate_hash for each in sets),
     }
+    if reads_history(node):
+        chain, dealings = proofs.load_set_proofs(vault.pk, tips, known, proof_cache.MAX_CERTIFICATES)
+    else:
+        chain, dealings = proofs.load_certificate_chain(tips, known), []
     other_statements = PolicyStatement.objects.filter(vault=vault, statement__isnull=False).exclude(node=node)
     response: dict[str, Any] = {
-        "certificates": [proofs.to_base64(each) for each in proofs.load_certificate_chain(tips, known)],
-        "decrees": page,
+        "certificates": [proofs.to_base64(each) for each in chain],
+        "decrees": [*page, *(each for each in dealings if each not in page)],
         "groups": [{"manifest": each.manifest, "certificate_hash": each.certificate_hash} for each in sets],
         "statements": list(other_statements.order_by("pk").values_list("statement", flat=True)),
     }
     if page and (erasures := erase_delivery.list_vault_erasures(node, vault)):
         response["erasures"] = erasures
-    if reads_history(node) and (digests := entries.list_digests(vault)):
-        response["history"] = digests
+    if reads_history(node):
+        response |= entries.list_page(vault, history_page)
     if supports(node, ERASE_AFTER_BACKUP) and (relayed := saved_shares.list_statements(vault)):
         response["saved"] = relayed
     return response

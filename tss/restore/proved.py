@@ -13,7 +13,7 @@ from tss.models import Erasure, HistoryEntry, ShareSet, State, TssRequest
 from tss.representation import milliseconds
 from tss.requests import erase_result, expiry
 from tss.requests.writes import batched_request_writes
-from tss.restore import confirmations, current_rows, records
+from tss.restore import confirmations, current_rows, records, refreshes
 from tss.restore.verification import load_entry
 from tss.sync import policy_updates
 from tss.unproved_gate import open_unproved_past
@@ -30,6 +30,8 @@ from wire.intents.intent import CONVERTED, ERASE, EXPORT, REFRESH, ROLE_CHANGE, 
 def restore_entry(vault: Vault, upload: Upload) -> None:
     """Store a verified entry of the vault, which the caller has locked. Raises ItemRefused."""
     intent = upload.completed.intent
+    if refreshes.append_refresh(vault, upload):
+        return
     if upload.completed.entry.link.sets and not history.load_tip(vault.pk):
         # The vault may have gone on without a withheld switch. The holders in the database cannot confirm it,
         # because they may be the former holders who kept it.
@@ -177,10 +179,11 @@ class _Follower:
         done = set(rows.values_list("digest", flat=True))
         positions = {entry.digest: position for position, entry in enumerate(self._side.chain)}
         own_sets = {each.set_hash for each in dealings}
+        unstored = own_sets - self._stored
         missing = {
             each.digest: each
             for each in (*self._side.chain, *dealings, *self._erases)
-            if each.digest.hex() not in done or each.set_hash in own_sets - self._stored
+            if each.digest.hex() not in done or each.set_hash in unstored
         }
         for entry in sorted(
             missing.values(),

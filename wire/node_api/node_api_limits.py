@@ -42,7 +42,7 @@ MAX_DIGESTS, MAX_HISTORIC_REQUESTS = 1000, 20
 # The number of introductions that an `introductions` request submits. It may ask about up to
 # `MAX_KNOWN_REQUESTS` requests.
 MAX_INTRODUCTIONS = 256
-# A response lists this many digests of a vault's history, which allows for a century of a daily Refresh.
+# A response lists this many digests of a vault's history. Older digests are on further pages.
 MAX_LISTED_ENTRIES = 1 << 16
 
 # The limits of a `wallets` request and its response: the number of ceremonies, share sets and reports, and

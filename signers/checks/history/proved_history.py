@@ -127,13 +127,19 @@ class ProvedHistory:
             except RefusalError as refusal:
                 refusals.append(refusal)
         if new:
-            with store.database.exclusive_transaction():
-                refusals += self._store_entries(anchor, new)
+            refusals += self.add_verified(anchor, new).values()
         if refusals:
             raise RefusalError("bad_decree", refusals[0].message)
 
-    def _store_entries(self, anchor: TrustAnchor, new: list[CompletedRequest]) -> list[RefusalError]:
-        store, refusals = self._store, []
+    def add_verified(self, anchor: TrustAnchor, verified: list[CompletedRequest]) -> dict[str, RefusalError]:
+        """Store and enforce results of `verify_for_vault` atomically, and return the refusals by digest."""
+        with self._store.database.exclusive_transaction():
+            return self._store_entries(
+                anchor, [x for x in verified if not self._store.history.has(x.entry_id)]
+            )
+
+    def _store_entries(self, anchor: TrustAnchor, new: list[CompletedRequest]) -> dict[str, RefusalError]:
+        store, refusals = self._store, {}
         # A person has approved each of these later entries, on a node that had applied the earlier one.
         known = (*self._load(anchor).values(), *(each.entry for each in new))
         confirmed = {each.link.after for each in known if each.intent.type != REFRESH}
@@ -142,11 +148,12 @@ class ProvedHistory:
             try:
                 self._check_needs_no_consent(anchor, completed, is_confirmed=intent.digest() in confirmed)
             except RefusalError as refusal:
-                refusals.append(refusal)
+                refusals[completed.digest] = refusal
                 continue
             documents = HistoryDocuments.from_json(completed.to_json(), "entry")
             store.history.save(documents, proved=True)
             store.history.set_mac(documents.entry_id, self._compute_mac(documents))
+            self._loaded[anchor.vault_id][documents.entry_id] = completed.entry
             for certificate in filter(None, (completed.certificate, *completed.named.values())):
                 store.anchors.trust(certificate, anchor.vault_id, self._data_key)
         self.enforce(anchor)

@@ -58,6 +58,10 @@ class PolicySync(NodePart):
         self._erase_handler = erase_handler
         self._attachment_fetcher = attachment_fetcher
         self._due: dict[str, None] = {}
+        # These due vaults have news, which must not wait for the end of a download.
+        self._announced: set[str] = set()
+        # This is the page of each vault's list of past requests to ask for next. The newest page is 0.
+        self._pages: dict[str, int] = {}
         # These vaults' last statement reports an open ceremony, which may end without a new certificate.
         self._unsettled: set[str] = set()
         # This caches the parsed sets by certificate hash, because a vault that is refreshed daily has
@@ -120,6 +124,7 @@ class PolicySync(NodePart):
         restored = announced and announced & {each.vault_id for each in store.shares.restored_undecided()}
         news = self._successors.list_vaults_with_news()
         self._due |= dict.fromkeys(sorted(self._lifecycle.awaiting_entry | restored | news))
+        self._announced |= (announced | self._lifecycle.awaiting_entry) & self._due.keys()
         self._lifecycle.awaiting_entry, self._started = set(), True
 
     def _is_outdated(self, vault_id: str) -> bool:
@@ -136,9 +141,15 @@ class PolicySync(NodePart):
         """Send one vault's statement, and verify and apply the response. Return whether the governance
         changed.
         """
-        anchor = self._anchor(vault_id)
+        # An exchange lists the whole history, so the turns of a download go without it.
+        if vault_id not in self._announced and self._history_sync.resume(transport, vault_id):
+            self._due[vault_id] = None
+            return False
+        anchor, page = self._anchor(vault_id), self._pages.pop(vault_id, 0)
+        page = 0 if vault_id in self._announced else page
+        self._announced.discard(vault_id)
         sent, saved = self._sign_statement(anchor), self._successors.sign(vault_id)
-        response = transport.policies(sent, *saved)
+        response = transport.policies(sent, *saved, history_page=page)
         # An Erase is verified against the policy of its time.
         self._erase_handler.handle(response.erasures)
         self._lifecycle.adopt_known(response.certificates)
@@ -149,6 +160,8 @@ class PolicySync(NodePart):
         finally:
             has_more = self._history_sync.download(transport, vault_id, response.history)
             self._lifecycle.adopt_known()
+        if has_more or response.next_history_page:
+            self._pages[vault_id] = page if has_more else response.next_history_page
         self._attachment_fetcher.fetch_for_changes(transport, response.decrees)
         rosters = [self._verify_roster(self._anchor(vault_id), verifier, group) for group in response.groups]
         self._successors.record(vault_id, (*saved, *response.saved), response.statements)
@@ -156,7 +169,7 @@ class PolicySync(NodePart):
         # `current` covers this exchange's own writes, which must not cause another turn at once.
         self._store.anchors.changed.discard(vault_id)
         self._unsettled = self._unsettled - {vault_id} | ({vault_id} if current.open_ceremony else set())
-        if current == sent and not has_more:
+        if current == sent and vault_id not in self._pages:
             gaps = policy_enforcement.find_enforcement_gaps(
                 current, self._known_sets(vault_id), rosters, response.statements
             )

@@ -118,7 +118,8 @@ class RestoreUploader:
         """Upload past requests in batches, and return the digests that are still missing, in order."""
         lacking: dict[str, bool] = {}
         batch, bytes_left = list[HistoryDocuments](), MAX_CALL_BYTES
-        for upload in chain.from_iterable(map(self._with_attachments, self._store.history.get(missing))):
+        stored = (each for digest in missing for each in self._store.history.get([digest]))
+        for upload in chain.from_iterable(map(self._with_attachments, stored)):
             size = _estimate_size(upload)
             if batch and (size > bytes_left or len(batch) == MAX_HISTORIC_REQUESTS):
                 lacking |= _upload_batch(transport, batch)

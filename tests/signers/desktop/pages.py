@@ -1,5 +1,6 @@
 """A visitor of the desktop app's pages in the test's own process."""
 
+import io
 import re
 from pathlib import Path
 from urllib.parse import urlencode
@@ -9,6 +10,7 @@ from signers.desktop.welcome import WelcomePage
 from signers.web.app import PageApp, PageRequest
 from signers.web.rendering import PageRenderer
 from signers.web.sessions import BrowserSession
+from signers.web.uploads import read_body
 
 ORIGIN = "http://127.0.0.1:1"
 
@@ -40,7 +42,9 @@ class Visitor:
     def send(self, method, path, body=b""):
         headers = {"Host": ORIGIN.removeprefix("http://"), "Origin": ORIGIN, "Cookie": self.cookie}
         headers |= {"Sec-Fetch-Site": "", "Sec-Fetch-Mode": ""}
-        return self.page.respond(PageRequest(method, self.prefix + path, headers, body))
+        return self.page.respond(
+            PageRequest(method, self.prefix + path, headers, *read_body(io.BytesIO(body), len(body)))
+        )
 
     def get(self, path):
         return self.send("GET", path)
@@ -73,12 +77,16 @@ class Visitor:
         return kit
 
     def upload(self, path, file, **form):
-        fields = {name: text.encode() for name, text in ({"token": self.token} | form).items()}
-        parts = (
-            b'--boundary\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n' % (name.encode(), value)
-            for name, value in (fields | {"file": file}).items()
-        )
-        return self.send("POST", path, b"".join(parts) + b"--boundary--\r\n")
+        return self.send("POST", path, encode_upload(file, **{"token": self.token} | form))
+
+
+def encode_upload(file, **form):
+    fields = {"file": file} | {name: text.encode() for name, text in form.items()}
+    parts = (
+        b'--boundary\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n' % (name.encode(), value)
+        for name, value in sorted(fields.items(), key=lambda each: each[0] != "token")
+    )
+    return b"".join((*parts, b"--boundary--\r\n"))
 
 
 def visit_desktop_pages(world):

@@ -18,6 +18,7 @@ from signers.cli.context import CliContext
 from signers.desktop.welcome import WelcomePage
 from signers.errors import NodeError
 from signers.store import backup_records
+from signers.web.uploads import Upload
 from tests.signers.backup_files import PASSWORD, back_up
 from tests.signers.desktop.pages import Visitor, start_page
 from tests.signers.world import VAULT
@@ -175,7 +176,7 @@ def test_a_restored_kit_counts_only_when_its_holder_says_where_it_is(keyed, tmp_
     visitor, password = start_app(keyed)
     context = CliContext(tmp_path / "new laptop")
     context.sibling_path(".app").mkdir()
-    _NodeFolder(context, 0).restore(visitor.save_kit(password), password)
+    _NodeFolder(context, 0).restore(Upload(file=io.BytesIO(visitor.save_kit(password))), password)
     with context.unlock_node() as node:
         assert backup_records.load_backup_status(node.store)["backup"]["sets"] == []
         visitor = Visitor(start_page(node))

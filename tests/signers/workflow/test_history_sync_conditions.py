@@ -63,7 +63,7 @@ def test_a_long_download_continues_in_the_next_turn_and_forgets_what_is_no_longe
     monkeypatch.setattr(history_sync, "MAX_HISTORIC_REQUESTS", 1)
     monkeypatch.setattr(history_sync, "_CALLS_PER_TURN", 2)
     assert node.download([*"abcd"]) == (True, [["a"], ["b"]])
-    assert node.download([*"bcd"]) == (True, [["c"], ["d"]])
+    assert node.download([*"bcde"]) == (True, [["c"], ["d"]])
     assert node.download([*"abcd"]) == (False, [["a"]])
 
 
