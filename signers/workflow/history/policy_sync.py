@@ -121,7 +121,9 @@ class PolicySync(NodePart):
         self._due |= {
             each[1]: None for each in sorted(self.waiting) if each not in asked or each[1] in announced
         }
-        restored = announced and announced & {each.vault_id for each in store.shares.restored_undecided()}
+        restored = announced and announced & {
+            each.vault_id for each in store.shares.restored_undecided() if each.base
+        }
         news = self._successors.list_vaults_with_news()
         self._due |= dict.fromkeys(sorted(self._lifecycle.awaiting_entry | restored | news))
         self._announced |= (announced | self._lifecycle.awaiting_entry) & self._due.keys()
