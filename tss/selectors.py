@@ -9,10 +9,11 @@ from django.db.models.functions import StrIndex, Upper
 
 from foundation.db import Batched, CompiledQuery, run_batched
 from tss import approval_cache
-from tss.models import COMPATIBLE_TYPES, ShareSet, SigningResult, State, TssRequest
+from tss.models import COMPATIBLE_TYPES, ShareSet, SigningResult, State, TssRequest, Voter
 from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Holder, HolderStatus, Node, Organisation, Vault
+from vaults.selectors import parse_id
 from wire.intents.intent import RECOVERY, RESHARE, Intent
 
 _REQUESTS = CompiledQuery(
@@ -77,12 +78,14 @@ def count_compatible_requests(group_id: uuid.UUID | str) -> int:
 
 
 def find_first_share_set(node: Node, vault_id: str) -> ShareSet | None:
-    """Return the vault's first share set, or None unless the vault belongs to the node's organisation."""
-    sets = ShareSet.objects.filter(group__vault__organisation=node.organisation_id, previous_hash="")
-    try:
-        return sets.filter(group__vault=uuid.UUID(vault_id)).select_related("ceremony__request").first()
-    except ValueError:
-        return None
+    """Return the vault's first share set, if it is in the node's organisation or a request names the node."""
+    sets = ShareSet.objects.filter(group__vault=parse_id(vault_id), previous_hash="")
+    first = sets.select_related("ceremony__request").first()
+    if first is None or first.ceremony.request.organisation_id == node.organisation_id:
+        return first
+    # A service signer belongs to no organisation, and needs the first intent to join an unproved vault (R40).
+    asked = Voter.objects.filter(node=node, request__vault=first.ceremony.vault_id)
+    return first if asked.exists() else None
 
 
 def list_replaced_nodes(organisation_id: uuid.UUID | None) -> set[str]:

@@ -7,7 +7,7 @@ import pytest
 from signers.errors import NodeError
 from tests.chains.evm_builders import ETH
 from tests.signers.checks.local_rules import rules
-from tests.signers.checks.test_sweeps import SWEEPS, WITHDRAWALS, template, vault
+from tests.signers.checks.sweeping import SWEEPS, WITHDRAWALS, template, vault
 from tests.signers.node_records import code_after_sync, stored_record
 from tests.signers.world import DAY, now_ms
 

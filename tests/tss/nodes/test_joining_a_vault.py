@@ -8,11 +8,12 @@ from signers.coordinator.responses import VaultOrigin
 from signers.errors import NodeError
 from signers.workflow.history.anchor_fetch import anchor_from_origin
 from tests.tss.real_nodes import CoordinatorWithRealNodes
-from tests.tss.real_vaults import coordinator
+from tests.tss.real_vaults import coordinator, current_main_group
+from tss.selectors import find_first_share_set
 from tss.services import cancel_request
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from vaults.models import Group
+from vaults.models import Group, Node
 
 __all__ = ["coordinator"]
 
@@ -59,13 +60,24 @@ def test_r6_an_altered_trust_anchor_is_refused_or_has_another_fingerprint(
         (replace(good, intent=good.intent.replace(vault_id, other)), other),
     ):
         with pytest.raises(NodeError) as caught:
-            anchor_from_origin(coordinator.nodes["Dave"].store, vault, wrong)
+            anchor_from_origin(coordinator.nodes["Alice"].store, vault, wrong)
         assert caught.value.code == "bad_anchor"
     moved = replace(coordinator.nodes["Alice"].anchor(vault_id), certificate_hash=bytes(32))
     assert (
         moved.vault_fingerprint()
-        != anchor_from_origin(coordinator.nodes["Dave"].store, vault_id, good).vault_fingerprint()
+        != anchor_from_origin(coordinator.nodes["Alice"].store, vault_id, good).vault_fingerprint()
     )
     for unknown in (other, "Treasury"):
         with pytest.raises(ServiceError, match="The vault does not exist"):
             fetch_anchor(coordinator, "Alice", unknown)
+
+
+def test_r40_a_node_without_an_organisation_gets_the_first_intent_once_a_request_names_it(
+    coordinator,
+) -> None:
+    coordinator.join("Signer")
+    signer, vault_id = Node(pk=coordinator.nodes["Signer"].identity.node_id), str(coordinator.vault.id)
+    assert find_first_share_set(signer, vault_id) is None
+    group = coordinator.group("Signer", "Alice", type="SigningGroup")
+    coordinator.ask("KeyGenFromKeyGroup", group, source_group_id=str(current_main_group(coordinator).id))
+    assert find_first_share_set(signer, vault_id).epoch == 1
