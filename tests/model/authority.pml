@@ -7,11 +7,12 @@
  *
  * Bounds: a Main, a Signing and a Recovery group, each 2 of 3, and then STEPS honest or forged requests. At most
  * FORMER_HOLDERS holders leave. With SECOND_VAULT, the node may join a vault that claims the same root keys.
+ * With ALLOW_UNPROVED, the holders' nodes approve an unproved first key, as 0.5.0 and rules before version 6 do.
  */
 
 #define RELEASED 0 /* The rules of 0.4.0. */
 #define LEGACY 1   /* The rule for a vault from an earlier release, which may switch to a proved history. */
-#define PROVED 2   /* A vault that has a proved history from its first key. */
+#define NEW 2      /* A new vault. The coordinator chooses whether it asks for a proved first key. */
 
 #define FIRST 3
 #define SLOTS (FIRST + STEPS)
@@ -41,7 +42,8 @@ int keys, shares[SLOTS]; /* What the attacker has. */
 short filed, applied, ended;
 byte main_group, newest[SLOTS];
 int revoked;
-bool is_switched;
+bool is_switched; /* It has the root of a proved history. */
+bool has_first_intent;
 bool was_behind; /* It accepted a forgery while it had not applied every honest request. */
 
 byte pick, other;
@@ -88,7 +90,7 @@ inline run_honest_request() {
     source[count] = pick; signers[count] = holders[pick];
     if
     :: group[pick] == true_main -> kind[count] = POLICY
-    :: group[pick] == true_main && RULES == LEGACY && !has_switched -> kind[count] = SWITCH; has_switched = true
+    :: group[pick] == true_main && RULES != RELEASED && !has_switched -> kind[count] = SWITCH; has_switched = true
     :: MAY_LEAVE(1) ->
         /* The holder with the lowest number leaves, and the Reshare may or may not revoke its id. */
         kind[count] = RESHARE; replaced[count] = holders[pick] & -holders[pick];
@@ -157,7 +159,7 @@ inline check_unproved() {
 }
 
 inline print_requests() {
-    printf("COUNTEREXAMPLE\n");
+    printf("COUNTEREXAMPLE\nFIRST KEY proved: %d\n", HAS(proved, 0));
     for (i : FIRST .. count - 1) {
         printf("REQUEST %d: ", i); printm(kind[i]);
         printf(" by set %d for group %d, forged: %d, accepted: %d\n", source[i], group[i], HAS(forged, i),
@@ -166,11 +168,18 @@ inline print_requests() {
     skip
 }
 
+#ifdef WITHOUT_PINNED_KIND
+#define SEEMS_UNPROVED (!is_switched)
+#else
+#define SEEMS_UNPROVED (!is_switched && has_first_intent && !HAS(proved, 0))
+#endif
+
 inline show_request() {
+    if :: pick == 0 && HAS(proved, 0) -> is_switched = true; has_first_intent = true :: else fi;
     if
     /* An entry is verified alone. Whether it then counts can only make the node accept less. */
     :: HAS(proved, pick) -> is_accepted = is_switched || kind[pick] == SWITCH
-    :: !HAS(proved, pick) && is_switched -> is_accepted = 0
+    :: !HAS(proved, pick) && !SEEMS_UNPROVED -> is_accepted = 0
     :: else -> check_unproved()
     fi;
     REACH(0, !is_accepted && HAS(forged, pick), "REACHED refused forgery\n");
@@ -207,22 +216,27 @@ inline show_request() {
     fi
 }
 
-/* The oldest backup is enough, because the coordinator can show the node the later requests again. */
+/* The oldest backup is enough, because the coordinator can show the node the later requests again. A node that
+ * joins a new vault starts in the same way: it has the first certificates, but no intent and no entry. */
 inline restore_node() {
     filed = BIT(FIRST) - 1; applied = filed; ended = 0; main_group = 0; revoked = 0;
-    is_switched = RULES == PROVED; was_behind = false;
+    is_switched = false; has_first_intent = RULES != NEW; was_behind = false;
     for (i : 0 .. SLOTS - 1) { newest[i] = (i < FIRST -> i : 0) }
     skip
 }
 
 init {
+    if
+    :: RULES != NEW || ALLOW_UNPROVED
+    :: RULES == NEW -> proved = BIT(FIRST) - 1
+    fi;
     d_step {
         next_identity = 3;
         for (count : 0 .. FIRST - 1) {
             kind[count] = (count == 2 -> DEAL_RECOVERY : DEAL_SIGNING); true_set[count] = count;
             new_group(7 << next_identity); next_identity = next_identity + 3
         }
-        shares[0] = (SIGNER -> BIT(5) : 0); keys = STRANGERS | shares[0]; has_switched = RULES == PROVED;
+        shares[0] = (SIGNER -> BIT(5) : 0); keys = STRANGERS | shares[0]; has_switched = HAS(proved, 0);
         restore_node()
     };
     do
@@ -234,6 +248,7 @@ init {
             forge_request()
         :: d_step { show_request(); skip }
         :: d_step { pick == 0 -> restore_node() }
+        :: pick == 0 -> has_first_intent = true
         fi;
         pick = 0; other = 0
     }

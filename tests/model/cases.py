@@ -10,15 +10,40 @@ _KINDS = ("DEAL", "REFRESH", "RESHARE", "POLICY", "PROMOTE", "RECOVER", "REPLACE
 _OLD_RULES = ("OLD_APPROVALS", "OLD_EVICTION", "OLD_EXCHANGE", "OLD_DATES")
 _NEVER = 2**30
 _DEFAULTS = {
-    "authority": {"STEPS": 4, "SIGNER": 1, "FORMER_HOLDERS": 12, "SECOND_VAULT": 1, "EXCUSE_NODE_BEHIND": 0},
+    "authority": {"STEPS": 4, "SIGNER": 1, "FORMER_HOLDERS": 12, "SECOND_VAULT": 1}
+    | dict.fromkeys(("EXCUSE_NODE_BEHIND", "ALLOW_UNPROVED"), 0),
     "completion": {"STEPS": 3, "CAPACITY": 2, "PROVED": 0} | dict.fromkeys(_OLD_RULES, 0),
-    "history": {"SIGNING": 1, "RECOVERY": 1, "SIGNER": 0, "RESTORES": 0, "REPLAY_EVERY": _NEVER},
+    "history": {"SIGNING": 1, "RECOVERY": 1, "SIGNER": 0, "REPLAY_EVERY": _NEVER}
+    | dict.fromkeys(("RESTORES", "LOSSES", "WAIT_FOR_BACKUPS"), 0),
+    "honest": {"STEPS": 4, "SIGNING": 1, "RECOVERY": 1, "WAITS": "EVERY_REASON"}
+    | dict.fromkeys(("WAY_OUT", "HOSTILE_PARTICIPANT"), 0),
 }
 _RELEASED = {"RULES": "RELEASED", "EXCUSE_NODE_BEHIND": 1}
 _RECOVERY_LOST = {"STEPS": 4, "RECOVERY_LOST": 1, "IGNORE_LOCKOUT": 1}
 _MAIN_ONLY = {"kinds": "RESHARE POLICY", "SIGNING": 0, "RECOVERY": 0}
 _PROMOTIONS = {"kinds": "PROMOTE ERASE REFRESH", "STEPS": 4, "RECOVERY": 0}
-_REFRESH_FIRST = _PROMOTIONS | {"REFRESH_FIRST": 1}
+_SIGNERS = _PROMOTIONS | {"kinds": "PROMOTE ERASE REFRESH POLICY", "SIGNER": "EVERY_GROUP"}
+_RESTORED = _PROMOTIONS | {"RESTORES": 1, "IGNORE_LOCKOUT": 1}
+_OLD_BACKUP = _RESTORED | {"STEPS": 3, "LOSSES": "UNSAVED", "BACKUP_IS_KEPT": 1}
+_LOSSES = {"STEPS": 3, "SIGNING": 0, "IGNORE_LOCKOUT": 1}
+_UNINFORMED = _LOSSES | {"kinds": "POLICY RECOVER REPLACE ERASE REFRESH", "LOSSES": "UNINFORMED"}
+_UNSAVED = _LOSSES | {
+    "kinds": "POLICY RECOVER REPLACE ERASE REFRESH RESHARE",
+    "LOSSES": "UNSAVED",
+    "SIGNER": 1,
+}
+_JOINERS = _LOSSES | {
+    "kinds": "RECOVER REPLACE RESHARE ERASE",
+    "LOSSES": "UNINFORMED",
+    "SIGNER": "EVERY_GROUP",
+}
+_FORMER_MAIN = _JOINERS | {"kinds": "PROMOTE RESHARE ERASE", "SIGNING": 1, "RECOVERY": 0}
+_FORMER_MAIN_UNSAVED = _FORMER_MAIN | {
+    "kinds": "PROMOTE REFRESH RESHARE ERASE",
+    "LOSSES": "UNSAVED",
+    "WAIT_FOR_BACKUPS": 1,
+}
+_STALLS = ("contradiction", "change during a stall", "late completion")
 _SETTLEMENTS = _RECOVERY_LOST | {"kinds": "POLICY RECOVER ERASE REFRESH", "SIGNING": 0, "SIGNER": 1}
 _CONFLICTS = ("two tips", "overtaken tip", "settlement", "erasure")
 _EVERYTHING = (*_CONFLICTS, "rival sets", "Recovery")
@@ -72,11 +97,15 @@ def _history(
     return Case(name, "history", settings, expected, reaches, tuple(kinds.split()) or _KINDS, is_large)
 
 
+def _honest(name: str, expected: str = HOLDS, reaches: tuple[str, ...] = (), **settings: object) -> Case:
+    return Case(name, "honest", settings, expected, reaches, is_large=expected == HOLDS)
+
+
 SHORT = _history("two requests", reaches=("two tips", "rival sets", "overtaken tip"), STEPS=2, REPLAY_EVERY=1)
 
 CASES = (
     # The rules of this release.
-    _authority("proved vault", reaches=("refused forgery", "Recovery"), RULES="PROVED"),
+    _authority("new vault", reaches=("refused forgery", "Recovery"), RULES="NEW"),
     _authority(
         "older vault", reaches=("refused forgery", "Recovery", "switch"), RULES="LEGACY", EXCUSE_NODE_BEHIND=1
     ),
@@ -113,20 +142,49 @@ CASES = (
         "Recovery group is lost", reaches=_CONFLICTS, kinds="PROMOTE ERASE", **_RECOVERY_LOST, REPLAY_EVERY=37
     ),
     _history("lost entries", reaches=("rival sets", "settlement"), **_MAIN_ONLY, STEPS=5, REPLAY_EVERY=211),
+    _history("Erase with a signer in every group", reaches=_CONFLICTS, **_SIGNERS),
+    _history("Erase with a kept backup", reaches=_CONFLICTS, **_RESTORED, BACKUP_IS_KEPT=1),
     _history(
-        "Refresh first, signer in every group", reaches=_CONFLICTS, **_REFRESH_FIRST, SIGNER="EVERY_GROUP"
+        "Erase with signers and a kept backup",
+        reaches=_CONFLICTS,
+        **_RESTORED | {"kinds": "PROMOTE ERASE"},
+        BACKUP_IS_KEPT=1,
+        SIGNER="EVERY_GROUP",
     ),
-    _history(
-        "Refresh first, restored node", reaches=_CONFLICTS, **_REFRESH_FIRST, RESTORES=1, IGNORE_LOCKOUT=1
-    ),
-    _history("Refresh first, after a settlement", reaches=_CONFLICTS, **_SETTLEMENTS, REFRESH_FIRST=1),
+    _history("Erase with an old backup", reaches=_CONFLICTS, **_OLD_BACKUP, WAIT_FOR_BACKUPS=1),
+    _history("Erase after a settlement", reaches=_CONFLICTS, **_SETTLEMENTS),
+    _history("receivers give up", reaches=("Recovery", "erasure"), **_UNINFORMED),
+    _history("receivers give up, with signers", reaches=("Recovery", "erasure"), **_JOINERS | {"STEPS": 2}),
+    _history("unsaved shares are lost", reaches=("Recovery", "erasure"), **_UNSAVED, WAIT_FOR_BACKUPS=1),
+    # A search with the way out includes every run in which nobody uses it.
+    _honest("stalled ceremonies", reaches=(*_STALLS, "way out"), WAY_OUT=1),
     # The documented limits.
-    _history("limit: Erase after a settlement", "no_loss", **_SETTLEMENTS),
+    _authority("limit: unproved first key is allowed", "authority", RULES="NEW", ALLOW_UNPROVED=1),
+    _honest(
+        "limit: hostile participant after a way out", "no_conflict", STEPS=2, WAY_OUT=1, HOSTILE_PARTICIPANT=1
+    ),
+    _history("limit: no wait for backups", "no_loss", **_UNSAVED),
+    _history("limit: former Main, Reshare after a Recovery", "no_loss", **_JOINERS),
+    _history("limit: former Main, joining holder", "no_loss", **_FORMER_MAIN),
+    _history("limit: former Main, unsaved shares", "no_loss", **_FORMER_MAIN_UNSAVED),
     _authority("limit: older vault, node is behind", "authority", RULES="LEGACY"),
-    _authority("limit: attacker has t shares", "authority", RULES="PROVED", WITHOUT_ASSUMPTION=1),
-    _history("limit: signer in every group", "no_loss", **_PROMOTIONS, SIGNER="EVERY_GROUP"),
+    _authority("limit: attacker has t shares", "authority", RULES="NEW", WITHOUT_ASSUMPTION=1),
     _history("limit: restored node locks out", "no_lockout", STEPS=3, RESTORES=1),
-    _history("limit: restored node erases", "no_loss", **_PROMOTIONS, RESTORES=1, IGNORE_LOCKOUT=1),
+    _history("limit: restored node erases", "no_loss", **_RESTORED),
+    _history("wider waits, joining holder", reaches=_CONFLICTS, **_FORMER_MAIN, WIDER_WAITS=1),
+    _history("wider waits, unsaved shares", reaches=_CONFLICTS, **_FORMER_MAIN_UNSAVED, WIDER_WAITS=1),
+    # Demanding a Refresh instead of a unanimous Erase helps only if the backup is newer than that Refresh.
+    _history("Refresh first, new backup", reaches=_CONFLICTS, **_RESTORED, WITHOUT_UNANIMITY=1),
+    _history("Refresh first, old backup", "no_loss", **_OLD_BACKUP, WITHOUT_UNANIMITY=1),
+    # The rules of 0.5.0.
+    _authority(
+        "0.5.0: new vault is kept unproved", "authority", RULES="NEW", ALLOW_UNPROVED=1, WITHOUT_PINNED_KIND=1
+    ),
+    _authority("0.5.0: node has no entry yet", "authority", RULES="NEW", WITHOUT_PINNED_KIND=1),
+    _history("0.5.0: receivers give up", "no_loss", **_UNINFORMED, OLD_ERASURE=1),
+    _history("0.5.0: Erase with a signer in every group", "no_loss", **_SIGNERS, OLD_ERASURE=1),
+    _history("0.5.0: Erase after a settlement", "no_loss", **_SETTLEMENTS, OLD_ERASURE=1),
+    _honest("0.5.0: stalled ceremonies", "no_conflict", WAITS="SAME_GROUP|ERASES_DEALERS"),
     # The rules of 0.4.0. Its takeovers also work on a node that is up to date.
     _authority("0.4.0: former holder and signer", "authority", **_RELEASED, FORMER_HOLDERS=1, SECOND_VAULT=0),
     _authority(
@@ -138,17 +196,33 @@ CASES = (
     _completion("0.4.0: certificate is not adopted", "recovery", OLD_EXCHANGE=1),
     _completion("0.4.0: backdated Recovery", "no_loss", OLD_DATES=1),
     # This release without one of its rules.
-    _authority("without share proofs", "authority", RULES="PROVED", WITHOUT_PROOFS=1),
+    _authority("without share proofs", "authority", RULES="NEW", WITHOUT_PROOFS=1),
+    *(
+        _honest(f"without the wait {each}", "no_conflict", STEPS=2, WAITS=f"EVERY_REASON-{each}")
+        for each in ("BOTH_GOVERN", "SAME_GROUP", "REPLACES_VOTERS", "ERASES_DEALERS")
+    ),
+    _history("without the latest settlement", "no_loss", **_SIGNERS, WITHOUT_LATEST_SETTLEMENT=1),
+    _history(
+        "without the receivers' statements", "no_loss", **_JOINERS | {"STEPS": 2}, WITHOUT_UNCONFIRMED=1
+    ),
     _history("without overtaken entries", "authority", STEPS=2, WITHOUT_C3=1),
     _history(
         "without the stop in a conflict", "no_loss", kinds="PROMOTE ERASE", STEPS=4, WITHOUT_CONFLICT_STOP=1
     ),
-    _history("without the entry of an erased set", "no_loss", STEPS=3, SIGNING=0, WITHOUT_ERASED_ENTRY=1),
+    _history(
+        "without the entry of an erased set",
+        "no_loss",
+        STEPS=3,
+        SIGNING=0,
+        SIGNER="EVERY_GROUP",
+        WITHOUT_ERASED_ENTRY=1,
+    ),
     _history(
         "without overtaken promotions",
         "no_loss",
         kinds="PROMOTE ERASE",
         **_RECOVERY_LOST,
+        SIGNER="EVERY_GROUP",
         WITHOUT_ERASED_PROMOTION=1,
     ),
     _history("without complete lines", "continuity", **_MAIN_ONLY, STEPS=3, WITHOUT_COMPLETE_LINES=1),

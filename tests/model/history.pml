@@ -8,44 +8,42 @@
  * service signer, so that one honest holder completes a request there.
  *
  * Bounds: STEPS requests of the KINDS, after the creation of the Main group, and of a Signing and a Recovery
- * group if SIGNING and RECOVERY are 1. RESTORES nodes are restored from a backup.
+ * group if SIGNING and RECOVERY are 1. RESTORES nodes are restored from a backup. LOSSES says which shares are lost
+ * without being erased. WAIT_FOR_BACKUPS is the policy's `erase_after_backup`, and OLD_ERASURE selects the
+ * erasing rules of 0.5.0.
  */
+
+#define UNINFORMED 1 /* A joining holder gives up its node unless it has learned that the dealing completed. */
+#define UNSAVED 2    /* Every share that is in no backup is lost. */
 
 #define FIRST (1 + SIGNING + RECOVERY)
 #define SLOTS (FIRST + STEPS + 1) /* The last slot is for the honest coordinator's request. */
 #define EVERY_GROUP 32767
-#include "state.pml"
+#include "requests.pml"
 
-byte count;                 /* The number of entries, and the index of the request that is being built. */
-short recovery_groups;
 byte holder[2 * SLOTS];     /* The nodes that hold set s are holder[2 * s] and holder[2 * s + 1]. */
 short known[2 * SLOTS];     /* The entries that each node has stored. */
 short promoted[2 * SLOTS];  /* The promotions of its own group that each node has approved. */
+short recovered[2 * SLOTS]; /* The Recoveries that each node has approved. */
+short unanimous;            /* The Erase requests that all Main holders must approve. */
+short backed_up;            /* With UNSAVED, the sets whose holders have stated that they saved their shares. */
+int missing, in_backup;     /* The shares that restored nodes have lost, and those that their backups have. */
 byte restores;
 
 /* The choices for the current request. They are cleared afterwards, so that equal histories are one state. */
-byte pick, place, node;
+byte place, node;
 int voters;
 short view, offered, offered_sets, saved[2 * SLOTS];
-bool is_valid;
 
-hidden int k, m, n, s, g, v, is_accepted, is_decider, over, keep, all_over, all_keeps, all_sides;
-hidden int all_tips, side, lost, can_lead, must_lead, goals, histories;
+hidden int n, s, g, v, is_accepted, is_decider, over, keep, all_over, all_keeps, all_sides;
+hidden int all_tips, side, lost, can_lead, must_lead, histories;
+hidden int main_knows, followed, main_stays, successor, settlements_made, followers[SLOTS], is_retired;
 hidden int authority, no_loss, no_lockout, convergence, continuity, recovery;
 
-#define ALL (BIT(count) - 1)
-#define IS_RECOVERY(set) HAS(recovery_groups, group[set])
-#define MAIN main_group[after[count]]
 #define NEXT_SUBSET(subset, mask) (((subset) - (mask)) & (mask))
 /* A voter is only warned about a set that it does not know, so such a set passes. */
 #define IS_CURRENT(set) (!HAS(retired, group[set]) && !HAS(dropped, set) && (live[group[set]] == NONE \
     || live[group[set]] == set || epoch[live[group[set]]] < epoch[set]))
-
-inline choose(variable, most) {
-    variable = 0;
-    do :: variable < most -> variable++ :: break od;
-    skip
-}
 
 inline choose_subset(variable, mask) {
     variable = 0;
@@ -53,24 +51,23 @@ inline choose_subset(variable, mask) {
     skip
 }
 
-/* Fills in the fields that follow from the kind, `after`, the source and the target. */
-inline complete_request() {
-    k = kind[count]; m = after[count];
-    group[count] = (k == DEAL || k == RECOVER -> count : group[target[count]]);
-    epoch[count] = (k == DEAL || k == RECOVER -> 1 : epoch[target[count]] + MAKES_SET(count));
-    chain[count] = chain[m] | (GOVERNS(count) -> BIT(count) : 0);
-    line[count] = (MAKES_SET(count) -> BIT(count) | (epoch[count] > 1 -> line[target[count]] : 0) : 0);
-    proof[count] = BIT(count) | chain[count] | (SEVERAL(line[count]) -> proof[target[count]] : 0);
-    policy[count] = (k == POLICY -> count : policy[m]);
-    main_group[count] = (k == PROMOTE || k == RECOVER -> group[count] : MAIN);
-    former_mains[count] = (former_mains[m] | (k == RECOVER -> BIT(MAIN) : 0)) & ~BIT(main_group[count])
-}
-
-inline clear_request() {
-    kind[count] = 0; after[count] = 0; source[count] = 0; target[count] = 0; group[count] = 0;
-    epoch[count] = 0; overrules[count] = 0; keeps[count] = 0; chain[count] = 0; policy[count] = 0;
-    main_group[count] = 0; former_mains[count] = 0; holder[2 * count] = 0; holder[2 * count + 1] = 0;
-    line[count] = 0; proof[count] = 0; recovery_groups = recovery_groups & ALL
+/* This mirrors `check_main_stays` for a node that has approved `recoveries`. The result is in `main_stays`. */
+inline check_main_stays(erase, recoveries) {
+    main_stays = 1;
+#ifndef OLD_ERASURE
+    main_knows = chain[(HAS(unanimous, erase) -> erase : after[source[erase]])];
+    for (x : 1 .. count - 1) {
+        main_stays = main_stays && !((kind[x] == PROMOTE || IS_SETTLEMENT(x)) && HAS(chain[erase] & ~main_knows, x));
+        if
+        :: HAS(recoveries, x) && group[source[x]] == group[erase] ->
+            followed = chain[after[x]];
+            for (y : 1 .. x) { followed = followed | (HAS(overrules[x], y) -> chain[y] : 0) }
+            main_stays = main_stays && ((main_knows | chain[source[erase]]) & ~followed)
+        :: else
+        fi
+    }
+#endif
+    skip
 }
 
 /* The rules of a voter that has stored `entries`. The result is in `is_accepted`. */
@@ -98,48 +95,11 @@ inline check_request(entries) {
 #ifndef WITHOUT_ERASED_ENTRY
     is_accepted = is_accepted && (kind[count] != ERASE || HAS(dealt, target[count]));
 #endif
-#ifdef REFRESH_FIRST
-    /* Holders reject an Erase that has the warning REFRESH FIRST. */
-    for (x : 0 .. (kind[count] == ERASE -> count - 1 : -1)) {
-        is_accepted = is_accepted &&
-            !((kind[x] == PROMOTE || IS_SETTLEMENT(x)) && HAS(chain[count] & ~chain[source[count]], x))
-    }
-#endif
-    is_accepted = is_accepted && (kind[count] != PROMOTE || HAS(dealt, target[count]))
-}
-
-/* The coordinator chooses a request that passes the checks of its type. */
-inline choose_request() {
-    choose(pick, ERASE); kind[count] = pick; is_valid = HAS(KINDS, pick);
-    if :: is_valid -> choose(pick, count - 1); after[count] = pick; is_valid = GOVERNS(pick) :: else fi;
-    if :: is_valid -> choose(pick, count - 1); source[count] = pick; is_valid = MAKES_SET(pick) :: else fi;
     if
-    :: is_valid ->
-        if
-        :: kind[count] == REFRESH || kind[count] == RESHARE
-        :: (kind[count] == POLICY || kind[count] == DEAL) && group[pick] == MAIN
-        :: kind[count] == ERASE && group[pick] == MAIN ->
-            choose(pick, count - 1); is_valid = group[pick] != MAIN
-        :: kind[count] == PROMOTE && (group[pick] == MAIN || IS_RECOVERY(pick)) ->
-            choose(pick, count - 1); is_valid = group[pick] != MAIN && !IS_RECOVERY(pick)
-        :: (kind[count] == RECOVER || kind[count] == REPLACE) && IS_RECOVERY(pick) ->
-            choose(pick, count - 1); is_valid = group[pick] == MAIN
-        :: else -> is_valid = false
-        fi;
-        target[count] = pick; is_valid = is_valid && MAKES_SET(pick)
+    :: kind[count] == ERASE -> check_main_stays(count, recovered[node]); is_accepted = is_accepted && main_stays
     :: else
     fi;
-    if
-    :: is_valid ->
-        d_step { complete_request() };
-        if
-        :: kind[count] == PROMOTE -> former_mains[count] = former_mains[count] | BIT(MAIN)
-        :: kind[count] == DEAL -> recovery_groups = recovery_groups | BIT(count)
-        :: kind[count] == PROMOTE || kind[count] == DEAL /* The old Main group, or the new group, signs. */
-        :: else
-        fi
-    :: else
-    fi
+    is_accepted = is_accepted && (kind[count] != PROMOTE || HAS(dealt, target[count]))
 }
 
 inline choose_quorum(set) {
@@ -151,9 +111,21 @@ inline choose_quorum(set) {
     fi
 }
 
+#if defined(OLD_ERASURE) || defined(WITHOUT_UNANIMITY)
+#define MAY_BE_UNANIMOUS false
+#else
+#define MAY_BE_UNANIMOUS (kind[count] == ERASE)
+#endif
+
 /* A new set keeps or replaces each holder. Every holder that stays takes part. */
 inline choose_participants() {
-    choose_quorum(source[count]);
+    if
+    :: MAY_BE_UNANIMOUS ->
+        unanimous = unanimous | BIT(count);
+        voters = BIT(holder[2 * source[count]]) | BIT(holder[2 * source[count] + 1])
+    /* Without a signer both holders vote anyway, and nodes accept a unanimous Erase more readily. */
+    :: !MAY_BE_UNANIMOUS || HAS(SIGNER, group[source[count]]) -> choose_quorum(source[count])
+    fi;
     if :: kind[count] == PROMOTE -> choose_quorum(target[count]) :: else fi;
     for (place : 0 .. 1) {
         if
@@ -183,6 +155,7 @@ inline choose_participants() {
 }
 
 #define HOLDS(node, set) (holder[2 * (set) + (node) % 2] == (node))
+#define LACKS(node, set) (HOLDS(node, set) && HAS(missing, 2 * (set) + (node) % 2))
 
 /* The other participants only receive shares. */
 #define IS_DECIDER(node) (HOLDS(node, source[count]) || kind[count] == PROMOTE)
@@ -201,7 +174,9 @@ inline collect_vote() {
         choose_subset(offered, ALL & ~view); view = view | offered;
         if :: !offered -> break :: else fi
     od;
+    is_valid = is_valid && !(IS_DECIDER(node) && (LACKS(node, source[count]) || LACKS(node, target[count])));
     known[node] = view;
+    recovered[node] = recovered[node] | (RECOVERS(count) -> BIT(count) : 0);
     promoted[node] = promoted[node] | (kind[count] == PROMOTE && HOLDS(node, target[count]) -> BIT(count) : 0)
 }
 
@@ -240,48 +215,75 @@ inline run_request() {
     d_step {
         for (n : 0 .. 2 * SLOTS - 1) {
             if
-            :: !is_valid -> known[n] = saved[n]; promoted[n] = promoted[n] & ALL
+            :: !is_valid -> known[n] = saved[n]; promoted[n] = promoted[n] & ALL; recovered[n] = recovered[n] & ALL
             :: is_valid && n / 2 == count && MAKES_SET(count) && HOLDS(n, count) ->
                 known[n] = (proof[count] & ALL) | (BIT(FIRST) - 1)
             :: else
             fi;
             saved[n] = 0
         }
-        if :: is_valid -> count++ :: else -> clear_request() fi;
+        if
+        :: is_valid -> count++
+        :: else -> clear_request(); holder[2 * count] = 0; holder[2 * count + 1] = 0; unanimous = unanimous & ALL
+        fi;
         pick = 0; place = 0; node = 0; voters = 0; view = 0; offered = 0; offered_sets = 0
     }
 }
 
-/* The backup is from the moment after the node received its last share. */
+/* The backup is from the moment after the node received its last share, or with UNSAVED its last saved share. */
 inline restore_node() {
     choose(node, 2 * count - 1);
     d_step {
-        m = BIT(FIRST) - 1;
-        for (s : 0 .. count - 1) { m = m | (MAKES_SET(s) && HOLDS(node, s) -> proof[s] : 0) }
-        is_valid = (known[node] & ~m) || promoted[node];
-        known[node] = known[node] & m; promoted[node] = 0; restores = restores + is_valid; node = 0
+        m = BIT(FIRST) - 1; k = 0; g = 0;
+        for (s : 0 .. count - 1) {
+            if
+            :: MAKES_SET(s) && HOLDS(node, s) ->
+                if
+                :: LOSSES != UNSAVED || HAS(backed_up, s) -> m = m | proof[s]; g = BIT(2 * s + node % 2)
+                :: else -> k = k | BIT(2 * s + node % 2)
+                fi
+            :: else
+            fi
+        }
+        is_valid = (known[node] & ~m) || promoted[node] || recovered[node] || k;
+#ifdef BACKUP_IS_KEPT
+        in_backup = in_backup | (is_valid -> g : 0);
+#endif
+        known[node] = known[node] & m; promoted[node] = 0; recovered[node] = 0; missing = missing | k;
+        restores = restores + is_valid; node = 0
+    }
+}
+
+/* A holder learns that its dealing has completed. With UNSAVED, both holders learn that and save their shares,
+ * because a set needs both shares and the wait needs both statements. */
+inline confirm_set() {
+    choose(pick, count - 1); choose(place, (LOSSES == UNINFORMED));
+    d_step {
+        if
+        :: pick >= FIRST && MAKES_SET(pick) && !((missing >> (2 * pick)) & 3) ->
+            for (m : 2 * pick + place .. 2 * pick + place + (LOSSES == UNSAVED)) {
+                known[holder[m]] = known[holder[m]] | proof[pick]
+            }
+            backed_up = backed_up | (LOSSES == UNSAVED -> BIT(pick) : 0); is_valid = true
+        :: else
+        fi;
+        pick = 0; place = 0
     }
 }
 
 #include "history_properties.pml"
 
-inline create_group(is_recovery) {
-    kind[count] = DEAL; complete_request();
-    recovery_groups = recovery_groups | (is_recovery << count); count++
-}
-
 init {
     d_step {
-        epoch[0] = 1; chain[0] = 1; line[0] = 1; proof[0] = 1; count = 1;
-        if :: SIGNING -> create_group(0) :: else fi;
-        if :: RECOVERY -> create_group(1) :: else fi;
+        create_vault();
         for (n : 0 .. 2 * FIRST - 1) { holder[n] = n; known[n] = ALL }
-        skip
+        backed_up = ALL
     };
     /* The properties are checked in a step of their own, so that each history is checked only once. */
     do
     :: is_valid -> atomic { check_properties(); is_valid = false }
     :: atomic { !is_valid && count < FIRST + STEPS -> run_request() }
     :: atomic { !is_valid && restores < RESTORES -> restore_node() }
+    :: atomic { !is_valid && LOSSES -> confirm_set() }
     od
 }

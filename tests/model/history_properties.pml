@@ -1,16 +1,5 @@
 /* The properties of history.pml. They are checked after every request, for every subset of the entries. */
 
-#define REACH(number, condition, name) if :: (condition) && !HAS(goals, number) -> \
-    goals = goals | BIT(number); printf(name) :: else fi
-
-inline print_entries() {
-    printf("HISTORY %d\n", recovery_groups);
-    for (m : 0 .. count - 1) {
-        printf("ENTRY %d %d %d %d %d %d %d %d %d\n", kind[m], after[m], source[m], target[m], group[m],
-            epoch[m], overrules[m], keeps[m], former_mains[m])
-    }
-}
-
 inline print_state() {
     printf("STATE %d %d %d %d\n", v, counted, disputed, disputed_sets);
     for (side : 0 .. count - 1) {
@@ -29,12 +18,37 @@ inline print_state() {
 }
 
 /* The coordinator can wait until an earlier promotion has expired, and can date a later one freely. So this is
- * what remains of the guards: a node ignores an Erase if it has approved a later promotion of that group,
- * and has not seen that promotion's entry. */
+ * what remains of the guards: a node ignores an Erase if it has approved a promotion of that group that is
+ * later or has the same `after`, and has not seen that promotion's entry. */
 #ifdef WITHOUT_GUARDS
 #define IS_GUARDED(node, erase) false
 #else
-#define IS_GUARDED(node, erase) ((promoted[node] & ~v) >> (erase))
+#define IS_GUARDED(node, erase) (promoted[node] & ~v & (-BIT(erase) | followers[after[erase]]))
+#endif
+
+/* The reasons UNCONFIRMED and UNSAVED of `list_reasons_to_keep`. Without LOSSES nobody makes the statements, and
+ * the reasons are left out, which only lets nodes erase more. */
+#ifdef WIDER_WAITS /* Nodes do not have this stricter rule, which can keep an old share for ever. */
+#define NEEDS_STATEMENTS true
+#define HAS_ENDED (HAS(retired, group[s]) && (live[group[s]] == s || live[group[s]] == NONE))
+#else
+#define NEEDS_STATEMENTS (group[s] == main_group[side] || RECOVERS(successor))
+#define HAS_ENDED HAS(retired, group[s])
+#endif
+#define IS_ASSURED(node) (HOLDS(node, s) || HAS(known[node], successor))
+#if defined(OLD_ERASURE) || defined(WITHOUT_UNCONFIRMED)
+#define IS_UNCONFIRMED false
+#else
+#define IS_UNCONFIRMED (LOSSES && NEEDS_STATEMENTS && \
+    !(IS_ASSURED(holder[2 * successor]) && IS_ASSURED(holder[2 * successor + 1])))
+#endif
+#define IS_UNSAVED (WAIT_FOR_BACKUPS && !HAS(backed_up, successor))
+
+/* A settlement need not overrule an Erase of the losing side, whose group may have erased the other side. */
+#if defined(OLD_ERASURE) || defined(WITHOUT_LATEST_SETTLEMENT)
+#define IS_OUTDATED(erase) false
+#else
+#define IS_OUTDATED(erase) (settlements_made & chain[side] & ~chain[erase])
 #endif
 
 /* Adds to `lost` the shares that their holders erase if they are shown the entries `v`. Nodes erase
@@ -44,20 +58,23 @@ inline erase_shares() {
         s = m / 2; n = holder[m];
         if
         :: MAKES_SET(s) && !(known[n] & ~v) ->
-            lost = lost | (HAS(obsolete & v, s) -> BIT(m) : 0);
+            is_retired = HAS(obsolete & v, s);
             for (k : 0 .. (erased -> count - 1 : 0)) {
                 if
-                :: HAS(erased, k) && group[k] == group[s] && !IS_GUARDED(n, k) ->
+                :: HAS(erased, k) && group[k] == group[s] && !IS_GUARDED(n, k) && !IS_OUTDATED(k) ->
+                    check_main_stays(k, recovered[n]);
                     g = target[k];
                     do :: epoch[g] > epoch[s] -> g = target[g] :: else -> break od;
 #ifdef WITHOUT_ERASED_ENTRY
-                    lost = lost | (g == s || !HAS(v, s) -> BIT(m) : 0)
+                    is_retired = is_retired || main_stays && (g == s || !HAS(v, s))
 #else
-                    lost = lost | (g == s && HAS(v, s) -> BIT(m) : 0)
+                    is_retired = is_retired || main_stays && g == s && HAS(v, s)
 #endif
                 :: else
                 fi
             }
+            successor = live[(HAS_ENDED -> main_group[side] : group[s])];
+            lost = lost | (is_retired && (successor == NONE || !IS_UNCONFIRMED && !IS_UNSAVED) -> BIT(m) : 0)
         :: else
         fi
     }
@@ -160,6 +177,11 @@ inline check_properties() {
         /* The Recovery group loses its shares in the end. An Erase would do the same, but costs a request. */
         lost = 3 << (2 * (FIRST - 1));
 #endif
+        settlements_made = 0;
+        for (m : 0 .. count - 1) {
+            settlements_made = settlements_made | (IS_SETTLEMENT(m) -> BIT(m) : 0);
+            followers[m] = 0; followers[after[m]] = followers[after[m]] | BIT(m)
+        }
         for (v : 0 .. BIT(count - FIRST) - 1) {
             v = (v << FIRST) | (BIT(FIRST) - 1); check_subset(); v = v >> FIRST
         }
@@ -167,6 +189,12 @@ inline check_properties() {
     };
     d_step { find_leaders(); skip };
     d_step {
+        REACH(3, lost, "REACHED erasure\n");
+        for (m : 2 * FIRST .. 2 * count - 1) {
+            lost = lost | (LOSSES == UNSAVED && !HAS(backed_up, m / 2) ||
+                LOSSES == UNINFORMED && holder[m] == m && !HAS(known[m], m / 2) -> BIT(m) : 0)
+        }
+        lost = lost & ~in_backup;
         no_loss = 0; no_lockout = 0; recovery = !(must_lead & ~can_lead);
         for (s : 0 .. count - 1) {
             m = (lost >> (2 * s)) & 3;
@@ -178,8 +206,7 @@ inline check_properties() {
 #ifdef IGNORE_LOCKOUT
         no_lockout = 1;
 #endif
-        REACH(3, lost, "REACHED erasure\n");
-        REACH(4, kind[count - 1] == RECOVER || kind[count - 1] == REPLACE, "REACHED Recovery\n");
+        REACH(4, RECOVERS(count - 1), "REACHED Recovery\n");
         REACH(5, IS_SETTLEMENT(count - 1), "REACHED settlement\n");
         histories++;
         if
@@ -196,11 +223,12 @@ inline check_properties() {
             for (m : 0 .. 2 * count - 1) {
                 if
                 :: MAKES_SET(m / 2) ->
-                    printf("SHARE set %d, node %d, which knows %d, erased: %d\n", m / 2, holder[m],
+                    printf("SHARE set %d, node %d, which knows %d, lost: %d\n", m / 2, holder[m],
                         known[holder[m]], HAS(lost, m))
                 :: else
                 fi
             }
+            printf("UNANIMOUS %d, saved sets %d, restores %d\n", unanimous, backed_up, restores);
             printf("LEADERS must %d, can %d\n", must_lead, can_lead)
         :: else
         fi;
