@@ -37,6 +37,7 @@ _JOINERS = _LOSSES | {
     "LOSSES": "UNINFORMED",
     "SIGNER": "EVERY_GROUP",
 }
+_RECOVERED = _JOINERS | {"kinds": "RECOVER RESHARE ERASE"}
 _FORMER_MAIN = _JOINERS | {"kinds": "PROMOTE RESHARE ERASE", "SIGNING": 1, "RECOVERY": 0}
 _FORMER_MAIN_UNSAVED = _FORMER_MAIN | {
     "kinds": "PROMOTE REFRESH RESHARE ERASE",
@@ -156,6 +157,9 @@ CASES = (
     _history("receivers give up", reaches=("Recovery", "erasure"), **_UNINFORMED),
     _history("receivers give up, with signers", reaches=("Recovery", "erasure"), **_JOINERS | {"STEPS": 2}),
     _history("unsaved shares are lost", reaches=("Recovery", "erasure"), **_UNSAVED, WAIT_FOR_BACKUPS=1),
+    _history("former Main, Recovery", reaches=_EVERYTHING, **_RECOVERED),
+    _history("former Main, joining holder", reaches=_CONFLICTS, **_FORMER_MAIN),
+    _history("former Main, unsaved shares", reaches=_CONFLICTS, **_FORMER_MAIN_UNSAVED),
     # A search with the way out includes every run in which nobody uses it.
     _honest("stalled ceremonies", reaches=(*_STALLS, "way out"), WAY_OUT=1),
     # The documented limits.
@@ -164,15 +168,10 @@ CASES = (
         "limit: hostile participant after a way out", "no_conflict", STEPS=2, WAY_OUT=1, HOSTILE_PARTICIPANT=1
     ),
     _history("limit: no wait for backups", "no_loss", **_UNSAVED),
-    _history("limit: former Main, Reshare after a Recovery", "no_loss", **_JOINERS),
-    _history("limit: former Main, joining holder", "no_loss", **_FORMER_MAIN),
-    _history("limit: former Main, unsaved shares", "no_loss", **_FORMER_MAIN_UNSAVED),
     _authority("limit: older vault, node is behind", "authority", RULES="LEGACY"),
     _authority("limit: attacker has t shares", "authority", RULES="NEW", WITHOUT_ASSUMPTION=1),
     _history("limit: restored node locks out", "no_lockout", STEPS=3, RESTORES=1),
     _history("limit: restored node erases", "no_loss", **_RESTORED),
-    _history("wider waits, joining holder", reaches=_CONFLICTS, **_FORMER_MAIN, WIDER_WAITS=1),
-    _history("wider waits, unsaved shares", reaches=_CONFLICTS, **_FORMER_MAIN_UNSAVED, WIDER_WAITS=1),
     # Demanding a Refresh instead of a unanimous Erase helps only if the backup is newer than that Refresh.
     _history("Refresh first, new backup", reaches=_CONFLICTS, **_RESTORED, WITHOUT_UNANIMITY=1),
     _history("Refresh first, old backup", "no_loss", **_OLD_BACKUP, WITHOUT_UNANIMITY=1),
@@ -200,6 +199,13 @@ CASES = (
     *(
         _honest(f"without the wait {each}", "no_conflict", STEPS=2, WAITS=f"EVERY_REASON-{each}")
         for each in ("BOTH_GOVERN", "SAME_GROUP", "REPLACES_VOTERS", "ERASES_DEALERS")
+    ),
+    _history("without a former Main's wait for holders", "no_loss", **_RECOVERED, WITHOUT_OTHER_SUCCESSORS=1),
+    _history(
+        "without a former Main's wait for backups",
+        "no_loss",
+        **_FORMER_MAIN_UNSAVED,
+        WITHOUT_OTHER_SUCCESSORS=1,
     ),
     _history("without the latest settlement", "no_loss", **_SIGNERS, WITHOUT_LATEST_SETTLEMENT=1),
     _history(

@@ -28,12 +28,12 @@ inline print_state() {
 
 /* The reasons UNCONFIRMED and UNSAVED of `list_reasons_to_keep`. Without LOSSES nobody makes the statements, and
  * the reasons are left out, which only lets nodes erase more. */
-#ifdef WIDER_WAITS /* Nodes do not have this stricter rule, which can keep an old share for ever. */
-#define NEEDS_STATEMENTS true
-#define HAS_ENDED (HAS(retired, group[s]) && (live[group[s]] == s || live[group[s]] == NONE))
-#else
+#ifdef WITHOUT_OTHER_SUCCESSORS
 #define NEEDS_STATEMENTS (group[s] == main_group[side] || RECOVERS(successor))
 #define HAS_ENDED HAS(retired, group[s])
+#else
+#define NEEDS_STATEMENTS (!IS_RECOVERY(successor))
+#define HAS_ENDED (HAS(retired, group[s]) && (live[group[s]] == s || live[group[s]] == NONE))
 #endif
 #define IS_ASSURED(node) (HOLDS(node, s) || HAS(known[node], successor))
 #if defined(OLD_ERASURE) || defined(WITHOUT_UNCONFIRMED)
