@@ -13,7 +13,7 @@ class Reason(Enum):
     NOT_RETIRED = "no verified request has retired it"
     GRACE = "its grace period has not ended"
     CONFLICT = "the vault's history has a conflict, whose settlement may need it"
-    UNCONFIRMED = "too few of the new Main holders have stated that their shares have reached them"
+    UNCONFIRMED = "too few of the new holders have stated that their shares have reached them"
     UNSAVED = "too few holders of the new shares have signed that they saved a backup"
     PAUSED = "you have paused erasures"
     FROZEN = "you have frozen the vault"
@@ -25,18 +25,18 @@ HOLDER_CAN_END = frozenset({Reason.UNSAVED, Reason.PAUSED, Reason.FROZEN})
 
 @dataclass(frozen=True)
 class Successor:
-    """The set that has the key instead: the group's live set, or the Main group's if the group has ended.
+    """What replaces a share: the group's newest set, or Main's for the last set of an ended group.
 
     `people` are its holders other than service signers. `informed` are the nodes that have signed that they
-    know the set, and `saved` those that have signed that they have a backup of their share. `replaces_main`
-    says that a Refresh or Reshare of the Main group, or a Recovery, has created the set.
+    know the set, and `saved` those that have signed that they have a backup of their share. Nodes make no
+    statement that they know a Recovery group's set.
     """
 
     threshold: int
     people: frozenset[str]
     informed: frozenset[str] = frozenset()
     saved: frozenset[str] = frozenset()
-    replaces_main: bool = False
+    is_recovery_group: bool = False
 
     def has_enough(self, node_ids: frozenset[str]) -> bool:
         return len(self.people & node_ids) >= min(self.threshold, len(self.people))
@@ -71,7 +71,9 @@ def list_reasons_to_keep(known: ErasureFacts) -> list[Reason]:
         Reason.CONFLICT: known.has_conflict,
         # The coordinator can tell joining holders that the request failed, and they may then discard their
         # nodes.
-        Reason.UNCONFIRMED: new and new.replaces_main and not new.has_enough(new.informed | known.holders),
+        Reason.UNCONFIRMED: new
+        and not new.is_recovery_group
+        and not new.has_enough(new.informed | known.holders),
         Reason.UNSAVED: known.waits_for_backups
         and not known.releases
         and not (new and new.has_enough(new.saved)),

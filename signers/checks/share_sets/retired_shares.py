@@ -19,7 +19,6 @@ from signers.store.tables.facts import Fact
 from signers.store.tables.shares import ShareRecord
 from wire.ceremonies.share_set_statement import SAVED
 from wire.holders.manifest import Manifest
-from wire.intents.intent import RECOVERY, Intent
 from wire.policy.vault_policy import VaultPolicy
 
 INFORMED = "informed"
@@ -57,7 +56,11 @@ def examine(store: NodeStore, shares: Iterable[ShareRecord], now: int) -> list[R
     load, examined = cache(partial(_load_group_facts, store, now)), []
     for share in shares:
         releases = frozenset(int(each.digest) for each in store.facts.about(f"released {share.session_id}"))
-        known = replace(load(share.vault_id, share.group_id), erase_at=share.erase_at, releases=releases)
+        known = replace(
+            load(share.vault_id, _find_succeeding_group(store, share)),
+            erase_at=share.erase_at,
+            releases=releases,
+        )
         # The leftover of a failed ceremony is no way to the key, so it waits for no joining holder.
         people = known.successor.people if known.successor else ()
         holders = holders_of(parse_certificate(share.certificate)) if share.certificate else people
@@ -126,35 +129,43 @@ def list_stating_nodes(store: NodeStore, kind: str, set_hash: bytes) -> frozense
     return frozenset(each.digest for each in store.facts.about(f"{kind} {set_hash.hex()}"))
 
 
+def _find_succeeding_group(store: NodeStore, share: ShareRecord) -> str:
+    """Return the share's own group, unless that has ended without a later set.
+
+    Nodes that do not know of the group's end may rely on its sets, so those wait for each other as before.
+    """
+    newest, anchor = store.anchors.newest(share.group_id), store.anchors.unauthenticated(share.vault_id)
+    has_later = newest is not None and newest.epoch > share.epoch
+    is_last = not has_later and store.anchors.is_out_of_use(share.vault_id, share.group_id)
+    return anchor.main_group_id if anchor and is_last else share.group_id
+
+
 def _load_group_facts(store: NodeStore, now: int, vault_id: str, group_id: str) -> ErasureFacts:
-    status, anchor = store.history.status(vault_id), store.anchors.unauthenticated(vault_id)
-    is_main = anchor is not None and anchor.main_group_id == group_id
-    if anchor and store.anchors.is_out_of_use(vault_id, group_id):
-        group_id = anchor.main_group_id
+    status = store.history.status(vault_id)
     freezes = {each.card.node_id: each.time for each in store.freezes.active(vault_id)}
     return ErasureFacts(
         now,
         has_conflict=bool(status and status.conflict),
         waits_for_backups=waits_for_backups(store, vault_id),
-        successor=_load_successor(store, group_id, status.tip, was_main=is_main) if status else None,
+        successor=_load_successor(store, group_id, status.tip) if status else None,
         is_paused=is_paused(store, vault_id),
         own_freeze=freezes.get(store.card().node_id, 0),
     )
 
 
-def _load_successor(store: NodeStore, group_id: str, tip: str, *, was_main: bool) -> Successor | None:
+def _load_successor(store: NodeStore, group_id: str, tip: str) -> Successor | None:
     if (certificate := store.anchors.newest_certificate(group_id)) is None:
         return None
     context, key = certificate.statement.context, certificate.hash()
     # A Main set from before the switch has no entry, but the latest governance entry has its roster.
     for documents in store.history.get([context.digest.hex(), tip]):
-        roster, intent = Manifest.parse(documents.manifest.encode()), Intent.parse(documents.intent.encode())
+        roster = Manifest.parse(documents.manifest.encode())
         if roster.hash() == context.manifest_hash:
             return Successor(
                 roster.threshold,
                 people=frozenset(card.node_id for card in roster.holders if card.kind != "service"),
                 informed=list_stating_nodes(store, INFORMED, key),
                 saved=list_stating_nodes(store, SAVED, key),
-                replaces_main=was_main or intent.type == RECOVERY,
+                is_recovery_group=roster.role == "recovery",
             )
     return None

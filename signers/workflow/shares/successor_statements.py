@@ -60,12 +60,12 @@ class SuccessorStatements(NodePart):
             live = store.anchors.newest_certificate(each.group_id)
             if live and (each.state, each.session_id) == (SAVED, live.statement.context.session_id()):
                 self._record_if_signed(SAVED, live, each)
-        main_id = store.anchors.require(vault_id, self._data_key).anchor.main_group_id
-        main = store.anchors.newest_certificate(main_id)
-        if main and any(Reason.UNCONFIRMED in each.reasons for each in list_retired(store, vault_id)):
+        if any(Reason.UNCONFIRMED in each.reasons for each in list_retired(store, vault_id)):
             for statement in policies:
-                if any(group.certificate_hash == main.hash() for group in statement.groups):
-                    self._record_if_signed(INFORMED, main, statement)
+                for group in statement.groups:
+                    live = store.anchors.newest_certificate(group.group_id)
+                    if live and live.hash() == group.certificate_hash:
+                        self._record_if_signed(INFORMED, live, statement)
 
     def _record_if_signed(
         self, kind: str, certificate: Certificate, statement: SignedSetStatement | SignedPolicyStatement

@@ -7,15 +7,15 @@ import pytest
 from signers.checks.share_sets.erasure_rules import ErasureFacts, Reason, Successor, list_reasons_to_keep
 
 NEW = Successor(2, frozenset("abc"))
-DUE = ErasureFacts(now=100, erase_at=100, successor=NEW)
+DUE = ErasureFacts(now=100, erase_at=100, successor=NEW, holders=NEW.people)
 
 
 def waiting(saved, people="abc"):
     return {"waits_for_backups": True, "successor": Successor(2, frozenset(people), saved=frozenset(saved))}
 
 
-def recovered(informed, staying=""):
-    new = replace(NEW, replaces_main=True, informed=frozenset(informed))
+def joined(informed, staying=""):
+    new = replace(NEW, informed=frozenset(informed))
     return {"successor": new, "holders": frozenset(staying)}
 
 
@@ -39,11 +39,12 @@ def recovered(informed, staying=""):
         (waiting("a", people="a"), None),
         (waiting("") | {"releases": {0}}, None),
         ({"waits_for_backups": True, "successor": None}, Reason.UNSAVED),
-        (recovered("ax"), Reason.UNCONFIRMED),
-        (recovered("ab"), None),
-        (recovered("", "ab"), None),
-        (recovered("a", "b"), None),
-        (recovered("a", "ax"), Reason.UNCONFIRMED),
+        (joined("ax"), Reason.UNCONFIRMED),
+        (joined("ab"), None),
+        ({"holders": frozenset(), "successor": replace(NEW, is_recovery_group=True)}, None),
+        (joined("", "ab"), None),
+        (joined("a", "b"), None),
+        (joined("a", "ax"), Reason.UNCONFIRMED),
     ],
 )
 def test_a_share_is_kept_exactly_for_these_reasons(changes, reason):
@@ -53,4 +54,4 @@ def test_a_share_is_kept_exactly_for_these_reasons(changes, reason):
 def test_a_release_after_a_theft_ends_none_of_the_other_reasons():
     known = replace(DUE, erase_at=101, has_conflict=True, waits_for_backups=True, own_freeze=7, releases={7})
     expected = [Reason.GRACE, Reason.CONFLICT, Reason.UNCONFIRMED]
-    assert list_reasons_to_keep(replace(known, **recovered(""))) == expected
+    assert list_reasons_to_keep(replace(known, **joined(""))) == expected

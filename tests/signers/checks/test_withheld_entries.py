@@ -114,6 +114,7 @@ def test_r6_holders_can_settle_and_repair_despite_a_revocation_that_no_entry_rec
     announce(world, "abx")
     assert not status(world, "b").conflict
     repair = world.ask.reshare("bx")
+    world.sync("b")
     world.nodes["b"].accept_change(repair.digest)
     assert world.run(repair).state == SUCCEEDED
 
@@ -139,5 +140,5 @@ def test_r13_an_acceptance_shows_every_freeze_that_it_overrides(world):
         freeze = SignedFreeze(VAULT, world.card(name), now_ms(), f"reason of {name}")
         node.updates.accept_freeze(freeze.signed_by(world.nodes[name].identity.sign))
     world.sync("a")
-    _, text = describe_acceptance(node.store, request.digest)
+    _, text, _ = describe_acceptance(node.store, request.digest)
     assert [name for name in "bc" if f"reason of {name}" not in text] == []
