@@ -114,7 +114,7 @@ def _find_remaining_recovery(group: Group) -> bytes:
     Nodes do not count a group whose Erase they have approved, because they cannot know that it failed.
     """
     erases = TssRequest.objects.filter(
-        Q(state__in=OPEN_STATES) | Q(approvals__decision=Decision.APPROVE),
+        Q(state__in=OPEN_STATES) | Q(approvals__decision__in=(Decision.APPROVE, Decision.WITHDRAW)),
         organisation=group.vault.organisation_id,
         type=RequestType.ERASE,
     )

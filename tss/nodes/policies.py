@@ -88,9 +88,10 @@ def _store_statements(
 ) -> None:
     with transaction.atomic():
         vaults.lock_vault(vault)
+        kept = saved_shares.load_for_ended_groups(node, vault)
         values = {
             "statement": statement.to_json(),
-            "saved": saved_shares.verify_statements(node, vault, saved) or None,
+            "saved": kept | saved_shares.verify_statements(node, vault, saved) or None,
         }
         if PolicyStatement.objects.filter(vault=vault, node=node).values(*values).first() != values:
             policy_updates.announce_statements(vault.pk, sender=node.pk)

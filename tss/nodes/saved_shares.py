@@ -39,6 +39,15 @@ def verify_statements(node: Node, vault: Vault, statements: Sequence[SignedSetSt
     return verified
 
 
+def load_for_ended_groups(node: Node, vault: Vault) -> dict[str, Json]:
+    """Return the stored statements that the node no longer repeats, and that an offline node may need."""
+    stored = (
+        PolicyStatement.objects.filter(vault=vault, node=node).values_list("saved", flat=True).first() or {}
+    )
+    ended = _select_live_sets(vault).filter(ceremony__in=list(stored)).exclude(group__retired_at=None)
+    return {key: stored[key] for key in ended.values_list("ceremony", flat=True)}
+
+
 def list_statements(vault: Vault) -> list[Json]:
     """Return the statements about live sets. The nodes take turns, so that none can crowd out another."""
     by_node = _load_statements(vault).values()

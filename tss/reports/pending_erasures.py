@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from django.db.models import Exists, F, OuterRef, QuerySet
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from tss.documents import parse_intent, parse_manifest, parse_policy
@@ -59,7 +59,9 @@ def list_pending_erasures(
 def _select_erased(group: object, epoch: object) -> QuerySet[SetStatement]:
     """Select the statements about this epoch or a later one, which make up for a statement that was lost."""
     sets = {"ceremony__share_set__group": group, "ceremony__share_set__epoch__gte": epoch}
-    return SetStatement.objects.filter(state=ERASED, **sets)
+    # The last set of an ended group can be erased before the earlier ones.
+    in_order = Q(ceremony__share_set__epoch=epoch) | Q(ceremony__share_set__group__retired_at=None)
+    return SetStatement.objects.filter(in_order, state=ERASED, **sets)
 
 
 def _examine(share_set: ShareSet, now: datetime) -> PendingErasure | None:

@@ -20,7 +20,7 @@ def find_erase_risk(state: VaultState | None, link: HistoryLink, main_set: bytes
         organisation=group.vault.organisation_id,
         type=RequestType.RECOVERY,
         source_group=group,
-        approvals__decision=Decision.APPROVE,
+        approvals__decision__in=(Decision.APPROVE, Decision.WITHDRAW),
     )
     for recovery in recoveries.order_by("pk"):
         if (its_link := parse_intent(recovery.intent).history) and main.may_follow(its_link):

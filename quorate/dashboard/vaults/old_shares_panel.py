@@ -1,6 +1,6 @@
 """The panel of a vault's page about old key shares: what their erasure waits for, and the offer to wait."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from django.urls import reverse
@@ -40,11 +40,11 @@ def load_old_shares_panel(viewer: Viewer, vault: Vault) -> OldSharesPanel:
     return OldSharesPanel(overdue, (), url if is_offered else "")
 
 
-def _list_awaited(vault: Vault, pending: Iterable[PendingErasure]) -> list[str]:
+def _list_awaited(vault: Vault, pending: Sequence[PendingErasure]) -> list[str]:
     node_ids: set[str] = set()
-    for group in {each.share_set.group for each in pending}:
-        active = ShareSet.objects.filter(group__vault=vault, active=True)
-        # The Main group succeeds a group that has ended.
-        successor = active.filter(group=group).first() or active.filter(group__type=GroupType.MAIN).first()
+    main = ShareSet.objects.filter(group__vault=vault, active=True, group__type=GroupType.MAIN)
+    # Each group's oldest pending set comes last. The Main group succeeds the last set of an ended group.
+    for group, epoch in {each.share_set.group: each.share_set.epoch for each in reversed(pending)}.items():
+        successor = group.share_sets.filter(epoch__gt=epoch).order_by("epoch").last() or main.first()
         node_ids |= set(list_awaited_nodes(vault, successor) if successor else ())
     return sorted(Node.objects.filter(pk__in=node_ids).values_list("name", flat=True))

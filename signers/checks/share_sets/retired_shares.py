@@ -31,10 +31,7 @@ class RetiredShare:
     record: ShareRecord
     known: ErasureFacts
     reasons: list[Reason]
-
-    @property
-    def can_be_released(self) -> bool:
-        return not HOLDER_CAN_END.isdisjoint(self.reasons)
+    can_be_released: bool
 
     def describe(self, store: NodeStore) -> str:
         share, new = self.record, self.known.successor
@@ -56,16 +53,19 @@ def examine(store: NodeStore, shares: Iterable[ShareRecord], now: int) -> list[R
     load, examined = cache(partial(_load_group_facts, store, now)), []
     for share in shares:
         releases = frozenset(int(each.digest) for each in store.facts.about(f"released {share.session_id}"))
-        known = replace(
-            load(share.vault_id, _find_succeeding_group(store, share)),
-            erase_at=share.erase_at,
-            releases=releases,
-        )
+        has_ended, group_id = store.anchors.is_out_of_use(share.vault_id, share.group_id), share.group_id
+        if has_ended:
+            group_id = _find_succeeding_group(store, share, is_released=bool(releases))
+        known = replace(load(share.vault_id, group_id), erase_at=share.erase_at, releases=releases)
         # The leftover of a failed ceremony is no way to the key, so it waits for no joining holder.
         people = known.successor.people if known.successor else ()
         holders = holders_of(parse_certificate(share.certificate)) if share.certificate else people
         known = replace(known, holders=frozenset(holders))
-        examined.append(RetiredShare(share, known, list_reasons_to_keep(known)))
+        reasons = list_reasons_to_keep(known)
+        awaits_ended = has_ended and group_id == share.group_id and Reason.UNCONFIRMED in reasons
+        examined.append(
+            RetiredShare(share, known, reasons, awaits_ended or bool(HOLDER_CAN_END & {*reasons}))
+        )
     return examined
 
 
@@ -129,15 +129,15 @@ def list_stating_nodes(store: NodeStore, kind: str, set_hash: bytes) -> frozense
     return frozenset(each.digest for each in store.facts.about(f"{kind} {set_hash.hex()}"))
 
 
-def _find_succeeding_group(store: NodeStore, share: ShareRecord) -> str:
-    """Return the share's own group, unless that has ended without a later set.
+def _find_succeeding_group(store: NodeStore, share: ShareRecord, *, is_released: bool) -> str:
+    """Return the group whose newest set replaces a share of an ended group.
 
-    Nodes that do not know of the group's end may rely on its sets, so those wait for each other as before.
+    Nodes that do not know of the end may rely on the group's sets, so those wait for each other as before.
+    The later set may be lost, so a release lets the Main group's set take its place.
     """
     newest, anchor = store.anchors.newest(share.group_id), store.anchors.unauthenticated(share.vault_id)
     has_later = newest is not None and newest.epoch > share.epoch
-    is_last = not has_later and store.anchors.is_out_of_use(share.vault_id, share.group_id)
-    return anchor.main_group_id if anchor and is_last else share.group_id
+    return anchor.main_group_id if anchor and (is_released or not has_later) else share.group_id
 
 
 def _load_group_facts(store: NodeStore, now: int, vault_id: str, group_id: str) -> ErasureFacts:

@@ -6,7 +6,7 @@ import pytest
 
 from signers.backups import backup_restore, file_format
 from signers.backups.saved_copy import SavedCopy
-from signers.checks.share_sets import erase_checks
+from signers.checks.share_sets import erase_checks, retired_shares
 from signers.checks.share_sets.erasure_rules import Reason
 from signers.errors import NodeError
 from tests.signers.backup_files import PASSWORD
@@ -154,3 +154,19 @@ def test_an_old_share_still_waits_for_its_own_groups_backups_after_that_group_is
             save_backup(world, name)
         announce(world, f"{names}a")
         assert held_epochs(world, "a") == left
+
+
+@pytest.mark.variation
+def test_after_a_recovery_the_holder_can_release_a_share_whose_successor_is_lost(world):
+    world.names = list("abx")
+    world.approve(world.ask.reshare("ax"))
+    withhold(world, 3, "x")
+    world.sync(*"abx" * 10)
+    announce(world, "fg")
+    world.names = list("fgy")
+    world.run(world.ask.recovery_into(NEW, "fy", SPARE))
+    announce(world, "fyb")
+    assert reasons(world, "b") == [Reason.UNCONFIRMED]
+    shown = retired_shares.list_retired(world.store("b"))
+    retired_shares.release(world.store("b"), VAULT, [each for each in shown if each.can_be_released])
+    assert held_epochs(world, "b") == []

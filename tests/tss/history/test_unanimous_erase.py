@@ -119,6 +119,7 @@ def test_a_recovery_that_anybody_approved_needs_a_policy_change_first(site):
         sync(site, "Erin")
     cancel_request(actor=SYSTEM, request=recovery)
     assert recovery.pk in find_unsatisfiable_reason(early)
+    recovery.approvals.update(decision="withdraw")
     with pytest.raises(ServiceError, match=f"{recovery.pk}.*any PolicyChange"):
         site.ask("Erase", spare)
     site.succeed("Refresh", current_main_group(site))

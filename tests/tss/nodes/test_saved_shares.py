@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 from django.db import transaction
+from django.utils import timezone
 
 from foundation.audit import throttle
 from signers.backups import backup_restore, file_format
@@ -21,7 +22,7 @@ from tss.nodes import saved_shares
 from tss.reports.pending_erasures import list_pending_erasures
 from tss.sync import notify_nodes
 from vaults.errors import ServiceError
-from vaults.models import Node
+from vaults.models import Group, Node
 from wire.policy.policy_statement import SignedPolicyStatement
 
 __all__ = ["coordinator"]
@@ -108,6 +109,12 @@ def test_the_second_backup_wakes_the_nodes_and_lets_them_erase(waiting, monkeypa
     waiting.succeed("Sign", batch=SIGN)
     waiting.succeed("Refresh", current_main_group(waiting))
     assert exchange(waiting, "Alice") == ()
+
+
+def test_a_statement_about_an_ended_group_is_relayed_although_its_node_no_longer_repeats_it(waiting):
+    save(waiting, "Bob")
+    Group.objects.filter(pk=current_main_group(waiting).pk).update(retired_at=timezone.now())
+    assert [each.node_id for each in exchange(waiting, "Bob")] == [waiting.nodes["Bob"].identity.node_id]
 
 
 def test_statements_that_a_restore_has_lost_are_sent_again(waiting):
