@@ -46,8 +46,8 @@ def report(algorithm: str, **changes: Any) -> VerificationReport:
 def test_a_vote_with_its_passkey_counts(algorithm: str) -> None:
     made = report(algorithm)
     assert any("3 of 3 holders approve" in words for _, words in made.passed)
-    # It is open: nothing but the certificate and the anchor is missing.
-    assert len(made.notes) == 1
+    # The key is unproved, and the request is open: nothing but the certificate and the anchor is missing.
+    assert [each.partition(":")[0].split()[-1] for each in made.notes] == ["KEY", "OPEN"]
 
 
 def test_a_vote_without_its_required_passkey_does_not_count() -> None:

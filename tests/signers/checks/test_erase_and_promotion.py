@@ -30,7 +30,8 @@ def test_an_approver_of_an_erase_ignores_an_earlier_promotion(vault: VaultHistor
         withdraw(vault, "a", erase)
     if history == "from an older release":
         store = vault.members["a"].store
-        store.database.execute("DELETE FROM facts")
+        # This fixture stores no share from which the node could derive the vault's kind again.
+        store.database.execute("DELETE FROM facts WHERE subject NOT LIKE 'first key %'")
         store.set_setting(decision_facts._UPGRADED, "")
         decision_facts.record_older_decisions(store)
     assert refusal_code(RefusalError, lambda: vault.judge("a", promotion)) == "may_be_erased"

@@ -69,7 +69,7 @@ def test_a_node_without_entries_accepts_no_unproved_change(world, monkeypatch, e
     lose_and_restore(world, "y", save_backup(world, "y"))
     assert kind(world, "y") == PROVED
     before, world.mailbox.decrees = policies(world, "x"), []
-    world.ask.policy = forge_change(world, lift_of(world, "a", now_ms()), "bc").new_policy
+    world.ask.policy = forge_change(world, lift_of(world, "a", now_ms() - DAY), "bc").new_policy
     assert code_after_sync(world, world.ask.share_to(NEW, "xy", history=None), "x") == "unproved_request"
     assert (kind(world, "x"), status(world, "x"), policies(world, "x")) == (expected, None, before)
 

@@ -45,6 +45,7 @@ def test_the_model_imports_nothing_from_the_product() -> None:
             each.name for node in ast.walk(tree) if isinstance(node, ast.Import) for each in node.names
         }
         assert imported <= {
+            "collections",
             "collections.abc",
             "copy",
             "dataclasses",

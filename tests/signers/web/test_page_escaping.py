@@ -12,6 +12,7 @@ import pytest
 from jinja2 import UndefinedError
 
 from quickstart.processes import ROOT, python_command
+from signers.checks.share_sets import retired_shares
 from signers.coordinator.transport import TransportError
 from signers.desktop.wizard import describe_step
 from signers.store.identity import NodeIdentity
@@ -75,7 +76,8 @@ def visit_every_page(world, browser, name):
     token = browser.open()
     paths = ["/", f"/request/{request.digest}", "/none", "/vaults", f"/addresses/{VAULT}", "/addresses/none"]
     paths.append(f"/request/{change.digest}/address-book")
-    paths += ["/history", "/log", "/repairs", "/rules", "/rules/form", "/rules?link=1"]
+    retired_shares.set_paused(store, VAULT, True)
+    paths += [f"/erasures/{VAULT}", "/history", "/log", "/repairs", "/rules", "/rules/form", "/rules?link=1"]
     with suppress(TransportError):
         event_notices.notify_vault_frozen(store, SignedFreeze(VAULT, world.card("b"), 1, name[:-1]))
         world.nodes["a"].freeze(VAULT, name)

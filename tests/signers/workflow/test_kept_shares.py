@@ -18,7 +18,7 @@ from tests.signers.erasure_steps import held_epochs, lose_and_restore, reasons, 
 from tests.signers.forgeries import replace_holder
 from tests.signers.holder_actions import change_policy, freeze
 from tests.signers.node_records import code_after_sync, description_after_sync, logged_codes
-from tests.signers.proved_vaults import complete
+from tests.signers.proved_vaults import complete, with_intent
 from tests.signers.web.page_client import holder, words
 from tests.signers.world import DAY, VAULT, now_ms
 
@@ -77,7 +77,14 @@ def test_only_the_holders_own_freeze_keeps_the_share_and_only_while_it_lasts(key
     keyed.nodes["b"].updates.accept_freeze(*keyed.store("a").freezes.active(VAULT))
     rotate(keyed)
     assert (reasons(keyed, "a"), held_epochs(keyed, "b")) == ([Reason.FROZEN], [2])
-    complete(keyed, change_policy(keyed), "ab")
+    (own,) = keyed.store("a").freezes.active(VAULT)
+    lift = {
+        "lifts": (own.reference(),),
+        "not_before": own.time,
+        "expires": own.time + DAY,
+        "min_software": "0.5.0",
+    }
+    complete(keyed, with_intent(keyed, change_policy(keyed), **lift), "ab")
     keyed.announce("a")
     assert held_epochs(keyed, "a") == [2]
 

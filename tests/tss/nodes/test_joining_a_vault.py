@@ -12,7 +12,6 @@ from tests.tss.real_vaults import coordinator, current_main_group
 from tss.selectors import find_first_share_set
 from tss.services import cancel_request
 from vaults.actors import Actor
-from vaults.errors import ServiceError
 from vaults.models import Group, Node
 
 __all__ = ["coordinator"]
@@ -68,7 +67,7 @@ def test_r6_an_altered_trust_anchor_is_refused_or_has_another_fingerprint(
         != anchor_from_origin(coordinator.nodes["Alice"].store, vault_id, good).vault_fingerprint()
     )
     for unknown in (other, "Treasury"):
-        with pytest.raises(ServiceError, match="The vault does not exist"):
+        with pytest.raises(NodeError, match="The vault does not exist"):
             fetch_anchor(coordinator, "Alice", unknown)
 
 
