@@ -26,7 +26,7 @@ ADMINISTRATORS |= {
     "settle_deposit",
     "adjust_balance",
 }
-ADMINISTRATORS |= {"set_up_vault", "invited_holders", "cancel_setup", "first_free_index"}
+ADMINISTRATORS |= {"set_up_vault", "invited_holders", "cancel_setup", "first_free_index", "retire_node"}
 READERS = {"home", "webhooks", "webhook", "log", "log_export", "payments", "own_node", "book", "book_export"}
 READERS |= {"book_descriptor", "payments_form", "sweep_progress"}
 
