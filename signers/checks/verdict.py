@@ -120,7 +120,7 @@ def _check_no_lockout(request: CheckedRequest, known: NodeSnapshot) -> None:
         if not (intent.history and intent.history.settles and keeps_policy(intent, request.policy)):
             raise RefusalError("locks_vault", str(error)) from None
         # If every side of a conflict is locked, a settlement must come before the change that unlocks it.
-        if not known.is_waived(str(error)):
+        if not known.is_waived(f"{error}. Accept this only if no side of the conflict can be used"):
             raise RefusalError(
                 "locks_vault",
                 f"{error}. Settle on another side of the conflict. Only if no side can be used, run"

@@ -27,7 +27,7 @@ def is_waived(store: NodeStore, intent: Intent, refusal: str, old_name: str = ""
 
 def raise_unless_waived(store: NodeStore, intent: Intent, refusal: RefusalError, advice: str = "") -> None:
     """Raise a refusal that the holder has not waived. `advice` says when the holder may waive it."""
-    if not is_waived(store, intent, refusal.message):
+    if not is_waived(store, intent, refusal.message + (advice and f". {advice}, accept it")):
         raise RefusalError(refusal.code, f"{refusal.message}. {advise_acceptance(intent, advice)}") from None
 
 

@@ -68,6 +68,7 @@ def test_a_settlement_below_the_number_of_another_side_needs_each_voters_accepta
         )
         for rules in ({}, {"erase_grace": 3})
     )
+    world.sync("a")
     world.nodes["a"].accept_change(changing.digest)
     assert code_after_sync(world, changing) == "history_conflict"
     for name in "ab":
