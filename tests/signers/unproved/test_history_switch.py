@@ -6,7 +6,7 @@ from signers.errors import RefusalError
 from tests.refusals import refusal_code
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.forgeries import as_completed, forge_change, invent_set
-from tests.signers.holder_actions import change_policy
+from tests.signers.holder_actions import change_policy, record_old_acceptance
 from tests.signers.node_records import code_after_sync, description_of
 from tests.signers.proved_vaults import (
     FRESH,
@@ -404,7 +404,9 @@ def test_r40_a_recovery_group_whose_id_was_reused_can_settle_a_conflict(unproved
     withheld.release("x")
     link = HistoryLink(world.mailbox.tip, settles=(losing.intent.digest(),), approvals=2)
     recovery = with_intent(world, world.ask.recovery_into(NEW, "fg", OTHER), history=link)
-    world.nodes["x"].accept_change(recovery.digest)
+    for code in ("source_superseded", "disputed_source"):
+        assert code_after_sync(world, recovery, "x") == code
+        world.nodes["x"].accept_change(recovery.digest)
     assert code_after_sync(world, recovery, "x") == ""
 
 
@@ -421,6 +423,8 @@ def test_r40_a_recovery_group_whose_id_was_reused_recovers_once_its_holders_acce
             "source_retired" if is_erased else "source_superseded"
         )
         assert world.command(name, "changes", "accept", recovery.digest, "--yes").exit_code == 0
+        assert code_after_sync(world, recovery, name) == "disputed_source"
+        world.nodes[name].accept_change(recovery.digest)
     assert world.run(recovery).state == SUCCEEDED
     assert NEW in active_groups(world, "f")
 
@@ -434,7 +438,7 @@ def test_r40_no_acceptance_revives_a_set_that_an_entry_has_ended(unproved, endin
     announce(world, "fs")
     world.mailbox.groups[SPARE] = old
     recovery = world.ask.recovery_into(NEW, "st", SPARE)
-    world.nodes["f"].accept_change(recovery.digest)
+    record_old_acceptance(world.store("f"), recovery.digest)
     assert [code_after_sync(world, recovery, name) for name in "fs"] == [code, code]
 
 
@@ -446,5 +450,5 @@ def test_r40_no_acceptance_revives_a_share_that_was_replaced_before_the_switch(u
     complete(world, switch(world), "ab")
     world.mailbox.groups[SPARE] = old
     recovery = world.ask.recovery_into(NEW, "st", SPARE)
-    world.nodes["f"].accept_change(recovery.digest)
+    record_old_acceptance(world.store("f"), recovery.digest)
     assert code_after_sync(world, recovery, "f") == "source_superseded"
