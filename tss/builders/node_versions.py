@@ -261,7 +261,9 @@ class RequestVoters:
             if self._can_win_without(self._find_older_nodes(version))
         ]
         if not possible:
-            raise self._build_too_old_error(choices[-1][1], _UPGRADE_ALTERNATIVES.get(feature, ""))
+            # The feature is not the reason if `MIN_SOFTWARE` demands more.
+            hint = _UPGRADE_ALTERNATIVES.get(feature, "") if base_version == FEATURE_VERSIONS[feature] else ""
+            raise self._build_too_old_error(choices[-1][1], hint)
         best = min(possible, key=lambda choice: len(self._find_older_nodes(choice[1])))
         return possible[0] if best != possible[0] and self._has_refused_downgrade() else best
 
