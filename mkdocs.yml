@@ -110,6 +110,8 @@ nav:
       - Command line (CLI): reference/cli.md
       - reference/rest-api.md
       - reference/errors.md
+      - reference/webhook-events.md
+      - reference/celery-jobs.md
       - reference/desktop-app.md
       - reference/platforms.md
       - reference/identity-providers.md

@@ -19,18 +19,18 @@ _pruning = threading.Lock()
 
 
 @shared_task(name=job_queue.DO_JOB)
-def do_job(kind: str, reference: str) -> None:
+def run_due_step(kind: str, reference: str) -> None:
     """Run the step that is due for a request or a ceremony."""
     driver.run_due_step(job_queue.JobKind(kind), reference)
 
 
 @shared_task(name="tss.tasks.run_job")
-def run_job(job_id: int) -> None:
-    """Discard a task that release 0.1.0 left in the queue. The next sweep finds its work."""
+def discard_old_job(job_id: int) -> None:
+    """Discard a task that an older release left in the queue. `advance_requests` finds its work."""
 
 
 @shared_task(name="tss.tasks.sweep")
-def sweep() -> None:
+def advance_requests() -> None:
     """Enqueue due jobs, expire overdue requests, create scheduled Refresh requests, and write a heartbeat."""
     for kind, reference in job_queue.list_due_jobs():
         job_queue.enqueue_job(kind, reference)
@@ -57,7 +57,7 @@ def repeat_statements() -> None:
 
 
 @shared_task(name="tss.tasks.prune")
-def prune() -> None:
+def prune_expired_rows() -> None:
     """Delete the rows whose retention period has ended."""
     # After an outage many of these tasks are queued, and they must not occupy all of the worker's threads.
     if _pruning.acquire(blocking=False):
@@ -68,7 +68,7 @@ def prune() -> None:
 
 
 @shared_task(name=_COMPACT_TASK)
-def compact() -> None:
+def compact_requests() -> None:
     """Compact a batch of old requests, and enqueue the next batch behind the other tasks."""
     if compaction.compact_next_batch(timezone.now()) == compaction.BATCH_SIZE:
         task_queue.enqueue_next_batch(_COMPACT_TASK)

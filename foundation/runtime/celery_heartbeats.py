@@ -30,7 +30,7 @@ def _record_worker_heartbeat(**_: Any) -> None:
 
 
 @shared_task(name=_HEARTBEAT_TASK)
-def take() -> None:
+def trigger_heartbeat() -> None:
     """Do nothing. Taking this task from the queue makes the worker write its heartbeat."""
 
 

@@ -7,6 +7,6 @@ from quorate.cobo import orders, worker
 
 @shared_task(name=orders.ADVANCE)
 def advance_orders() -> None:
-    """Advance the orders that are due, on each organisation's own thread."""
+    """Advance the due orders of Cobo's transaction API, on each organisation's own thread."""
     for organisation_id in worker.due_orders().order_by().values_list("organisation", flat=True).distinct():
         worker.pool.dispatch(organisation_id)

@@ -34,7 +34,7 @@ mail_pool = KeyedPool("mail", _send, lambda: _MAIL_THREADS)
 
 
 @shared_task(name="dashboard.tasks.write_letters")
-def write_letters() -> None:
+def queue_due_emails() -> None:
     """Queue the e-mails that are due, and enqueue a send task for each unsent e-mail."""
     if not app_settings.LETTERS:
         return
@@ -46,7 +46,7 @@ def write_letters() -> None:
 
 
 @shared_task(name=SEND_EMAIL_TASK)
-def send_letter(email_id: int) -> None:
+def send_email(email_id: int) -> None:
     """Pass one queued e-mail to the threads that send e-mails."""
     mail_pool.dispatch((approver_emails.send_email, email_id))
 
@@ -59,15 +59,15 @@ def send_invitation(invitation_id: int) -> None:
 
 # The task keeps the name that it had in release 0.3.0, whose workers log an error for each unknown task.
 @shared_task(name=INDEX_TASK)
-def sweep() -> None:
-    """Advance the planned keys, index a batch of requests, and enqueue the next batch behind other tasks."""
+def advance_plans_and_index() -> None:
+    """Advance the planned keys, add a batch of requests to the search index, and enqueue the next batch."""
     key_plans.advance_plans()
     if index.index_next_requests():
         task_queue.enqueue_next_batch(INDEX_TASK)
 
 
 @shared_task(name="dashboard.tasks.prune")
-def prune() -> None:
+def prune_sessions_and_emails() -> None:
     """Delete expired login sessions and the records of old e-mails, and warn of an unfinished upgrade."""
     # An upgrade script for an older release lacks the last step, and its alert rules do not notice that.
     if not upgrades.is_finished(VERSION):

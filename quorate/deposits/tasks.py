@@ -1,4 +1,4 @@
-"""The part of the payments sweep that wakes the deposit workers. Celery imports this module by its name."""
+"""The part of `poll_due_chains` that wakes the deposit workers. Celery imports this module by its name."""
 
 from typing import Any
 
@@ -6,12 +6,12 @@ from django.dispatch import receiver
 
 from quorate.deposits import worker
 from quorate.deposits.selectors import followed_chains
-from quorate.payments.tasks import chains_swept
+from quorate.payments.tasks import chains_polled
 from vaults import upgrades
 
 
-@receiver(chains_swept)
-def sweep(**_: Any) -> None:
+@receiver(chains_polled)
+def scan_due_chains(**_: Any) -> None:
     """Follow every chain that is due, on that chain's own thread."""
     if followed_chains():
         worker.create_cursors()

@@ -10,11 +10,11 @@ from quorate.payments.wakeups import TRACK
 
 # The deposit scan runs on this signal, because a beat of 0.4.0 sends no other task for it during a rolling
 # upgrade. New periodic work gets its own task (`TASK_VERSIONS` in `vaults.upgrades`).
-chains_swept = Signal()
+chains_polled = Signal()
 
 
 @shared_task(name=TRACK)
-def track(chain_id: int) -> None:
+def track_transfers(chain_id: int) -> None:
     """Track the due accounts of a chain, on that chain's own thread."""
     worker.pool.dispatch(chain_id)
 
@@ -35,10 +35,10 @@ def advance_sweeps() -> None:
 
 # The task keeps the name that it had in release 0.2.0.
 @shared_task(name="rpc.tasks.sweep")
-def sweep() -> None:
-    """Track every chain that has a due account, and refresh the cached balances that are due."""
+def poll_due_chains() -> None:
+    """Track transfers, refresh cached balances and scan for deposits, on each chain where that is due."""
     for chain_id in worker.due_accounts().order_by().values_list("chain_id", flat=True).distinct():
         worker.pool.dispatch(chain_id)
     for chain_id in balance_cache.due_snapshots().order_by().values_list("chain_id", flat=True).distinct():
         balance_cache.pool.dispatch(chain_id)
-    chains_swept.send(None)
+    chains_polled.send(None)

@@ -6,7 +6,7 @@ from quorate.waas.services import outcomes
 
 
 @shared_task(name="waas.tasks.sweep")
-def sweep() -> None:
-    """Expire overdue ceremonies and pending share sets, and delete old ceremonies."""
+def expire_wallet_ceremonies() -> None:
+    """Expire the overdue ceremonies and pending share sets of embedded wallets, and delete old ceremonies."""
     outcomes.expire()
     outcomes.delete_old_ceremonies()

@@ -14,7 +14,7 @@ from mpc.message_hash import MESSAGE_HASHES
 from product import ROOT
 from signers.checks.rules.local_policy import LocalPolicy, LocalRule, parse_policy
 from signers.cli.commands import HELP_SECTIONS
-from tests.interface import openapi_document
+from tests.interface import openapi_document, reference_tables
 from tests.interface.cli_reference import PAGE
 from tests.interface.compatibility import SNAPSHOT
 from wire.intents.intent import REQUEST_TYPES
@@ -41,6 +41,17 @@ def test_the_committed_openapi_document_is_the_one_that_the_coordinator_serves(c
     # A diff of two such large documents would take pytest minutes.
     is_current = committed == client.get("/v2/openapi.json").json()
     assert is_current, f"run: {openapi_document.COMMAND}"
+
+
+@pytest.mark.parametrize("page", reference_tables.PAGES, ids=lambda page: page.name)
+def test_the_tables_of_jobs_and_events_are_up_to_date(page):
+    assert page.read_text() == reference_tables.render(page), f"run: {reference_tables.COMMAND}"
+
+
+def test_the_table_of_jobs_has_every_public_task_under_a_function_name_of_its_own():
+    functions = dict(re.findall(r"^\| `(\S+)` \|.* `(\w+)` in `", reference_tables.render_jobs(), re.M))
+    assert set(functions) >= set(re.findall(r"^task (\S+)$", SNAPSHOT.read_text(), re.M)) > set()
+    assert len(set(functions.values())) == len(functions)
 
 
 def documented_commands():

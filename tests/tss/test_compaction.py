@@ -195,7 +195,7 @@ def test_the_task_enqueues_itself_until_the_backlog_is_compacted(signed, monkeyp
     monkeypatch.setattr(task_queue, "enqueue_next_batch", queue.append)
     for task in queue:
         current_app.tasks[task]()
-    assert queue == [tasks.compact.name] * 3
+    assert queue == [tasks.compact_requests.name] * 3
     assert reload_request(signed).archive
 
 

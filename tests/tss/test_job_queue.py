@@ -189,9 +189,9 @@ def test_sweeper_enqueues_a_job_whose_task_message_was_lost(
     """The message is gone, as after a flush of Redis, or is one of 0.1.0: the next sweep finds the row."""
     request = coordinator.approved()
     app.tasks["tss.tasks.run_job"](7)
-    tasks.sweep()
+    tasks.advance_requests()
     assert enqueued_jobs == [(START, request.id)]
-    tasks.do_job(*enqueued_jobs[0])
+    tasks.run_due_step(*enqueued_jobs[0])
     assert reload_request(request).state == "Running"
 
 
@@ -200,10 +200,10 @@ def test_sweeper_enqueues_the_job_of_a_dead_worker_after_its_lease_expires(
 ) -> None:
     request = coordinator.approved()
     acquire_lease(START, request.id)
-    tasks.sweep()
+    tasks.advance_requests()
     assert enqueued_jobs == []
     expire_leases()
-    tasks.sweep()
+    tasks.advance_requests()
     assert enqueued_jobs == [(START, request.id)]
 
 

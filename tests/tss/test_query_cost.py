@@ -85,7 +85,7 @@ def test_sync_of_a_node_with_a_long_signing_history_scans_no_large_table(
         == set()
     )
     assert (
-        count_queries_and_scans(tasks.sweep, large)[1]
+        count_queries_and_scans(tasks.advance_requests, large)[1]
         == count_queries_and_scans(job_queue.count_open_jobs, large)[1]
         == set()
     )
@@ -100,7 +100,7 @@ def test_sync_of_a_node_with_a_long_signing_history_scans_no_large_table(
 
 
 def check_idle_sweep() -> None:
-    queries, scanned = count_queries_and_scans(tasks.sweep)
+    queries, scanned = count_queries_and_scans(tasks.advance_requests)
     assert (scanned, queries <= 5) == (set(), True)
     assert count_queries_and_scans(tasks.repeat_wakeups)[1] == set()
 
@@ -147,5 +147,5 @@ def check_busy_sweep() -> None:
     overdue.update(expires_at=timezone.now())
     analyse()
     before = overdue.count()
-    assert count_queries_and_scans(tasks.sweep)[1] == set()
+    assert count_queries_and_scans(tasks.advance_requests)[1] == set()
     assert overdue.count() == before - 200

@@ -124,9 +124,9 @@ def test_a_run_shares_its_time_between_the_tables_and_then_stops(monkeypatch):
 @pytest.mark.django_db
 def test_one_thread_of_a_worker_prunes_at_a_time(monkeypatch):
     runs = []
-    monkeypatch.setattr(retention, "prune", lambda: (runs.append(1), tasks.prune()))
-    tasks.prune()
-    tasks.prune()
+    monkeypatch.setattr(retention, "prune", lambda: (runs.append(1), tasks.prune_expired_rows()))
+    tasks.prune_expired_rows()
+    tasks.prune_expired_rows()
     assert len(runs) == 2
 
 

@@ -101,9 +101,9 @@ def test_a_quiet_migration_and_the_workers_name_the_missing_last_step(during_upg
     # Django's own command would lock the settings of the database role, which parallel tests share.
     monkeypatch.setattr("django.core.management.commands.migrate.Command.handle", lambda *_, **__: None)
     assert "upgrade finish" in manage("migrate", "--verbosity", "0")
-    tasks.prune()
+    tasks.prune_sessions_and_emails()
     manage("upgrade", "finish", "--ignore-sessions")
-    tasks.prune()
+    tasks.prune_sessions_and_emails()
     assert caplog.text.count("upgrade finish") == 1
     assert manage("migrate", "--verbosity", "0") == ""
 

@@ -55,7 +55,7 @@ def _small_batches(monkeypatch):
 def test_the_worker_appends_all_batches_in_order():
     record(*"abcde")
     assert (chained(), pending()) == ("", "abcde")
-    tasks.append()
+    tasks.append_audit_events()
     assert (chained(), pending(), services.verify()) == ("abcde", "", None)
 
 
@@ -70,9 +70,9 @@ def test_a_crash_in_a_batch_neither_loses_nor_repeats_an_event(statement):
 
     record(*"abcde")
     with connection.execute_wrapper(crash_in_the_second_batch), pytest.raises(DatabaseError):
-        tasks.append()
+        tasks.append_audit_events()
     assert (chained(), pending()) == ("ab", "cde")
-    tasks.append()
+    tasks.append_audit_events()
     assert (chained(), pending(), services.verify()) == ("abcde", "", None)
 
 
@@ -87,7 +87,7 @@ def test_an_event_that_commits_during_a_batch_is_appended_later_despite_its_lowe
         record_in(slow, "a")
         record("b")
         with connection.execute_wrapper(commit_before_the_delete):
-            tasks.append()
+            tasks.append_audit_events()
     assert (chained(), pending()) == ("b", "a")
     assert (services.verify(), chained()) == (None, "ba")
 
@@ -97,7 +97,7 @@ def test_a_frozen_sequencer_blocks_readers_but_no_action_and_no_worker():
         frozen.execute("SELECT pg_advisory_xact_lock(%s)", [sequencer.CHAIN_LOCK])
         cursor.execute("SET LOCAL lock_timeout = 10")
         record("a")
-        tasks.append()
+        tasks.append_audit_events()
         assert (chained(), pending()) == ("", "a")
         with pytest.raises(DatabaseError, match="lock timeout"):
             sequencer.current_rows()
@@ -137,7 +137,7 @@ def test_the_commands_include_pending_events(command, field):
 
 def test_a_read_only_database_can_be_verified():
     record("a")
-    tasks.append()
+    tasks.append_audit_events()
     record("b")
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("SET TRANSACTION READ ONLY")
@@ -160,7 +160,7 @@ def test_the_metric_shows_the_age_of_the_oldest_pending_event(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(metrics.time, "time", lambda: 1045.0)
         assert delay() == 45
-    tasks.append()
+    tasks.append_audit_events()
     assert delay() == 0
 
 
@@ -197,7 +197,7 @@ def test_an_altered_hash_does_not_stop_the_migration_and_is_still_found():
 
 def test_postgres_stores_a_hash_in_32_bytes():
     record("a")
-    tasks.append()
+    tasks.append_audit_events()
     with connection.cursor() as cursor:
         cursor.execute("SELECT octet_length(previous_hash), octet_length(hash) FROM audit_auditrow")
         assert cursor.fetchall() == [(32, 32)]
@@ -211,18 +211,18 @@ def test_postgres_stores_a_hash_in_32_bytes():
 def test_a_stored_event_that_cannot_be_hashed_does_not_stop_the_log(altered, subject, caplog):
     record(*"ab")
     PendingEvent.objects.filter(subject="a").update(**altered)
-    tasks.append()
+    tasks.append_audit_events()
     assert (chained(), pending(), services.verify()) == (f"{subject}b", "", None)
     assert "audit row 1 cannot be hashed" in caplog.text
 
 
 def test_a_role_that_may_only_read_can_verify_and_its_worker_reports_the_missing_privilege():
     record("a")
-    tasks.append()
+    tasks.append_audit_events()
     record("b")
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("SET LOCAL ROLE pg_read_all_data")
         assert (services.verify(), chained(), pending()) == (None, "a", "b")
         with pytest.raises(DatabaseError, match="permission denied"):
-            tasks.append()
+            tasks.append_audit_events()
         transaction.set_rollback(True)

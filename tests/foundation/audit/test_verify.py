@@ -269,7 +269,7 @@ def test_pruning_keeps_every_alarm_and_the_newest_countersignature_of_each_node(
     CheckpointWitness.objects.exclude(node_id="b", sequence=first.sequence).update(
         received_at=timezone.now() - timedelta(days=2)
     )
-    audit_tasks.prune()
+    audit_tasks.prune_countersignatures()
     left = CheckpointWitness.objects.order_by("pk").values_list("node_id", "sequence", "verdict")
     assert list(left) == [
         ("a", third.sequence, SEEN),

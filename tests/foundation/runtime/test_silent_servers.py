@@ -108,6 +108,6 @@ def test_callers_do_not_each_wait_for_a_silent_broker(monkeypatch, clock):
 def test_a_silent_mail_server_occupies_no_thread_of_the_worker(monkeypatch):
     replied, sent = threading.Event(), threading.Event()
     monkeypatch.setattr(approver_emails, "send_email", lambda _: replied.wait(PATIENCE) and sent.set())
-    tasks.send_letter(1)
+    tasks.send_email(1)
     replied.set()
     assert sent.wait(PATIENCE)

@@ -89,4 +89,4 @@ def sweep(monkeypatch):
         task_queue, "enqueue", lambda name, *args: tasks.send_invitation.app.tasks[name](*args)
     )
     monkeypatch.setattr(tasks.mail_pool, "dispatch", lambda email: email[0](email[1]))
-    return tasks.write_letters
+    return tasks.queue_due_emails

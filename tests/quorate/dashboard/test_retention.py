@@ -24,6 +24,6 @@ def test_expired_sessions_and_old_sent_emails_are_deleted(coordinator):
         Letter.objects.create(
             request=request, member=member, kind="waiting", message_id=name, sent_at=sent_at
         )
-    tasks.prune()
+    tasks.prune_sessions_and_emails()
     assert [session.pk for session in Session.objects.all()] == ["valid"]
     assert {email.message_id for email in Letter.objects.all()} == {"recent", "unsent"}

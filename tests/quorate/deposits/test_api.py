@@ -121,21 +121,21 @@ def test_no_chain_is_scanned_and_no_address_allocated_during_an_upgrade_from_0_3
     monkeypatch.setitem(settings.QUORATE, "CHAINS_WITHOUT_DEPOSITS", (5,))
     Vault.objects.update(history_tip="")  # No vault has a proved history during that upgrade.
     upgrades.reopen(SYSTEM, "0.3.0")
-    tasks.sweep()
+    tasks.scan_due_chains()
     assert (dispatched, ChainCursor.objects.count()) == ([], 1)
     assert (
         "upgrade"
         in pipeline.api.post(f"{pipeline.path}/addresses", {"external_id": "a"}).json["error_message"]
     )
     upgrades.finish(SYSTEM)
-    tasks.sweep()
+    tasks.scan_due_chains()
     assert dispatched == [1]
 
 
 def test_deposits_keep_running_during_a_later_upgrade(pipeline, during_upgrade, monkeypatch):
     dispatched = []
     monkeypatch.setattr(worker.pool, "dispatch", dispatched.append)
-    tasks.sweep()
+    tasks.scan_due_chains()
     assert sorted(dispatched) == [1, 5]
     assert "address" in pipeline.api.post(f"{pipeline.path}/addresses", {"external_id": "a"}).json
 

@@ -361,11 +361,11 @@ def test_the_sweeper_enqueues_a_delivery_whose_task_was_lost(
 ) -> None:
     rung: list[tuple[str, ...]] = []
     monkeypatch.setattr(task_queue, "enqueue", lambda *words: rung.append(words))
-    tasks.sweep()
+    tasks.enqueue_due_deliveries()
     assert rung == []
     emit(tenant)
     rung.clear()
-    tasks.sweep()
+    tasks.enqueue_due_deliveries()
     assert rung == [("webhooks.tasks.deliver", str(endpoint.pk))]
 
 

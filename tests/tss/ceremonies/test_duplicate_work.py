@@ -60,7 +60,7 @@ def test_two_concurrent_start_tasks_start_one_ceremony(coordinator: SimulatedCoo
     for _ in range(TIMES):
         request = coordinator.approved(coordinator.new_group())
         job = open_job(JobKind.START_CEREMONY)
-        run_twice(lambda: tasks.do_job(*job))  # noqa: B023
+        run_twice(lambda: tasks.run_due_step(*job))  # noqa: B023
         assert transitions(request, "Running") == 1
         assert Ceremony.objects.filter(request=request).count() == 1
         assert_records_agree(request)
@@ -74,7 +74,7 @@ def test_two_concurrent_drive_tasks_complete_the_request_once(coordinator: Simul
         ceremony = coordinator.started(type="Refresh")
         coordinator.run(ceremony)
         job = open_job(JobKind.DRIVE_CEREMONY)
-        run_twice(lambda: tasks.do_job(*job))  # noqa: B023
+        run_twice(lambda: tasks.run_due_step(*job))  # noqa: B023
         assert transitions(ceremony.request, "Succeeded") == 1
         assert ShareSet.objects.get(active=True).epoch == epoch
         assert_records_agree(ceremony.request)
@@ -93,7 +93,7 @@ def test_two_concurrent_sweeps_expire_a_request_and_schedule_a_refresh_once(
         Group.objects.filter(pk=coordinator.group.pk).update(
             refresh_every=timedelta(days=1), next_refresh_at=timezone.now()
         )
-        run_twice(lambda: tasks.sweep())
+        run_twice(lambda: tasks.advance_requests())
         assert transitions(late, "Expired") == 1
         assert_records_agree(late)
         refreshes = TssRequest.objects.filter(type="Refresh")
@@ -110,7 +110,7 @@ def test_two_concurrent_prune_tasks_delete_old_messages_without_error(
     Ceremony.objects.update(finished_at=timezone.now() - timedelta(days=30))
     Message.objects.update(grace_from=timezone.now() - timedelta(days=30))
     assert Message.objects.exists()
-    run_twice(tasks.prune)
+    run_twice(tasks.prune_expired_rows)
     assert not Message.objects.exists()
 
 
@@ -201,7 +201,7 @@ def test_step_of_a_killed_worker_is_completed_once_by_the_next_worker(
     # While the turn lasts nobody takes the job over.
     assert not driver.run_due_step(*job)
     job_queue.release_all_leases()
-    tasks.do_job(*job)
+    tasks.run_due_step(*job)
     if kind == JobKind.START_CEREMONY:
         ceremony = request.ceremonies.get()
         coordinator.run(ceremony)
@@ -239,7 +239,7 @@ def test_step_is_rolled_back_and_retried_if_its_connection_drops(
     # On a new connection the worker has given the job back, to be tried again.
     for model in (TssRequest, Ceremony):
         model.objects.update(look_at=F("look_at") - job_queue._RETRY_DELAY)
-    tasks.do_job(*job)
+    tasks.run_due_step(*job)
     assert reload_request(request).state == ("Running" if kind == JobKind.START_CEREMONY else "Succeeded")
     assert_records_agree(request)
 
@@ -266,7 +266,7 @@ def test_step_is_not_repeated_if_its_connection_drops_after_the_commit(
     state = "Running" if kind == JobKind.START_CEREMONY else "Succeeded"
     assert reload_request(request).state == state
     job_queue.release_all_leases()
-    tasks.do_job(*job)
+    tasks.run_due_step(*job)
     assert transitions(request, state) == 1
     assert job_queue.count_open_jobs() == (state == "Running")
     assert_records_agree(request)
@@ -281,9 +281,9 @@ def test_sweeper_completes_a_ceremony_whose_final_wakeup_was_lost(
     monkeypatch.setattr(job_queue, "enqueue_job", lambda *job: delivered.append(job))
     coordinator.run(ceremony)
     delivered.clear()
-    tasks.sweep()
+    tasks.advance_requests()
     assert delivered == [open_job(JobKind.DRIVE_CEREMONY)]
-    tasks.do_job(*delivered[0])
+    tasks.run_due_step(*delivered[0])
     assert reload_request(ceremony.request).state == "Succeeded"
 
 

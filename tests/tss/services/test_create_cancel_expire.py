@@ -226,7 +226,7 @@ def test_one_request_that_cannot_expire_does_not_stop_the_sweeper(
     rung: list[str] = []
     monkeypatch.setattr(job_queue, "list_due_jobs", lambda: [(JobKind.START_CEREMONY, "7")])
     monkeypatch.setattr(job_queue, "enqueue_job", lambda _, reference: rung.append(reference))
-    tasks.sweep()
+    tasks.advance_requests()
     assert reload_request(good).state == "Expired"
     assert reload_request(broken).state == "AwaitingApproval"
     assert rung == ["7"]

@@ -31,7 +31,7 @@ def refreshes() -> list[TssRequest]:
 
 
 def test_due_refresh_is_requested_once(group_due_for_refresh: SimulatedCoordinator) -> None:
-    tasks.sweep()
+    tasks.advance_requests()
     (request,) = refreshes()
     requester = intent(request).requester
     assert (requester.kind, requester.id, requester.api_key) == ("robot", "schedule", "")
@@ -39,7 +39,7 @@ def test_due_refresh_is_requested_once(group_due_for_refresh: SimulatedCoordinat
     group = Group.objects.get(pk=group_due_for_refresh.group.pk)
     assert group.next_refresh_at is not None
     assert timedelta(days=29) < group.next_refresh_at - timezone.now() <= timedelta(days=30)
-    tasks.sweep()
+    tasks.advance_requests()
     assert refreshes() == [request]
     group_due_for_refresh.finish(group_due_for_refresh.start(group_due_for_refresh.approve(request)))
     assert reload_request(request).state == "Succeeded"
@@ -56,7 +56,7 @@ def test_the_vault_is_locked_before_the_group(group_due_for_refresh: SimulatedCo
 
 def test_no_refresh_is_requested_before_it_is_due(keyed: SimulatedCoordinator) -> None:
     vaults.schedule_refresh(actor=keyed.actor, group=keyed.group, every_days=1)
-    tasks.sweep()
+    tasks.advance_requests()
     assert refreshes() == []
 
 
@@ -72,7 +72,7 @@ def test_sweeper_with_a_stale_group_row_requests_no_second_refresh(
 def test_many_missed_periods_cause_only_one_refresh(group_due_for_refresh: SimulatedCoordinator) -> None:
     Group.objects.update(next_refresh_at=timezone.now() - timedelta(days=300))
     for _ in range(3):
-        tasks.sweep()
+        tasks.advance_requests()
     assert len(refreshes()) == 1
 
 
@@ -80,7 +80,7 @@ def test_group_with_an_open_request_waits_for_the_next_period(
     group_due_for_refresh: SimulatedCoordinator,
 ) -> None:
     open_request = group_due_for_refresh.request(type="Refresh")
-    tasks.sweep()
+    tasks.advance_requests()
     assert refreshes() == [open_request]
     (note,) = current_rows().filter(act="group.refresh_skipped")
     assert (note.subject, note.actor) == (f"group:{group_due_for_refresh.group.id}", "system:schedule")
@@ -92,14 +92,14 @@ def test_r12_refresh_is_skipped_if_the_policy_forbids_it_to_service_accounts(
     group_due_for_refresh: SimulatedCoordinator,
 ) -> None:
     overwrite_policy(group_due_for_refresh, creators={"Refresh": ["admin"]})
-    tasks.sweep()
+    tasks.advance_requests()
     assert refreshes() == []
     assert current_rows().filter(act="group.refresh_skipped").count() == 1
 
 
 def test_retired_group_gets_no_scheduled_refresh(group_due_for_refresh: SimulatedCoordinator) -> None:
     Group.objects.filter(pk=group_due_for_refresh.group.pk).update(retired_at=timezone.now())
-    tasks.sweep()
+    tasks.advance_requests()
     assert refreshes() == []
 
 
@@ -124,7 +124,7 @@ def test_fault_with_one_group_does_not_stop_the_others(
         return create_request(wish)
 
     monkeypatch.setattr("tss.services.scheduled_refresh.create_request", broken)
-    tasks.sweep()
+    tasks.advance_requests()
     assert [request.target_group_id for request in refreshes()] == [other.pk]
     # What failed left nothing behind: it is still due.
     assert Group.objects.get(pk=group_due_for_refresh.group.pk).next_refresh_at == past

@@ -175,15 +175,15 @@ def test_the_task_queues_every_email_unless_emails_are_off(
     queued: list[tuple[Any, ...]] = []
     monkeypatch.setattr(task_queue, "enqueue", lambda *task: queued.append(task))
     settings.QUORATE = settings.QUORATE | {"LETTERS": False}
-    tasks.write_letters()
+    tasks.queue_due_emails()
     assert not Letter.objects.exists()
     settings.QUORATE = settings.QUORATE | {"LETTERS": True}
-    tasks.write_letters()
+    tasks.queue_due_emails()
     email = Letter.objects.get()
     assert email.kind == LetterKind.WAITING
     assert queued == [(tasks.SEND_EMAIL_TASK, email.pk)]
     monkeypatch.setattr(tasks.mail_pool, "dispatch", lambda email: email[0](email[1]))
-    tasks.send_letter(email.pk)
+    tasks.send_email(email.pk)
     assert len(mail.outbox) == 1
 
 

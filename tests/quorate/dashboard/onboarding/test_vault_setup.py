@@ -74,7 +74,7 @@ def test_one_form_leads_to_the_group_and_then_to_the_request(coordinator, ada, s
     open_account(links[0])
     signers = [join(link) for link in links[:2]]
     open_account(links[1])
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     states = checklist(ada)
     assert [states[f"Node of {name} joined"] for name in ("ben", "cleo")] == ["Done", "Done"]
     assert states["Waiting for the node of dan"] == "To do"
@@ -84,7 +84,7 @@ def test_one_form_leads_to_the_group_and_then_to_the_request(coordinator, ada, s
     pair(signers)
     report(signers[2], [signers[0].node_id])
     for _ in range(2):
-        tasks.sweep()
+        tasks.advance_plans_and_index()
     assert [(each.type, each.status, each.threshold) for each in groups()] == [("MainGroup", "New", 2)]
     assert "Still missing: dan." in text_of(browser_of(ADDRESSES[0]), "setup")
     assert "Payroll" not in text_of(browser_of("ann"), "setup")
@@ -93,7 +93,7 @@ def test_one_form_leads_to_the_group_and_then_to_the_request(coordinator, ada, s
     passkey = link_passkey(signers[0], ADDRESSES[0])
     pair(signers)
     for _ in range(2):
-        tasks.sweep()
+        tasks.advance_plans_and_index()
     request = TssRequest.objects.get(type="KeyGen", target_group=groups().get(), requester_member__name="ada")
     assert passkey.credential_id in request.manifest
     assert policies.parse_policy(request.policy).erase_after_backup
@@ -154,7 +154,7 @@ def test_vault_setup_reuses_the_accounts_and_nodes_of_existing_members(coordinat
     form = re.search(r'href="([^"]+)"[^>]*>Create a new link', text_of(ada, "setup"))[1]
     assert b" selected>ada<" in ada.get(form).content
     join(own), join(new)
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert {each.node.owner.name for each in groups().get().holders.all()} == {"ada", "ann", "Ben Müller"}
 
 
@@ -186,14 +186,14 @@ def test_the_enrolment_code_ends_with_its_invitation(coordinator, ada, act):
 
 def test_changing_the_invited_holders_replaces_the_planned_group(coordinator, ada):
     signers = [join(link) for link in shown_links(submit(ada, coordinator))]
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     page = reverse("desk:invited_holders", args=[KeyPlan.objects.get().pk])
     form = {"holders": ",".join((*ADDRESSES[:2], "eve@example.com")), "threshold": 3}
     (link,) = shown_links(ada.post(page, form))
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert not groups()
     pair([*signers[:2], join(link)])
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     group = TssRequest.objects.get().target_group
     assert ({each.name for each in group.holders.all()}, group.threshold) == ({"ben", "cleo", "eve"}, 3)
     assert b"an open request for its key" in ada.post(page, form).content
@@ -209,7 +209,7 @@ def test_a_vault_setup_stops_when_its_creator_or_a_holder_loses_their_rights(coo
         Member.objects.filter(name="ben").update(role="auditor")
     else:
         Member.objects.filter(name="ada").update(role="operator")
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert problem in text_of(browser_of("ada"), "setup")
     assert not TssRequest.objects.exists()
 
@@ -224,24 +224,24 @@ def add_node_from_checklist(admin, label, name):
 
 def test_a_holder_can_start_again_on_another_computer(coordinator, ada):
     _, *others = [join(link) for link in shown_links(submit(ada, coordinator))]
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     second = add_node_from_checklist(ada, "Use another computer", "ben")
     pair([second, *others])
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert TssRequest.objects.get(target_group=groups().get()).voters.filter(node=second.node_id).exists()
 
 
 @pytest.mark.variation
 def test_a_node_that_joined_with_a_misdirected_invitation_can_be_left_out(coordinator, ada):
     stranger, *_ = [join(link) for link in shown_links(submit(ada, coordinator))]
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     page = reverse("desk:invitation", args=[stranger.row.owner_id])
     assert b"A node has already joined" in ada.post(page, {"act": "revoke"}, follow=True).content
     ada.post(reverse("desk:owner", args=[stranger.node_id]), {"owner": ""})
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert not groups()
     real = add_node_from_checklist(ada, "Create a new link", "ben")
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert groups().get().holders.get(name="ben").node_id == real.node_id
 
 
@@ -250,21 +250,21 @@ def test_a_replaced_node_gets_no_place_in_a_new_vault(keyed, ada):
     lost.update(status=HolderStatus.CHANGED, replacement=keyed.signers[1].row)
     *own, new = shown_links(submit(ada, keyed, holders="ann\nben@example.com"))
     join(new)
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert not groups()
     successor = join(*own)
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert groups().get().holders.filter(node=successor.node_id).exists()
 
 
 def test_a_cancelled_setup_requests_no_key(coordinator, ada):
     signers = [join(link) for link in shown_links(submit(ada, coordinator))]
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     page = re.search(r'href="([^"]+)"[^>]*>Cancel the set-up', text_of(ada, "setup"))[1]
     assert (ada.get(page).status_code, groups().count()) == (200, 1)
     assert ada.post(page).status_code == 302
     pair(signers)
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert (groups().count(), TssRequest.objects.count()) == (0, 0)
     assert b"has ended" in ada.post(page).content
 
@@ -272,12 +272,12 @@ def test_a_cancelled_setup_requests_no_key(coordinator, ada):
 def test_an_administrator_must_request_the_key_if_a_node_is_outdated(coordinator, ada):
     nodes = [join(link).row for link in shown_links(submit(ada, coordinator, network="Bitcoin"))]
     Node.objects.filter(pk=nodes[0].pk).update(software="0.2.0")
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert "an administrator must request the key" in text_of(ada, "setup")
     request = request_first_key(
         actor=SYSTEM, organisation=coordinator.organisation, vault_name="Payroll", nodes=nodes, threshold=2
     )
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     assert (groups().get(), KeyPlan.objects.count()) == (request.target_group, 0)
 
 
@@ -299,5 +299,5 @@ def test_an_old_node_outside_the_plan_does_not_keep_the_key_unproved(coordinator
     assert Node.objects.update(software="0.4.0")
     pair([join(link) for link in shown_links(submit(ada, coordinator))])
     for _ in range(2):
-        tasks.sweep()
+        tasks.advance_plans_and_index()
     assert parse_intent(TssRequest.objects.get(type="KeyGen").intent).history is not None

@@ -76,7 +76,7 @@ def work(pipeline, monkeypatch):
             task, *arguments = queued.pop()
             if task == tasks.refresh_balances.name:
                 tasks.refresh_balances(*arguments)
-        tasks.sweep()
+        tasks.poll_due_chains()
 
     monkeypatch.setattr(balance_cache.task_queue, "enqueue", lambda *message: queued.append(message))
     monkeypatch.setattr(balance_cache.pool, "dispatch", dispatch)

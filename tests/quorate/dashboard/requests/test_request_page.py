@@ -290,7 +290,7 @@ def test_the_overview_shows_webhook_health_and_the_last_checkpoint_once_they_exi
         organisation_id=coordinator.organisation.id, url="https://a.example/"
     )
     WebhookEndpoint.objects.create(organisation_id=uuid.uuid4(), url="https://b.example/")
-    tasks.checkpoint()
+    tasks.sign_checkpoint()
     assert health_tiles(ann)["Webhooks"] == ("good", "1 of 1 endpoint is working")
     assert "last signed" in health_tiles(ann)["Audit log"][1]
     assert health_tiles(root)["Webhooks"] == ("good", "2 of 2 endpoints are working")

@@ -85,7 +85,7 @@ def test_a_payment_is_found_as_people_type_and_paste_it(treasury, ann):
     build_index()
     wanted = pay(treasury, 12_500, description="Gehälter für März, INV-2026/17").pk
     other = request_signature(treasury, tron_samples.COINS, hash="sha256", description="Rent").pk
-    tasks.sweep()
+    tasks.advance_plans_and_index()
     token = payments.ADDRESS_BOOK.tokens[0].contract
     for text in (
         *("payroll", "PAYR", "usdc", "payroll 12,500 USDC"),
