@@ -48,6 +48,7 @@ nav:
       - operators/email.md
       - operators/login.md
       - operators/members.md
+      - operators/admin.md
       - operators/network.md
       - operators/high-availability.md
       - operators/monitoring.md

@@ -74,6 +74,12 @@ class ReadOnlyAdmin(_ModelAdmin):
     # These counts would read the whole table.
     show_full_result_count = False
     show_facets = admin.ShowFacets.NEVER
+    # The table's title, if adding an "s" is wrong. In the model's Meta, a title would need a migration.
+    plural_name = ""
+
+    def __init__(self, model: type[Model], admin_site: admin.AdminSite) -> None:
+        super().__init__(model, admin_site)
+        self.opts.verbose_name_plural = self.plural_name or self.opts.verbose_name_plural
 
     def get_paginator(self, request: HttpRequest, *arguments: Any, **options: Any) -> _Paginator:
         paginator, page = _BoundedPaginator(*arguments, **options), request.GET.get("p", "")

@@ -1,9 +1,19 @@
-"""Read-only admin pages for accounts and transfers."""
+"""Read-only admin pages for addresses, accounts, transfers and sweeps."""
 
 from django.contrib import admin
 
 from foundation.audit.read_only_admin import ReadOnlyAdmin
-from quorate.payments.models import Account, Attempt, Transfer
+from quorate.payments.models import (
+    Account,
+    AddressCounter,
+    Attempt,
+    BalanceSnapshot,
+    ChainFinality,
+    Sweep,
+    SweepSender,
+    Transfer,
+    WatchedAddress,
+)
 
 
 @admin.register(Account)
@@ -30,3 +40,41 @@ class AttemptAdmin(ReadOnlyAdmin):
         "broadcast_at",
         "refusal",
     )
+
+
+@admin.register(AddressCounter)
+class AddressCounterAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("vault", "next_index")
+
+
+@admin.register(WatchedAddress)
+class WatchedAddressAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    plural_name = "watched addresses"
+    list_display = ("address", "vault", "index", "external_id", "label")
+
+
+@admin.register(BalanceSnapshot)
+class BalanceSnapshotAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("vault", "chain_id", "block_number", "read_at", "error")
+
+
+@admin.register(ChainFinality)
+class ChainFinalityAdmin(ReadOnlyAdmin):
+    plural_name = "finality of chains"
+    list_display = ("chain_id", "has_finalized_block", "refusals")
+
+
+@admin.register(Sweep)
+class SweepAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("created_at", "vault", "chain_id", "asset", "external_id", "state_reason")
+    exclude = ("signed_call",)
+
+
+@admin.register(SweepSender)
+class SweepSenderAdmin(ReadOnlyAdmin):
+    organisation_path = "sweep__vault__organisation"
+    list_display = ("address", "sweep", "transfer", "skip_reason")

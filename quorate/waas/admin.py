@@ -3,7 +3,16 @@
 from django.contrib import admin
 
 from foundation.audit.read_only_admin import ReadOnlyAdmin
-from quorate.waas.models import Ceremony, Environment, IssuerKey, ShareSet, Wallet
+from quorate.waas.models import (
+    Backup,
+    Ceremony,
+    Environment,
+    IssuerKey,
+    ShareSet,
+    StoredShare,
+    Wallet,
+    WalletUser,
+)
 
 
 @admin.register(Environment)
@@ -50,5 +59,25 @@ class WalletCeremonyAdmin(ReadOnlyAdmin):
     organisation_path = "wallet__user__environment__organisation"
     list_display = ("created_at", "operation", "wallet", "state", "code", "ended_at")
     list_filter = ("operation", "state")
-    exclude = ("token", "message")
+    # The id of a room grants access to the room, and the order repeats that id.
+    exclude = ("token", "message", "room_id", "order")
     show_full_result_count = False
+
+
+@admin.register(WalletUser)
+class WalletUserAdmin(ReadOnlyAdmin):
+    organisation_path = "environment__organisation"
+    list_display = ("subject", "environment", "created_at")
+
+
+@admin.register(StoredShare)
+class StoredShareAdmin(ReadOnlyAdmin):
+    organisation_path = "wallet__user__environment__organisation"
+    list_display = ("id", "wallet", "password_encrypted", "created_at")
+    exclude = ("content",)
+
+
+@admin.register(Backup)
+class BackupAdmin(ReadOnlyAdmin):
+    organisation_path = "share_set__wallet__user__environment__organisation"
+    list_display = ("share_set", "location", "created_at")

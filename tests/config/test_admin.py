@@ -1,5 +1,6 @@
 """The Django admin lists every model and is read-only."""
 
+import re
 from typing import Any
 
 import pytest
@@ -13,13 +14,21 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from foundation.audit.sequencer import current_rows
+from product import ROOT
+from tests.config.sample_rows import create_row, drop_check_constraints
 from tests.vaults.api.endpoints import ids_of
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
-from vaults.models import ApiKey, EnrolmentCode, Member, SignedRequest
+from vaults.models import ApiKey, EnrolmentCode, Member, Organisation, SignedRequest
 
-APPS = ("vaults", "tss", "audit", "webhooks", "dashboard", "rpc")
-OURS = [model for app in APPS for model in apps.get_app_config(app).get_models()]
+# The manual gives the reason for each model that has no table.
+EXEMPT = re.findall(r"^\| `(\w+\.\w+)` \| \w.+ \|$", (ROOT / "docs/operators/admin.md").read_text(), re.M)
+OURS = [model for model in apps.get_models() if model._meta.label not in EXEMPT]
+# A column with such a name is a secret in every model, also in a future one.
+SECRET_COLUMN = re.compile(
+    r".*\.(password|secret|sealed\w*|\w+_token|(code|secret|token)_hash|sid|room_id|signed_call|callback_url)"
+    r"|waas\.Ceremony\.(token|message|order)|waas\.StoredShare\.content|cobo\.Callback\.url"
+)
 
 
 def browser(organisation: Any, username: str) -> tuple[Browser, User]:
@@ -39,16 +48,39 @@ def filtered_fields(table):
 
 def test_every_model_is_registered() -> None:
     assert [model for model in OURS if not admin.site.is_registered(model)] == []
-    assert len(OURS) >= 20
+    assert [label for label in EXEMPT if admin.site.is_registered(apps.get_model(label))] == []
+
+
+@pytest.mark.slow
+def test_every_table_separates_organisations_and_hides_its_secrets(db, rf: RequestFactory) -> None:
+    drop_check_constraints()
+    mine, theirs = {}, {}
+    for model in OURS:
+        create_row(model, mine)
+        create_row(model, theirs)
+    client, _ = browser(mine[Organisation], "root")
+    request = rf.get("/")
+    _, request.user = browser(mine[Organisation], "second")
+    for model in OURS:
+        table, row = admin.site.get_model_admin(model), mine[model]
+        visible = table.get_queryset(request).filter(pk__in=[row.pk, theirs[model].pk])
+        assert list(visible) == ([row] if table.organisation_path else []), model
+        secrets = {each.name for each in model._meta.fields if SECRET_COLUMN.fullmatch(str(each))}
+        assert secrets.isdisjoint((*table.get_fields(request, row), *table.list_display)), model
+        # The tables of these models parse signed documents, so test_pages.py shows them with real rows.
+        if model._meta.label not in ("tss.TssRequest", "audit.AuditRow", "audit.PendingEvent"):
+            page = client.get(reverse(f"{admin_url_name(model)}_change", args=[row.pk]))
+            assert page.status_code == 200, model
+            assert not [name for name in secrets if str(getattr(row, name)) in page.text], model
 
 
 @pytest.mark.slow
 def test_the_admin_refuses_to_add_change_or_delete_any_row(tenant: Tenant) -> None:
-    """That the pages are shown: test_every_page.py."""
+    """That the pages are shown: test_pages.py."""
     ids_of(tenant)
     client, _ = browser(tenant.organisation, "root")
     tried = 0
-    for model in (*OURS, User):
+    for model in OURS:
         assert client.get(reverse(f"{admin_url_name(model)}_add")).status_code == 403, model
         row = model._default_manager.first()  # type: ignore[attr-defined]
         if row is None:

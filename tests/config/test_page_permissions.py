@@ -142,6 +142,9 @@ PAGES: dict[str, tuple[int, ...]] = {
 }
 # Database tables by app: those that an organisation's administrators see, and those only for superusers.
 ORGANISATION = {
+    "accounts": "invitation",
+    "cobo": "callback entry order wallet walletaddress",
+    "deposits": "addressbalance adjustment balancereading deposit outflow tracegap vaultscan",
     "audit": "auditrow",
     "dashboard": "keyplan letter",
     "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"
@@ -150,12 +153,15 @@ ORGANISATION = {
     " signingresult tssrequest unconfirmedupload voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"
     " policyattachment project rootkey vault",
-    "payments": "account attempt transfer",
+    "payments": "account addresscounter attempt balancesnapshot sweep sweepsender transfer watchedaddress",
     "rpc": "asked rpckey",
-    "waas": "ceremony environment issuerkey shareset wallet",
+    "waas": "backup ceremony environment issuerkey shareset storedshare wallet walletuser",
     "webhooks": "attempt delivery outboxevent webhookendpoint",
 }
 SITE = {
+    "accounts": "onetimecodes passkey provideraccount providersession recoverycode",
+    "deposits": "chaincursor",
+    "payments": "chainfinality",
     "audit": "auditcheckpoint checkpointwitness pendingevent",
     "auth": "user",
     "dashboard": "policydraft searchprogress searchterm",
