@@ -51,6 +51,7 @@ class SetupOptions:
     environment: Path
     units: Path
     caddy: Path | None
+    admin_email: str = ""
 
 
 @dataclass(frozen=True)
@@ -67,12 +68,14 @@ class SetupPlan:
     admin: str
     port: int
     database: database.DatabasePlan | None
+    admin_email: str = ""
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.option("--url", default="", help="The coordinator's public URL, as https://HOST[:PORT].")
 @click.option("--organisation", default="", help="The name of the organisation that owns the keys.")
 @click.option("--admin", default="", help="The username of the first administrator.")
+@click.option("--admin-email", default="", help="The e-mail address of that administrator.")
 @click.option(
     "--holders",
     default="",
@@ -179,11 +182,18 @@ def _make_plan(options: SetupOptions) -> SetupPlan:
     )
     preflight.check_redis(redis_url, on_command_line=bool(options.redis))
     database_url, database_plan = _find_database(options, saved_values)
-    organisation, admin = options.organisation, options.admin
+    organisation, admin, email = options.organisation, options.admin, options.admin_email
     if database_plan or not database.check_database(database_url):
         organisation = organisation or prompter("--organisation", "Name of the organisation")
         admin = admin or prompter("--admin", "Username of the first administrator")
+        # A script that passes --admin may run in a terminal, and must not wait for an answer.
+        if admin and not (options.admin or email):
+            email = click.prompt("Their e-mail address (optional)", "", show_default=False).strip()
     prompter.raise_if_missing()
+    if email and not admin:
+        raise SetupError("--admin-email needs --admin, which names the user who gets the address.")
+    if email and not preflight.is_email(email):
+        raise SetupError(f"{email} is not an e-mail address. Correct the administrator's address.")
     host = url.removeprefix("https://").partition(":")[0]
     values = {
         "DJANGO_SETTINGS_MODULE": "config.settings.production",
@@ -198,7 +208,7 @@ def _make_plan(options: SetupOptions) -> SetupPlan:
     port = options.port or systemd_units.find_configured_port(options.units) or 8000
     preflight.check_port(port, host, values["RESPONSE_SIGNING_KEY"])
     preflight.check_settings(values)
-    return SetupPlan(values, url, organisation, admin, port, database_plan)
+    return SetupPlan(values, url, organisation, admin, port, database_plan, email)
 
 
 def _prompt_for_optional_settings(options: SetupOptions) -> SetupOptions:
@@ -311,6 +321,8 @@ def _create_accounts_and_print_next_steps(plan: SetupPlan, options: SetupOptions
     click.echo(
         f"\nThe coordinator of {organisation.name} is at {plan.url} (proxied to 127.0.0.1:{plan.port})."
     )
+    if plan.admin:
+        initial_accounts.ensure_email(organisation, plan.admin, plan.admin_email, echo)
     initial_accounts.issue_login_links(organisation, plan.url, echo)
     initial_accounts.ensure_api_key(organisation, echo)
     echo(f"API clients verify responses with this response public key: {response_signing.public_key()}")

@@ -8,13 +8,12 @@ therefore either seen the secret or gets a new one from the next run. Import thi
 from collections.abc import Callable, Sequence
 
 from django.contrib.auth.models import User
-from django.core.exceptions import ValidationError
-from django.core.validators import validate_email
 from django.db import transaction
 from django.utils import timezone
 
 from quorate.accounts.services import invitations, recovery
 from quorate.setup.errors import SetupError
+from quorate.setup.preflight import is_email
 from vaults import services
 from vaults.errors import ServiceError
 from vaults.management.command_helpers import shell_actor
@@ -56,6 +55,22 @@ def ensure_organisation(name: str, admin: str) -> Organisation:
             " management command create_organisation."
         )
     return matches[0]
+
+
+def ensure_email(organisation: Organisation, admin: str, email: str, echo: Echo) -> None:
+    """Set the address of the administrator `admin`, or say that it is missing. Raises SetupError."""
+    member = organisation.members.filter(
+        role=Role.ADMIN, user__username=User.normalize_username(admin)
+    ).first()
+    if member is None:
+        if email:
+            raise SetupError(f"{admin} is not an administrator of {organisation.name}. Correct --admin.")
+    elif email and email != member.user.email:
+        services.set_email(actor=shell_actor(), user=member.user, email=email)
+    elif not member.user.email:
+        echo(
+            f"The administrator {admin} gets no e-mails. To change that, run setup again with --admin-email."
+        )
 
 
 def issue_login_links(organisation: Organisation, url: str, echo: Echo) -> None:
@@ -117,7 +132,7 @@ def _invite_holder(organisation: Organisation, name: str, url: str, echo: Echo) 
             organisation=organisation,
             username=name,
             name=name,
-            email=name if _is_email(name) else "",
+            email=name if is_email(name) else "",
             role=Role.APPROVER,
         )
     if member is None:
@@ -135,11 +150,3 @@ def _invite_holder(organisation: Organisation, name: str, url: str, echo: Echo) 
             echo(f"The user {name} sets a password with this link: {link}")
     code = services.create_enrolment_code(actor=actor, organisation=organisation, name=name, owner=member)
     return invitations.node_link(url, code)
-
-
-def _is_email(text: str) -> bool:
-    try:
-        validate_email(text)
-    except ValidationError:
-        return False
-    return True

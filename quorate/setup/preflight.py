@@ -8,6 +8,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import redis
+from django.core.exceptions import ValidationError
+from django.core.validators import validate_email
 from nacl.signing import SigningKey
 from redis.sentinel import MasterNotFoundError
 
@@ -117,3 +119,11 @@ def check_port(port: int, host: str, signing_seed: str) -> None:
                 raise SetupError(
                     f"Cannot listen on 127.0.0.1:{port} ({error.strerror}). Choose another --port."
                 ) from None
+
+
+def is_email(text: str) -> bool:
+    try:
+        validate_email(text)
+    except ValidationError:
+        return False
+    return True

@@ -10,6 +10,7 @@ from django.core.management import CommandError, call_command
 from django.utils import timezone
 
 from quorate.setup.__main__ import SetupOptions, SetupPlan, _create_accounts_and_print_next_steps
+from quorate.setup.errors import SetupError
 from tests.tss.simulation import SimulatedSigner
 from vaults.services import enrol_node
 
@@ -71,3 +72,20 @@ def test_setup_output_and_add_member_stay_compatible_with_scripts_for_0_3_0(caps
     for used in ("carol", "dan"):
         with pytest.raises(CommandError, match="already a member"):
             add(used, used)
+
+
+@pytest.mark.django_db
+def test_the_administrator_gets_the_address_or_a_warning(capsys):
+    url = "https://quorate.example.com"
+    options = SetupOptions(url, "Example", "ann", (), "quorate", "", None, Path("env"), Path("units"), None)
+
+    def run(admin, email):
+        _create_accounts_and_print_next_steps(
+            SetupPlan({}, url, "Example", admin, 8000, None, email), options, True
+        )
+        return User.objects.get().email, "gets no e-mails" in capsys.readouterr().out
+
+    assert run("ann", "") == ("", True)
+    assert run("ann", "ann@example.com") == run("ann", "") == run("bob", "") == ("ann@example.com", False)
+    with pytest.raises(SetupError, match="bob is not an administrator"):
+        run("bob", "bob@example.com")

@@ -60,6 +60,25 @@ def test_all_missing_options_are_named_in_one_error(setup):
     )
 
 
+def test_the_administrators_address_is_asked_for_only_with_the_username(setup, monkeypatch):
+    assert "ann.example is not an e-mail address" in setup(**{"admin-email": "ann.example"})
+    answers = ["ann", "typed.example"]
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("click.prompt", lambda *_, **__: answers.pop(0))
+    assert "typed.example is not an e-mail address" in setup(admin=None)
+    # No answer is left. The check of the port comes after the prompts.
+    with socket.socket() as taken:
+        taken.bind(("127.0.0.1", 0))
+        port = taken.getsockname()[1]
+        assert str(port) in setup(port=port)
+
+
+def test_an_address_without_a_username_is_refused_on_a_later_run(setup, monkeypatch):
+    monkeypatch.setenv("DATABASE_URL", os.environ["DATABASE_ADMIN_URL"])
+    monkeypatch.setattr("quorate.setup.database.check_database", lambda url: True)
+    assert "--admin-email needs --admin" in setup(admin=None, **{"admin-email": "ann@example.com"})
+
+
 def test_an_unreachable_redis_is_reported_with_its_host_and_port(setup, monkeypatch):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))  # and does not listen

@@ -16,6 +16,7 @@ class Command(BaseCommand):
         parser.add_argument("--name", required=True, help="the organisation's name")
         parser.add_argument("--admin-username", required=True, help="the administrator's login name")
         parser.add_argument("--admin-name", help="the administrator's display name (default: the username)")
+        parser.add_argument("--admin-email", help="the administrator's e-mail address")
 
     def handle(self, *args: Any, **options: Any) -> None:
         username = options["admin_username"]
@@ -29,6 +30,8 @@ class Command(BaseCommand):
                 name=options["admin_name"] or username,
                 password=password,
             )
+            if options["admin_email"]:
+                services.set_email(actor=shell_actor(), user=admin.member.user, email=options["admin_email"])
         print_json(
             self.stdout,
             organisation_id=str(organisation.id),
