@@ -5,12 +5,26 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from django.conf import settings
-from django.core.management import execute_from_command_line
+from django.core.management import CommandParser, execute_from_command_line, handle_default_options
 from django.db import OperationalError, connections
+
+# Inherited commands that cannot work here, each with the advice that replaces it.
+_UNSUPPORTED = {
+    "generateschema": "The coordinator serves its OpenAPI document at /v2/openapi.json.",
+    "test": "The tests use pytest. Run bin/test in a checkout.",
+    "testserver": "Set QUORATE_STATE to an empty folder, and run migrate and runserver.",
+}
 
 
 def main(arguments: list[str]) -> None:
     """Run a management command. `arguments` has the same form as `sys.argv`."""
+    if len(arguments) > 1 and (advice := _UNSUPPORTED.get(arguments[1])):
+        sys.exit(f"Error: Quorate does not support the command {arguments[1]}. {advice}")
+    # `without_pool` loads the settings, so Django would read these two options too late.
+    parser = CommandParser(add_help=False, allow_abbrev=False, called_from_command_line=True)
+    parser.add_argument("--settings")
+    parser.add_argument("--pythonpath")
+    handle_default_options(parser.parse_known_args(arguments[2:])[0])
     try:
         with without_pool():
             execute_from_command_line(arguments)

@@ -29,7 +29,7 @@ SECRET_KEY = load_or_create_secret(STATE_DIR / "secret_key").hex()
 ALLOWED_HOSTS = ["127.0.0.1", "localhost", "[::1]"]
 # The demo's admin is served at http://localhost:PORT, on any port.
 CSRF_TRUSTED_ORIGINS = ["http://localhost"]
-# Passkeys need the exact origin, including the port. The quickstart passes the port in QUORATE_PORT.
+# Passkeys need the exact origin, including the port. The demo and `runserver` pass it in QUORATE_PORT.
 WEBAUTHN_ORIGINS = [f"http://localhost:{os.environ.get('QUORATE_PORT', '8700')}"]
 # There is no TLS on loopback.
 SESSION_COOKIE_SECURE = False
@@ -58,5 +58,5 @@ QUORATE = QUORATE | {
     "CHAINS_WITHOUT_DEPOSITS": read_chain_ids("CHAINS_WITHOUT_DEPOSITS"),
     "CHAINS_WITHOUT_TRACES": read_chain_ids("CHAINS_WITHOUT_TRACES"),
     "CHAINS_WITHOUT_BLOOMS": read_chain_ids("CHAINS_WITHOUT_BLOOMS"),
-    "SITE_URL": os.environ.get("SITE_URL", QUORATE["SITE_URL"]),
+    "SITE_URL": os.environ.get("SITE_URL", WEBAUTHN_ORIGINS[0]),
 }

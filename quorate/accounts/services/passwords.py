@@ -9,6 +9,7 @@ from foundation.audit import throttle
 from quorate.accounts.errors import AccountError, field_error
 from quorate.accounts.services import lockout
 from quorate.accounts.services.audit_events import record_account_event
+from vaults.actors import Actor
 
 
 def validate_new_password(user: User, password: str) -> None:
@@ -38,3 +39,12 @@ def change(*, user: User, current_password: str, password: str, address: str) ->
     with transaction.atomic():
         user.save(update_fields=["password"])
         record_account_event(user, "password.changed", address=address)
+
+
+def reset(*, actor: Actor, user: User, password: str) -> None:
+    """Set a password for the operator. The user keeps their second factors. Raises AccountError 400."""
+    validate_new_password(user, password)
+    user.set_password(password)
+    with transaction.atomic():
+        user.save(update_fields=["password"])
+        actor.record_audit_event("password.reset", f"user:{user.pk}", {})

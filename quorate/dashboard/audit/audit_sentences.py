@@ -16,6 +16,7 @@ _ACCOUNTS = {
     "passkey.alarm": "A passkey of {subject} raised an alarm",
     "password.changed": "{actor} changed their password",
     "password.denied": "{actor} entered a wrong password while trying to change it",
+    "password.reset": "{actor} set a new password for {subject}",
     "recovery.begun": "{actor} created a one-time login code for {subject}",
     "recovery.done": "{actor} set a new password with a one-time login code",
     "recovery.done_by_provider": "{actor} set up single sign-on with a one-time login code",

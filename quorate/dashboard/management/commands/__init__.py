@@ -1,0 +1,1 @@
+"""Replacements for Django's commands. Only an app that precedes Django's own apps can override them."""
