@@ -9,7 +9,7 @@ network or signer node.
     python3 quorate_recover.py reveal alice.zip bob.zip --customers 500
     python3 quorate_recover.py reveal alice.zip bob.zip --find ADDRESS
 
-A file is a recovery kit (.zip) or the backup inside it (.quorate). A vault's EVM addresses are at
+A file is a recovery kit (.zip), its folder or the backup inside it (.quorate). A vault's EVM addresses are at
 m/44/60/0/0/INDEX, and those of its customers begin at index 100. No step is hardened, so an ordinary wallet
 does not find them from the root key. Import the key of each address, or the descriptors for Bitcoin.
 
@@ -30,10 +30,12 @@ from __future__ import annotations
 
 import argparse
 import base64
+import filecmp
 import hashlib
 import heapq
 import hmac
 import io
+import os
 import re
 import sys
 import unicodedata
@@ -41,7 +43,7 @@ import warnings
 import zipfile
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from getpass import GetPassWarning, getpass
@@ -61,6 +63,11 @@ else:
 Fault = public.Fault
 require = public.require
 BACKUP_MAGIC = b"quorate-backup/"
+# These are the signatures of gzip, bzip2, xz, Zstandard, 7-Zip, RAR and tar.
+OTHER_ARCHIVE = re.compile(rb"\x1f\x8b|BZh|\xfd7zXZ|\x28\xb5\x2f\xfd|7z\xbc\xaf|Rar!|.{257}ustar ?.?\0", re.S)
+# macOS adds a hidden twin of each file.
+BACKUP_NAME, MAX_COPIES = "[!.]*.quorate", 16
+UNPACK = "unpack it, and choose the .quorate file"
 # The byte order of secret scalars (SEC 1, RFC 8032).
 BYTE_ORDER: Mapping[str, Literal["big", "little"]] = {"secp256k1": "big", "ed25519": "little"}
 # A password that a node generated, in upper case and without separators. Its groups are Crockford's base32.
@@ -201,7 +208,8 @@ class BackupFile:
     """
 
     def __init__(self, path: Path | bytes | int, name: str) -> None:
-        self.path, self.name = path, name
+        self.path = find_backup(path, name) if isinstance(path, Path) and os.path.isdir(path) else path
+        self.name = name
         self._key = b""
         self._authentic_parts: set[int] = set()
         self._decrypted: tuple[int, Mapping[tuple[str, int], Any]] = (-1, {})
@@ -308,6 +316,16 @@ def password_forms(text: str) -> Sequence[str]:
     return tuple(dict.fromkeys((correct_typed_password(normal), *typed, *marked, old_code_page, utf16)))
 
 
+def find_backup(folder: Path, name: str) -> Path:
+    """Return the backup of an unpacked kit. Some archivers put it into a further folder. Raises `Fault`."""
+    paths = chain(folder.glob(BACKUP_NAME), folder.glob(f"*/{BACKUP_NAME}"))
+    with suppress(OSError):
+        found = list(islice(filter(Path.is_file, paths), MAX_COPIES + 1))
+        if 0 < len(found) <= MAX_COPIES and all(filecmp.cmp(found[0], x, shallow=False) for x in found[1:]):
+            return found[0]
+    raise Fault(name, "does not have exactly one readable backup: choose a kit or its .quorate file")
+
+
 @contextmanager
 def open_backup(path: Path | bytes | int, name: str) -> Iterator[IO[bytes]]:
     """Open a backup file, or the backup inside a recovery kit. Raises `OSError`, `Fault`."""
@@ -317,20 +335,23 @@ def open_backup(path: Path | bytes | int, name: str) -> Iterator[IO[bytes]]:
         else open(path, "rb", closefd=not isinstance(path, int)) as file
     ):
         file.seek(0)
-        is_kit, size = file.read(2) == b"PK", file.seek(0, io.SEEK_END)
+        start, size = file.read(512), file.seek(0, io.SEEK_END)
         file.seek(0)
-        if not is_kit:
+        require(not OTHER_ARCHIVE.match(start), name, f"is an archive, but not a ZIP file: {UNPACK}")
+        if not start.startswith(b"PK"):
             yield file
             return
         try:
             kit = zipfile.ZipFile(file)
-            # macOS adds a hidden twin of each file. Encrypted data hardly shrinks, unlike a zip bomb.
-            found = [each for each in kit.infolist() if Path(each.filename).match("[!.]*.quorate")]
-            is_usable = len(found) == 1 and found[0].file_size < 10 * size
-            require(is_usable, name, "is not a recovery kit with exactly one backup")
+            found = [each for each in kit.infolist() if Path(each.filename).match(BACKUP_NAME)]
+            # Encrypted data hardly shrinks, unlike a zip bomb.
+            is_usable = len({(x.CRC, x.file_size) for x in found}) == 1 and found[0].file_size < 10 * size
+            require(is_usable, name, f"does not directly contain exactly one backup: {UNPACK}")
             with kit.open(found[0]) as backup:
                 yield backup
-        except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError):
+        except RuntimeError:
+            raise Fault(name, f"has a ZIP password or an unknown format: {UNPACK}") from None
+        except (zipfile.BadZipFile, zlib.error, EOFError, ValueError):
             raise Fault(name, "is damaged (it cannot be unpacked): use another copy") from None
 
 
@@ -341,7 +362,8 @@ def split_parts(path: Path | bytes | int, name: str) -> Iterator[list[bytes]]:
         # A large file of another kind may have no line ends, so its start is checked before a line is read.
         with open_backup(path, name) as start:
             first, *_ = *public.read_lines(start.read(1 << 16), name), b""
-        require(first.startswith(BACKUP_MAGIC), name, "is not a node backup, or its first line is damaged")
+        problem = "is not a node backup, or its first line is damaged: choose a kit or its .quorate file"
+        require(first.startswith(BACKUP_MAGIC), name, problem)
         with open_backup(path, name) as data, io.TextIOWrapper(data, "utf-8-sig", "replace") as file:
             for line in filter(None, (each.strip(" \t\n").encode() for each in file)):
                 if lines and line.startswith(BACKUP_MAGIC):
@@ -843,7 +865,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         choices=("verify", "reveal"),
         help="verify tests the recovery; reveal also prints the private keys",
     )
-    parser.add_argument("files", type=Path, nargs="+", metavar="FILE", help="a recovery kit or a backup file")
+    parser.add_argument("files", type=Path, nargs="+", metavar="FILE", help="a kit, its folder or a backup")
     parser.add_argument(
         "--path",
         action="append",

@@ -20,8 +20,10 @@ derived from the password with scrypt, although the rest of the node uses Argon2
 has scrypt, so the offline recovery program (verifier/quorate_recover.py) needs no installed packages.
 """
 
+import filecmp
 import hashlib
 import io
+import os
 import re
 import zipfile
 import zlib
@@ -30,7 +32,7 @@ from binascii import Error as Base64Error
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from itertools import chain, pairwise
+from itertools import chain, islice, pairwise
 from pathlib import Path
 from typing import IO, Annotated
 
@@ -50,6 +52,13 @@ from wire.codec.record import HexHash, Id, Positive, Record, Time, list_of
 _MAGIC = b"quorate-backup/"
 _FIRST_LINE = re.compile(re.escape(_MAGIC) + rb"([1-9][0-9]{0,3}) (.*)")
 _ONE_PART, _MANY_PARTS = 1, 2
+# These are the signatures of gzip, bzip2, xz, Zstandard, 7-Zip, RAR and tar.
+_OTHER_ARCHIVE = re.compile(
+    rb"\x1f\x8b|BZh|\xfd7zXZ|\x28\xb5\x2f\xfd|7z\xbc\xaf|Rar!|.{257}ustar ?.?\0", re.S
+)
+# macOS adds a hidden twin of each file.
+_BACKUP_NAME, _MAX_COPIES = "[!.]*.quorate", 16
+_UNPACK = "unpack it, and choose the .quorate file"
 _SALT_SIZE = 32
 _NONCE_SIZE = sodium.crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 # The base-2 logarithm of scrypt's N. Each password guess takes 2^17 * 8 * 128 bytes = 128 MiB of memory. The
@@ -203,10 +212,23 @@ def read(path: Path) -> BackupFile:
 
     Raises NodeError `unreadable`, `bad_encoding`, `not_a_backup`, `newer_backup` or `backup_damaged`.
     """
-    backup = read_first_part(path)
+    backup = read_first_part(_find_backup(path) if os.path.isdir(path) else path)
     for _ in backup.sets():
         pass
     return backup
+
+
+def _find_backup(folder: Path) -> Path:
+    """Return the backup of an unpacked kit. Some archivers put it into a further folder."""
+    paths = chain(folder.glob(_BACKUP_NAME), folder.glob(f"*/{_BACKUP_NAME}"))
+    with suppress(OSError):
+        found = list(islice(filter(Path.is_file, paths), _MAX_COPIES + 1))
+        if 0 < len(found) <= _MAX_COPIES and all(filecmp.cmp(found[0], x, shallow=False) for x in found[1:]):
+            return found[0]
+    raise NodeError(
+        "not_a_backup",
+        f"{folder} does not have exactly one readable backup: choose a kit or its .quorate file",
+    )
 
 
 def read_first_part(path: Path, name: str = "") -> BackupFile:
@@ -274,20 +296,26 @@ def check_part_sizes(file: IO[bytes], name: str, limit: int) -> None:
 def _unpack(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
     """Yield a backup file from its start, or the backup inside a recovery kit."""
     file.seek(0)
-    is_kit, size = file.read(2) == b"PK", file.seek(0, io.SEEK_END)
+    start, size = file.read(512), file.seek(0, io.SEEK_END)
     file.seek(0)
-    if not is_kit:
+    if _OTHER_ARCHIVE.match(start):
+        raise NodeError("not_a_backup", f"{name} is an archive, but not a ZIP file: {_UNPACK}")
+    if not start.startswith(b"PK"):
         yield file
         return
     try:
         kit = zipfile.ZipFile(file)
-        # macOS adds a hidden twin of each file. Encrypted data hardly shrinks, unlike a zip bomb.
-        found = [each for each in kit.infolist() if Path(each.filename).match("[!.]*.quorate")]
-        if len(found) != 1 or found[0].file_size >= 10 * size:
-            raise NodeError("not_a_backup", f"{name} is not a recovery kit with exactly one backup")
+        found = [each for each in kit.infolist() if Path(each.filename).match(_BACKUP_NAME)]
+        # Encrypted data hardly shrinks, unlike a zip bomb.
+        if len({(each.CRC, each.file_size) for each in found}) != 1 or found[0].file_size >= 10 * size:
+            raise NodeError("not_a_backup", f"{name} does not directly contain exactly one backup: {_UNPACK}")
         with kit.open(found[0]) as backup:
             yield backup
-    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError):
+    except RuntimeError:
+        raise NodeError(
+            "not_a_backup", f"{name} has a ZIP password or an unknown format: {_UNPACK}"
+        ) from None
+    except (zipfile.BadZipFile, zlib.error, EOFError, ValueError):
         raise _damaged(name, "it cannot be unpacked") from None
 
 
@@ -334,7 +362,10 @@ def _checksum(line: bytes, sealed: bytes) -> bytes:
 
 
 def _not_a_backup(name: str) -> NodeError:
-    return NodeError("not_a_backup", f"{name} is not a node backup, or its first line is damaged")
+    return NodeError(
+        "not_a_backup",
+        f"{name} is not a node backup, or its first line is damaged: choose a kit or its .quorate file",
+    )
 
 
 def _damaged(name: str, reason: str) -> NodeError:

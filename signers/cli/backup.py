@@ -22,7 +22,7 @@ from signers.workflow.node import SignerNode
 # The output lists every vault share, but only this many keys of wallets and of the node's own API.
 _LISTED_ROOM_KEYS = 20
 _file_argument = click.argument(
-    "path", metavar="FILE", type=click.Path(path_type=Path, dir_okay=False), help="The backup file."
+    "path", metavar="FILE", type=click.Path(path_type=Path), help="The backup file, or a kit or its folder."
 )
 _password_option = click.option(
     "--backup-password-file",

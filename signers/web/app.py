@@ -39,6 +39,7 @@ _STATIC_FILES = {
         ("style.css", "text/css"),
         ("desktop.css", "text/css"),
         ("session.js", "text/javascript"),
+        ("kit.js", "text/javascript"),
         ("live.js", "text/javascript"),
     )
 }

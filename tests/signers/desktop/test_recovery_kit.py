@@ -1,7 +1,9 @@
 """A laptop's recovery kit: what it has, when it counts, how it is tested, and how kits are combined."""
 
+import gzip
 import io
 import re
+import shutil
 import subprocess
 import sys
 from hashlib import sha256
@@ -160,9 +162,27 @@ def test_a_kit_may_be_packed_again_but_must_have_one_whole_backup(keyed, tmp_pat
 
     whole = pack({"kit/a.quorate": backup, "__MACOSX/kit/._a.quorate": b"twin"})
     read(path)
+    locked = bytearray(whole)
+    locked[whole.index(b"PK\1\2") + 8] |= 1  # This flag marks a file with a ZIP password.
+    shutil.make_archive(tmp_path / "kit", "tar", tmp_path, path.name)
+    pack({"kit/a.quorate": backup, "kit/a (1).quorate": backup, "kit/._a.quorate": b"twin"})
+    read(path)
+    ZipFile(path).extractall(folder := tmp_path / "unpacked")
+    read(folder)
+    read(folder / "kit")
+    for number, copies in enumerate(([], [backup, backup[::-1]], [backup] * 17)):
+        (folder := tmp_path / f"folder {number}").mkdir()
+        for name, data in enumerate(copies):
+            (folder / f"{name}.quorate").write_bytes(data)
+        with pytest.raises((NodeError, quorate_recover.Fault), match="exactly one"):
+            read(folder)
     for data, reason in (
         (pack({"other.txt": backup}), "exactly one"),
-        (pack({"a.quorate": backup, "b.quorate": backup}), "exactly one"),
+        (pack({"a.quorate": backup, "b.quorate": backup[::-1]}), "exactly one"),
+        (pack({"kit.zip": whole}), "unpack it"),
+        (locked, "ZIP password.*unpack it"),
+        (path.with_suffix(".tar").read_bytes(), "not a ZIP file: unpack it"),
+        (gzip.compress(whole), "not a ZIP file: unpack it"),
         (pack({"a.quorate": backup + b"\n" * 10**6}), "exactly one"),
         (whole[:-30], "damaged"),
         (whole[:900] + bytes(9) + whole[909:], "damaged"),
