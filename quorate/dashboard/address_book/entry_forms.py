@@ -67,12 +67,14 @@ class EntryForm(forms.Form):
         super().__init__(post_data, files, initial=dict(zip(names, original, strict=False)))
         self._draft, self._table, self._original = draft, table, original
         self.row: Row = ()
+        self._coins = _list_unlisted_coins(draft) if table is TIERS else {}
+        self._symbols = [*draft.symbols, *sorted(self._coins)]
         for column in table.columns:
             options: dict[str, Any] = {"label": column.label, "help_text": _HELP_TEXTS.get(column.name, "")}
             if column.name == "chain":
                 self._add_network_fields()
             elif table is TIERS and column.name == "symbol":
-                choices = [("", "Choose an asset"), *((symbol, symbol) for symbol in draft.symbols)]
+                choices = [("", "Choose an asset"), *((symbol, symbol) for symbol in self._symbols)]
                 options["help_text"] = "To list another token here, add it under Tokens first."
                 self.fields[column.name] = forms.CharField(widget=forms.Select(choices=choices), **options)
             else:
@@ -113,7 +115,7 @@ class EntryForm(forms.Form):
             return values
         try:
             cells = values | ({"chain": values["other_chain"]} if is_other else {})
-            self.row = self._table.parse(cells, ParseContext(self._draft.symbols))
+            self.row = self._table.parse(cells, ParseContext(self._symbols))
             _check_fits(self._draft[self._table], self.row, self._original)
         except CellError as error:
             field = "other_chain" if is_other and error.column == "chain" else error.column
@@ -131,6 +133,19 @@ class EntryForm(forms.Form):
         else:
             self._draft.save(self._table, edited.changed(remove=[self._original], add=[self.row]))
             messages.success(request, f"“{label}” is in your draft.")
+        if coin := self._coins.get(self.row[1]):
+            self._draft.save(TOKENS, self._draft[TOKENS].changed(add=[coin]))
+            messages.info(request, f"Your draft also lists {coin[0]} under Tokens, which a tier needs.")
+
+
+def _list_unlisted_coins(draft: Draft) -> dict[str, Row]:
+    """Return a token row for each well-known coin that nodes accept in a tier only once it is listed.
+
+    One network's row is enough, because the coin keeps the same symbol on its other networks.
+    """
+    taken = {symbol.lower() for symbol in draft.symbols}
+    coins = (each for each in reversed(PRESETS) if not each.contract and each.symbol.lower() not in taken)
+    return {each.symbol: each.row for each in coins if not draft[TOKENS].index.clashes(each.row)}
 
 
 def _widget(column: str) -> forms.Widget:

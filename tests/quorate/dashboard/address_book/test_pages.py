@@ -164,6 +164,17 @@ def test_a_tier_that_nodes_would_refuse_is_explained_before_the_vote(pages):
     assert "not complete yet" in pages.visit("book_draft", {"version": pages.version()}, status=400)
 
 
+def test_a_tier_in_a_test_coin_lists_that_coin_as_released_nodes_require(pages):
+    renamed = {"symbol": "sepETH", "chain": "chain 11155111", "decimals": "18"}
+    pages.visit("book_entry", renamed, table="tokens")
+    assert "testETH" in pages.visit("book_entry", table="tiers")
+    for approvals in "23":
+        pages.visit("book_entry", {"amount": "5", "symbol": "testETH", "approvals": approvals}, table="tiers")
+    policy = pages.submit()
+    assert [token.symbol for token in policy.book.tokens] == ["sepETH", "testETH"]
+    assert [*policy.spending[0].above] == [policy.book.find_token("chain 84532", "").symbol]
+
+
 def test_a_token_that_contradicts_its_issuer_is_refused_or_marked(pages):
     token = {"symbol": "USDC", "chain": "chain 1", "contract": USDC, "decimals": "18"}
     assert "decimals must be 6" in pages.visit("book_entry", token, table="tokens", status=400)
