@@ -162,6 +162,7 @@ class DemoScenario(VaultSteps):
         self._output.detail(f"  alice's node refuses: {self._wait_for_refusal(request_id)}")
         self._api.post(f"/requests/{request_id}/cancel")
         alice.write_policy(action)
+        self._output.show("  The demo has removed that limit again, so that you can try any payment.")
         self._record.update(paid=True)
 
     def _wait_for_refusal(self, request_id: str) -> str:

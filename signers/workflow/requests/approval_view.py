@@ -22,10 +22,14 @@ from wire.summaries.facts import Fact, SummaryWarning
 
 @dataclass(frozen=True)
 class ApprovalView:
-    """The `summary` that comes before the decision, and the `details` that follow it."""
+    """The `summary` that comes before the decision, and the `details` that follow it.
+
+    The `note` says what a signature is for. It comes after the warnings, so that it cannot push them away.
+    """
 
     summary: ApprovalSummary
     details: tuple[Fact, ...]
+    note: Fact | None
 
 
 def load_approval_view(store: NodeStore, record: RequestRecord) -> ApprovalView | None:
@@ -36,7 +40,9 @@ def load_approval_view(store: NodeStore, record: RequestRecord) -> ApprovalView 
             if store.history.has(record.digest) and not request_status.waits_for_holder(store, record):
                 # The node's records now include the change, so warnings from them would be false.
                 shown = replace(shown, warnings=())
-            return ApprovalView(_summarize(store, shown), _list_details(store, record, shown))
+            note = _note_fact(shown.intent) if shown.intent.sign and shown.intent.description else None
+            details = tuple(fact for fact in _list_details(store, record, shown) if fact != note)
+            return ApprovalView(_summarize(store, shown), details, note)
     except RefusalError:
         return None
 
@@ -67,11 +73,15 @@ def _requester_fact(intent: Intent, verified: VerifiedRequester) -> Fact:
     return Fact("Requester", f"{kind} (unverified)")
 
 
+def _note_fact(intent: Intent) -> Fact:
+    warning = " ".join(lookalike_warnings(intent.description, "the requester's note"))
+    return Fact("Note (unverified)", warning=warning, text=intent.description)
+
+
 def _list_details(store: NodeStore, record: RequestRecord, shown: ShownRequest) -> tuple[Fact, ...]:
     intent = shown.intent
-    note_warning = " ".join(lookalike_warnings(intent.description, "the requester's note"))
     facts = (
-        Fact("Note (unverified)", warning=note_warning, text=intent.description),
+        _note_fact(intent),
         Fact("Expires", format_utc(intent.expires)),
         Fact("Your passkey", request_status.passkey_status(store, record)),
         Fact("The change is", governance_status.change_status(store, record)),

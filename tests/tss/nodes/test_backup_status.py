@@ -119,12 +119,12 @@ def test_pages_flag_backups_whose_restore_test_is_missing_or_overdue(keyed: Simu
         return browser.get(reverse(f"admin:{name}")).content.decode()
 
     assert page("nodes").count("1 share not backed up") == 3
-    assert page("nodes").count("never tested") == 3
+    assert page("nodes").count("a current share is untested") == 3
     for signer in keyed.signers:
         report_backup(signer, [active_set_hash(keyed.group)], drilled=now_ms())
     assert "not backed up" not in page("nodes")
     assert "overdue" not in page("nodes")
-    assert "never tested" not in page("nodes")
+    assert "a current share is untested" not in page("nodes")
     assert re.search(r'q-good">\s*<dt>Backups tested</dt>\s*<dd>\s*<a [^>]*>3 of 3<', page("index"))
     ShareBackup.objects.filter(node=keyed.signers[1].node_id).update(
         drilled_at=timezone.now() - timedelta(days=91)
