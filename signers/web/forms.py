@@ -4,10 +4,9 @@ from urllib.parse import parse_qs
 
 from mpc.encoding import tagged_hash
 from signers.errors import NodeError
-from wire.holders.manifest import MAX_PARTICIPANTS
 
-# The pairing form has a field for each holder.
-_MAX_FIELDS = MAX_PARTICIPANTS + 10
+# The form for limits has five fields for each asset, and a vault has fewer than 150 assets.
+_MAX_FIELDS = 1000
 
 
 def parse_form(text: str) -> dict[str, str]:

@@ -16,8 +16,13 @@ from signers.store.engine.encryption import write_new_private_file
 
 RuleTable = dict[str, Any]
 _MARK = "# This rule was made on the node's page."
+_HEADER = r"""[ \t]*\[\[[ \t]*["']?rule["']?[ \t]*\]\]"""
 # The comments directly above a rule belong to that rule.
-_RULE_START = re.compile(r"""^(?:[ \t]*#.*\n)*[ \t]*\[\[[ \t]*["']?rule["']?[ \t]*\]\]""", re.MULTILINE)
+_RULE_START = re.compile(rf"^(?:[ \t]*#.*\n)*{_HEADER}", re.MULTILINE)
+_LINE_WITHOUT_COMMENT = r"""(?:"(?:\\.|[^"\\\n])*"|'[^'\n]*'|[^#"'\n])*(?:\n|\Z)"""
+_MARKED_RULE = re.compile(
+    rf"^[ \t]*{re.escape(_MARK)}\s*+{_HEADER}(?:(?!{_HEADER}){_LINE_WITHOUT_COMMENT})*", re.MULTILINE
+)
 
 
 class RuleFile:
@@ -30,10 +35,15 @@ class RuleFile:
         self._document = _parse(self.text)
         self.policy = parse_policy(self._document, coordinator_url)
         self.tables: list[RuleTable] = self._document["rule"]
+        self._spans: dict[int, tuple[int, int]] = {}
+        for marked in _MARKED_RULE.finditer(self.text):
+            position = len(re.findall(f"(?m)^{_HEADER}", self.text[: marked.start()]))
+            if _parse(marked[0]) == {"rule": self.tables[position : position + 1]}:
+                self._spans[position] = marked.span()
 
     def is_from_page(self, position: int) -> bool:
-        """Return whether a rule is written exactly as the page writes it, so that no comment can be lost."""
-        return self.text.count(self._format(self.tables[position])) == 1
+        """Return whether a rule has the page's mark, and no comment that could be lost, in any layout."""
+        return position in self._spans
 
     def draft(self, position: int, rule: RuleTable | None, *, replaces: bool) -> tuple[str, LocalPolicy]:
         """Return the text and the policy after a rule is inserted, replaced, or with None removed."""
@@ -42,16 +52,19 @@ class RuleFile:
         if rule and tables.count(rule) > 1:
             raise NodeError("bad_rule", "you already have this rule")
         if replaces:
-            text = self.text.replace(self._format(self.tables[position]), block)
+            start, end = self._spans[position]
+            text = self.text[:start] + block + self.text[end:]
         elif later := list(_RULE_START.finditer(self.text))[position:]:
             text = self.text[: later[0].start()] + block + self.text[later[0].start() :]
         else:
             text = self.text + "\n" * (not self.text.endswith("\n")) + block
         expected = self._document | {"rule": tables}
-        if _parse(text) != expected or len(text.encode()) > MAX_FILE_BYTES:
+        if len(text.encode()) > MAX_FILE_BYTES:
             raise NodeError(
-                "bad_rule", "policy.toml is too large or too unusual for this page: use an editor"
+                "bad_rule", f"policy.toml would exceed {MAX_FILE_BYTES >> 10} KiB: list fewer recipients"
             )
+        if _parse(text) != expected:
+            raise NodeError("bad_rule", "policy.toml is too unusual for this page: use an editor")
         return text, parse_policy(expected, self._url)
 
     def save(self, text: str) -> None:

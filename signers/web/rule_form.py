@@ -1,5 +1,6 @@
 """The conversion between the fields of the form for limits and a rule of policy.toml."""
 
+import re
 from collections.abc import Mapping
 
 from chains.amounts import MAX_DECIMALS, format_decimal
@@ -8,17 +9,44 @@ from signers.checks.rules.spending_limits import ANYBODY
 from signers.errors import NodeError
 from signers.web.rule_file import RuleTable
 from wire.policy.address_book import AddressBook
+from wire.policy.fee_limits import DEFAULT_FEES
 from wire.typed_input import normalize_name, parse_amount, parse_symbol
 from wire.user_input import UserInputError
 
-ASSET_ROWS = 4
-AMOUNTS = {"most": "Per payment", "per_day": "Per 24 hours", "fee": "Highest fee"}
+_FEES = {"fee": "Highest fee", "fees_per_day": "Daily gap fees"}
+AMOUNTS = {"most": "Per payment", "per_day": "Per 24 hours", **_FEES}
 # The form sets these entries of a rule.
 ENTRIES = ("types", "vaults", "requesters", "to", *AMOUNTS, "hours", "fill_gaps", "action")
-FIELDS = (
-    *("vault", "action", "to", "any_recipient", "requesters", "any_requester", "hours", "fill_gaps"),
-    *(f"{name}_{row}" for row in range(ASSET_ROWS) for name in ("asset", *AMOUNTS)),
-)
+_FIELDS = ("vault", "action", "to", "any_recipient", "requesters", "any_requester", "hours", "fill_gaps")
+_COLUMNS = ("asset", *AMOUNTS)
+
+
+def count_rows(form: Mapping[str, str]) -> int:
+    """Return the number of rows for assets: up to the last that is filled in, and two empty rows."""
+    return max((int(row[1]) for name in form if (row := re.search(r"_([0-9]{1,3})$", name))), default=-1) + 3
+
+
+def list_fields(form: Mapping[str, str]) -> list[str]:
+    """Return the names of all fields, whose number grows with the assets."""
+    return [
+        "rule",
+        "remove",
+        *_FIELDS,
+        *(f"{name}_{row}" for row in range(count_rows(form)) for name in _COLUMNS),
+    ]
+
+
+def can_show(rule: RuleTable) -> bool:
+    """Return whether the form can hold all `ENTRIES` of a rule, which an editor may have changed."""
+    lists = rule.get("to"), rule.get("requesters")
+    return (
+        (rule["types"], len(rule["vaults"])) == (["Sign"], 1)
+        and rule["vaults"] != ["*"]
+        and rule["action"] in (AUTO, BY_PASSKEY)
+        and all(each and (each == [ANYBODY] or ANYBODY not in each) for each in lists)
+        # An empty table allows nothing, but empty fields would mean the defaults.
+        and {} not in rule.values()
+    )
 
 
 def read_rule(form: Mapping[str, str], book: AddressBook) -> RuleTable:
@@ -38,19 +66,23 @@ def read_rule(form: Mapping[str, str], book: AddressBook) -> RuleTable:
     names = {ANYBODY, *(each.name for each in book.payees), *(each.name for each in book.contracts)}
     if unknown := {*rule["to"]} - names:
         raise NodeError("bad_rule", f"the vault's address book has no recipient named {min(unknown)}")
-    if not book.fee_symbols(rule["per_day"]):
-        raise NodeError("bad_rule", "fees count too, so set a limit for the coin that pays them, such as ETH")
+    if not (coins := book.fee_symbols(rule["per_day"])):
+        raise NodeError("bad_rule", "fees count too, so set a limit for the coin that pays them")
+    if rule["fees_per_day"] and not (rule["fill_gaps"] and coins <= rule["fees_per_day"].keys()):
+        raise NodeError(
+            "bad_rule", "daily gap fees need the box for gap fillers, and an amount for every coin"
+        )
     return {name: value for name, value in rule.items() if value}
 
 
 def fill_form(rule: RuleTable) -> dict[str, str]:
-    """Return the fields for a rule that `read_rule` has made."""
+    """Return the fields for a rule that the form `can_show`."""
     form = {"vault": "".join(rule["vaults"]), "action": rule["action"], "hours": rule.get("hours", "")}
     form["fill_gaps"] = "on" * rule.get("fill_gaps", False)
     for entry, noun in (("to", "recipient"), ("requesters", "requester")):
         values = rule.get(entry, [])
         form |= {f"any_{noun}": "on"} if ANYBODY in values else {entry: "\n".join(values)}
-    for row, symbol in enumerate(rule.get("per_day", ())):
+    for row, symbol in enumerate(dict.fromkeys(each for name in AMOUNTS for each in rule.get(name, ()))):
         form[f"asset_{row}"] = symbol
         form |= {f"{name}_{row}": rule.get(name, {}).get(symbol, "") for name in AMOUNTS}
     return form
@@ -68,8 +100,8 @@ def _read_list(form: Mapping[str, str], entry: str, noun: str) -> list[str]:
 
 def _read_amounts(form: Mapping[str, str], book: AddressBook) -> dict[str, dict[str, str]]:
     amounts: dict[str, dict[str, str]] = {name: {} for name in AMOUNTS}
-    for row in range(ASSET_ROWS):
-        typed = {name: form.get(f"{name}_{row}", "").strip() for name in ("asset", *AMOUNTS)}
+    for row in range(count_rows(form)):
+        typed = {name: form.get(f"{name}_{row}", "").strip() for name in _COLUMNS}
         if not any(typed.values()):
             continue
         field = f"asset {row + 1}"
@@ -77,13 +109,16 @@ def _read_amounts(form: Mapping[str, str], book: AddressBook) -> dict[str, dict[
             symbol = parse_symbol(typed["asset"], book.symbols | book.network_symbols)
             if symbol in amounts["most"]:
                 raise UserInputError("is listed twice")
-            if typed["fee"] and not book.fee_symbols([symbol]):
-                raise UserInputError("pays no fees, so leave its highest fee empty")
-            for name in ("most", "per_day", *(["fee"] if typed["fee"] else [])):
+            fees, field = [name for name in _FEES if typed[name]], symbol
+            if fees and not book.fee_symbols([symbol]):
+                raise UserInputError("pays no fees, so leave its fees empty")
+            if not typed["fee"] and book.fee_symbols([symbol]) - DEFAULT_FEES.keys():
+                raise UserInputError("has no default fee limit, so fill in its highest fee")
+            for name in ("most", "per_day", *fees):
                 field = f'"{AMOUNTS[name]}" of {symbol}'
-                amounts[name][symbol] = format_decimal(parse_amount(typed[name], MAX_DECIMALS)).replace(
-                    ",", ""
-                )
+                if not (amount := parse_amount(typed[name], MAX_DECIMALS)) and name not in fees:
+                    raise UserInputError("must be above 0, or nothing can be paid")
+                amounts[name][symbol] = format_decimal(amount).replace(",", "")
         except UserInputError as error:
             raise NodeError("bad_rule", f"{field} {error}") from None
     return amounts

@@ -6,16 +6,25 @@ A link can lead here from anywhere, so a GET never fills in the form. Only the r
 from collections.abc import Mapping
 
 from mpc.xpub import path_text
-from signers.checks.rules.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, LocalPolicy, LocalRule
+from signers.checks.rules.local_policy import (
+    ASK,
+    AUTO,
+    BOUNDED_VERSION,
+    BY_PASSKEY,
+    ON_NODE,
+    LocalPolicy,
+    LocalRule,
+)
 from signers.checks.rules.rule_advice import find_address_book, list_file_warnings, list_rule_warnings
 from signers.errors import NodeError
-from signers.web import rule_form
+from signers.web import rule_assets, rule_form
 from signers.web.forms import content_hash, stale_page_error
 from signers.web.rendering import PageRenderer, PageResponse
 from signers.web.rule_file import RuleFile
 from signers.workflow.node import SignerNode
 from wire.intents.intent import SIGN
 from wire.policy.address_book import AddressBook
+from wire.policy.fee_limits import DEFAULT_FEES
 
 _ACTIONS = {
     AUTO: "Your node approves without asking you",
@@ -23,7 +32,6 @@ _ACTIONS = {
     ASK: "Your node asks you",
     ON_NODE: "You must approve on your node",
 }
-_FIELDS = (*rule_form.FIELDS, "rule", "remove")
 
 
 class RulePages:
@@ -41,9 +49,9 @@ class RulePages:
             case "GET", _ if form:
                 return self._renderer.message(400, "Link refused", "A link cannot fill in your rules.")
             case "GET", "/rules":
-                keys = [_key(file, at) if file.is_from_page(at) else "" for at in range(len(file.tables))]
                 rules = [
-                    (*self._describe(rule), key) for rule, key in zip(file.policy.rules, keys, strict=True)
+                    (*self._describe(rule), _key(file, at) * file.is_from_page(at), _can_change(file, at))
+                    for at, rule in enumerate(file.policy.rules)
                 ]
                 return self._renderer.render(
                     "rules.html",
@@ -52,36 +60,43 @@ class RulePages:
                     warnings=list_file_warnings(file.policy),
                 )
             case _, "/rules/form":
-                return self._form_page(form)
+                return self._form_page(file, form)
             case "POST", "/rules/change":
-                return self._form_page(
-                    rule_form.fill_form(file.tables[_find(file, form)]) | {"rule": form["rule"]}
-                )
+                fields = rule_form.fill_form(file.tables[_find(file, form)])
+                return self._form_page(file, fields | {"rule": form["rule"]})
             case "POST", "/rules/review" | "/rules/save":
                 try:
                     return self._review_or_save(file, form, saves=path == "/rules/save")
                 except NodeError as error:
                     if form.get("remove"):
                         raise
-                    return self._form_page(form, error.message)
+                    return self._form_page(file, form, error.message)
         return None
 
-    def _form_page(self, form: Mapping[str, str], error: str = "") -> PageResponse:
-        vault_ids = [record.anchor.vault_id for record in self._store.anchors.all()]
+    def _form_page(self, file: RuleFile, form: Mapping[str, str], error: str = "") -> PageResponse:
+        """Return the form. Its assets depend on the vault, so the vault is chosen first."""
+        anchors = {record.anchor.vault_id: record.anchor for record in self._store.anchors.all()}
+        anchor = anchors.get(min(anchors) if len(anchors) == 1 else form.get("vault", ""))
+        book = find_address_book(self._store, anchor) if anchor else None
         return self._renderer.render(
             "rule_form.html",
             400 if error else 200,
             error=error,
-            fields={name: form.get(name, "") for name in _FIELDS},
-            vaults=[(each, f"Vault {self._store.vault_names.label(each)}") for each in vault_ids],
+            fields={name: form.get(name, "") for name in rule_form.list_fields(form)},
+            vaults=[(each, f"Vault {self._store.vault_names.label(each)}") for each in anchors],
+            vault_id=anchor.vault_id if anchor else "",
+            has_book=book is not None,
+            assets=rule_assets.list_choices(book or AddressBook()),
+            default_fees=DEFAULT_FEES,
+            has_gap_fees=file.policy.version >= BOUNDED_VERSION,
             actions=[(action, _ACTIONS[action]) for action in (AUTO, BY_PASSKEY)],
             amounts=rule_form.AMOUNTS,
-            rows=rule_form.ASSET_ROWS,
+            rows=rule_form.count_rows(form),
         )
 
     def _review_or_save(self, file: RuleFile, form: Mapping[str, str], *, saves: bool) -> PageResponse:
         if form.get("remove"):
-            position, warnings = _find(file, form), []
+            position, warnings, networks = _find(file, form), [], []
             rule, (text, policy) = file.policy.rules[position], file.draft(position, None, replaces=True)
         else:
             anchor = self._node.anchor(form.get("vault", ""))
@@ -95,6 +110,7 @@ class RulePages:
             rule = policy.rules[position]
             if reason := policy.find_unreachable_rules(self._store.setting("organisation_id")).get(position):
                 raise NodeError("bad_rule", f"this rule would never match: {reason}")
+            networks = rule_assets.describe_networks(rule, book.as_of(policy.version))
             warnings = list(list_rule_warnings(rule, [book]))
             warnings += sorted({*list_file_warnings(policy)} - {*list_file_warnings(file.policy)})
             if any(
@@ -116,12 +132,13 @@ class RulePages:
             "rule_review.html",
             rule=self._describe(rule),
             warnings=warnings,
+            networks=networks,
             others=[
                 (*self._describe(other), at < position)
                 for at, other in enumerate(policy.rules)
                 if other is not rule and _signs_in(other, *rule.vaults)
             ],
-            fields={name: form[name] for name in _FIELDS if name in form},
+            fields={name: form[name] for name in rule_form.list_fields(form) if name in form},
             content_hash=content_hash(text),
         )
 
@@ -160,7 +177,7 @@ def _draft_rule(file: RuleFile, form: Mapping[str, str], book: AddressBook) -> t
     It inherits that rule's restrictions, such as `paths` and `delay`.
     """
     rules, vault_id, replaces = file.policy.rules, form["vault"], bool(form.get("rule"))
-    by_hand = [at for at, each in enumerate(rules) if _signs_in(each, vault_id) and not file.is_from_page(at)]
+    by_hand = [at for at, each in enumerate(rules) if _signs_in(each, vault_id) and not _can_change(file, at)]
     general = [at for at in by_hand if not rules[at].names_of_set_limits]
     if by_hand and not (general or replaces):
         raise NodeError(
@@ -172,12 +189,13 @@ def _draft_rule(file: RuleFile, form: Mapping[str, str], book: AddressBook) -> t
     if replaces and rules[position].vaults != (vault_id,):
         raise NodeError("bad_rule", "a rule cannot move to another vault: add a new rule there")
     base = file.tables[position] if position < len(rules) else {}
-    dropped = (*rule_form.ENTRIES, "bare_digests", "refreshes_per_day")
+    dropped = rule_form.ENTRIES if replaces else (*rule_form.ENTRIES, "bare_digests", "refreshes_per_day")
     kept = {name: value for name, value in base.items() if name not in dropped}
-    table = rule_form.read_rule(form, book) | kept
-    if not (table.get("fill_gaps") or table.get("collect_to")):
-        table.pop("fees_per_day", None)
-    return position, *file.draft(position, table, replaces=replaces)
+    return position, *file.draft(position, rule_form.read_rule(form, book) | kept, replaces=replaces)
+
+
+def _can_change(file: RuleFile, position: int) -> bool:
+    return file.is_from_page(position) and rule_form.can_show(file.tables[position])
 
 
 def _signs_in(rule: LocalRule, *vault_ids: str) -> bool:
@@ -191,6 +209,7 @@ def _key(file: RuleFile, position: int) -> str:
 def _find(file: RuleFile, form: Mapping[str, str]) -> int:
     """Return the position of the rule that the form changes. Raises NodeError if it has changed meanwhile."""
     for position in range(len(file.tables)):
-        if _key(file, position) == form.get("rule") and file.is_from_page(position):
+        is_offered = file.is_from_page(position) if form.get("remove") else _can_change(file, position)
+        if is_offered and _key(file, position) == form.get("rule"):
             return position
     raise stale_page_error()

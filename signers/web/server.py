@@ -21,7 +21,8 @@ from signers.platforms import processes
 from signers.web.app import PageApp, PageRequest
 from signers.web.background_calls import BackgroundCalls
 from signers.web.rendering import PageResponse
-from signers.web.uploads import MAX_FORM_BYTES, MAX_KIT_BYTES, Upload, read_body
+from signers.web.sessions import split_session_path
+from signers.web.uploads import MAX_FORM_BYTES, MAX_KIT_BYTES, MAX_RULE_BYTES, Upload, read_body
 from signers.workflow.node import SignerNode
 
 _SECURITY_HEADERS = {
@@ -171,12 +172,13 @@ class _PageRequestHandler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         length = self.headers.get("Content-Length", "")
-        limit = MAX_FORM_BYTES + (MAX_KIT_BYTES if self.path == self.server.upload_path else 0)
+        fields = MAX_RULE_BYTES if split_session_path(self.path)[1].startswith("/rules/") else MAX_FORM_BYTES
+        limit = fields + (MAX_KIT_BYTES if self.path == self.server.upload_path else 0)
         if not (length.isascii() and length.isdigit() and len(length) < 12 and int(length) <= limit):
             self._send(PageResponse(413, "The request is too large."))
             return
         try:
-            body, upload = read_body(self.rfile, int(length))
+            body, upload = read_body(self.rfile, int(length), fields)
         except (OSError, ValueError) as error:
             self._send(PageResponse(413, f"The request could not be received: {error}."))
         else:

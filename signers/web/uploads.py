@@ -18,6 +18,8 @@ from signers.web.forms import parse_form
 # A kit grows by about 20 KB with each Refresh of a group of three.
 MAX_KIT_BYTES = 4 << 30
 MAX_FORM_BYTES = 8192
+# A rule can fill policy.toml, and a browser sends up to three bytes for each of its bytes.
+MAX_RULE_BYTES = 1 << 20
 # A larger file goes into a temporary file that has no name, and so ends with the process.
 _MEMORY_BYTES = 64 << 20
 _CHUNK_BYTES = 1 << 20
@@ -51,7 +53,9 @@ class _MultipartForm(dict[str, str]):
     upload: Upload | None = None
 
 
-def read_body(stream: io.BufferedIOBase, length: int) -> tuple[bytes, Upload | None]:
+def read_body(
+    stream: io.BufferedIOBase, length: int, limit: int = MAX_FORM_BYTES
+) -> tuple[bytes, Upload | None]:
     """Return the body of a POST with the hash of its file in place of that file, and the file.
 
     Raises OSError, or ValueError if the file has no end or the other fields are too large.
@@ -61,7 +65,7 @@ def read_body(stream: io.BufferedIOBase, length: int) -> tuple[bytes, Upload | N
     if head := re.match(rb'(--[^\r]+)\r.*?; name="file".*?\r\n\r\n', body[:MAX_FORM_BYTES], re.DOTALL):
         upload, rest = _read_file(body[head.end() :], chunks, b"\r\n" + head[1])
         body = head[0] + upload.hash + rest
-    if len(body := body + next(chunks, b"")) > MAX_FORM_BYTES:
+    if len(body := body + next(chunks, b"")) > limit:
         raise ValueError("the form is too large")
     return body, upload
 

@@ -150,8 +150,8 @@ def create_vault(team):
 def set_limits(team):
     for laptop in (person.laptop for person in team.signing):
         laptop.follow("Your node", "Rules and limits", "Add a spending limit")
+        laptop.field("Asset 1").select_option("ETH")
         for label, text in (
-            ("Asset 1", "ETH"),
             ("Per payment", "2"),
             ("Per 24", "20"),
             ("Names", "Acme Ltd"),

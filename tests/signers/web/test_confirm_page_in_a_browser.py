@@ -6,14 +6,14 @@ from contextlib import ExitStack
 import pytest
 from playwright.sync_api import Browser, expect
 
-from tests.chains.evm_builders import PAYEE_TEXT
+from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
 from tests.services.browser import DESKTOP, PHONE, chromium, tab
 from tests.signers.cli.running import command_of, confirm_page
 from tests.signers.desktop.browser_steps import press, see
 from tests.signers.holder_actions import freeze
 from tests.signers.http_server import reply, server
 from tests.signers.node_records import own_decision
-from tests.signers.sign_requests import request_payment
+from tests.signers.sign_requests import evm_batch, request_payment
 from tests.signers.world import VAULT, World
 
 pytestmark = pytest.mark.slow
@@ -156,3 +156,39 @@ def test_open_pages_follow_the_node_but_a_new_warning_must_be_read(keyed, browse
         withdraw.click()
         see(at, "You have withdrawn")
         at.check()
+
+
+@pytest.mark.story
+def test_a_holder_reads_a_purpose_sets_a_limit_and_chooses_a_kits_folder(keyed, browser, tmp_path):
+    request = keyed.ask.sign(evm_batch(transaction(PAYEE, value=10**18)), description="Invoice 2041")
+    keyed.sync("a")
+    with confirm_page(command_of(keyed.state("a"))) as (address, code), tab(browser, address) as at:
+        field = at.page.get_by_label
+        at.page.goto(f"{address}/request/{request.digest}")
+        field("Access code").fill(code)
+        press(at, "Log in")
+        expect(field("Summary").get_by_text("Invoice 2041")).to_be_visible()
+        at.keep_all("node-purpose")
+        session = at.page.url.partition("/request/")[0]
+        keyed.nodes["a"].policy_path.write_text("version = 6")
+        at.page.goto(f"{session}/rules/form")
+        field("Asset 1").select_option("testETH")
+        for label in ("Per payment", "Per 24 hours", "Highest fee"):
+            field(label).first.fill("1")
+        for box in field("Any re").all():
+            box.check()
+        press(at, "Add more assets")
+        expect(field("Asset 3")).to_be_visible()
+        at.keep_all("node-limit-form")
+        press(at, "Review")
+        see(at, "covers testETH on Sepolia")
+        at.keep_all("node-limit-review")
+        for second, chosen in (("same", 1), ("else", 0)):
+            (folder := tmp_path / second).mkdir()
+            for name, text in (("a", "same"), ("a (1)", second), ("._a", "twin")):
+                (folder / f"{name}.quorate").write_text(text)
+            at.page.goto(f"{session}/backup")
+            field("folder of an unpacked kit").set_input_files(folder)
+            expect(field("Recovery kit", exact=True)).to_have_js_property("files.length", chosen)
+        see(at, "does not have exactly one backup")
+        at.keep_all("node-kit-folder")

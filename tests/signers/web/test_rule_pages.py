@@ -1,19 +1,24 @@
 """The form for spending limits: what it saves, what it keeps, and what it refuses (R34)."""
 
+import re
+import tomllib
+from dataclasses import replace
+from html import unescape
 from urllib.parse import urlencode
 
 import pytest
 
+from chains.addresses import evm_checksum_address
 from product import ROOT
 from signers.errors import NodeError
 from signers.web.rule_file import RuleFile
 from signers.web.rule_form import fill_form, read_rule
-from tests.chains.evm_builders import PAYEE_TEXT
+from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import own_decision
-from tests.signers.sign_requests import pay, sign
+from tests.signers.sign_requests import evm_batch, pay, sign
 from tests.signers.web.page_client import LIMIT, buttons, hidden_fields, holder, words
-from wire.policy.address_book import AddressBook, NamedRecipient
+from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 
 __all__ = ["holder"]
 
@@ -33,6 +38,24 @@ def review(holder, **changes):
 
 def save(holder, page):
     return holder.post("/rules/save", **hidden_fields(page, "save"))[0].status
+
+
+def open_change(holder):
+    """Press Change, and return the fields that a browser would send."""
+    page = holder.post("/rules/change", **holder.hidden("/rules", "change"))[1]
+    patterns = (
+        r'name="(\w+)" value="([^"]*)"',
+        r'name="(\w+)" (checked)',
+        r'<textarea name="(\w+)">([^<]*)',
+        r'(?s)<select name="(\w+)">(?:(?!</select).)*?value="([^"]*)" selected',
+    )
+    return {name: unescape(value) for each in patterns for name, value in re.findall(each, page)}
+
+
+def row(number, asset, **more):
+    return {
+        f"{name}_{number}": value for name, value in dict(asset=asset, most="1", per_day="2", **more).items()
+    }
 
 
 def test_a_reviewed_limit_approves_only_payments_within_it(keyed, holder, file):
@@ -210,3 +233,100 @@ def test_the_form_keeps_the_files_version_and_says_what_gap_fillers_can_cost(key
     assert keyed.nodes["a"].policy().version == version
     for page in (reviewed, holder.get("/rules")[1]):
         assert ("can spend all of" in page, "at most 0.3 ETH of fees" in page) == (version == 4, version == 6)
+
+
+def test_the_form_offers_the_approved_assets_and_saves_only_a_rule_that_can_pay(keyed, holder, file):
+    chain = "chain 11155111"
+    book = AddressBook(
+        (NamedRecipient("Acme", chain, PAYEE_TEXT),), (NamedToken(chain, PAYEE_TEXT, "TOK", 6),)
+    )
+    change = change_policy(keyed, book=book)
+    keyed.sync("a")
+    assert "TOK on" not in holder.get("/rules/form")[1]
+    keyed.approve(change, "b", "c")
+    keyed.announce("a")
+    assert "No asset TOK on Sepolia testETH on Sepolia and" in words(holder.get("/rules/form")[1])
+    keyed.ask.policy = change.new_policy
+    acme = {"any_recipient": "", "to": "Acme"}
+    for changes, error in (
+        (acme, "no listed recipient is on a network"),
+        (row(0, "testETH"), "testETH has no default fee limit"),
+        (row(0, "testETH", fee="0"), "highest fee above 0"),
+        (row(1, "TOK"), "the coin of Sepolia needs a limit"),
+        (row(1, "TOK", fees_per_day="1"), "pays no fees"),
+        ({"most_0": "0"}, "must be above 0"),
+        ({"fees_per_day_0": "1"}, "need the box"),
+        (row(1, "BNB", fees_per_day="1") | {"fill_gaps": "on"}, "every coin"),
+    ):
+        assert error in review(holder, **changes).partition("Nothing is saved")[2][:250]
+    limit = acme | row(0, "testETH", fee="0.1")
+    page = review(holder, **limit)
+    assert "covers testETH on Sepolia, Holesky" in page
+    save(holder, page)
+    request = keyed.ask.sign(evm_batch(transaction(PAYEE, value=1, chain=11155111)))
+    keyed.sync("a")
+    assert own_decision(keyed, request) == "approve"
+    file.write_text("version = 3\n")
+    assert "testETH needs version = 4" in review(holder, **limit)
+
+
+def test_changing_a_large_rule_changes_nothing_else(holder, file, monkeypatch):
+    names = [f"Получатель платежей {number:04}" for number in range(1500)]
+    addresses = [evm_checksum_address(number.to_bytes(20)) for number in range(1500)]
+    book = AddressBook(
+        tuple(
+            NamedRecipient(name, "chain 1", address) for name, address in zip(names, addresses, strict=True)
+        ),
+        tuple(NamedToken("chain 1", addresses[number], f"T{number}", 6) for number in range(1, 41)),
+    )
+    monkeypatch.setattr("signers.web.rule_pages.find_address_book", lambda *_: book)
+    limit = {"any_recipient": "", "fill_gaps": "on", "fees_per_day_0": "0.05"}
+    for number in range(1, 41):
+        limit |= row(number, f"T{number}")
+    assert "list fewer recipients" in review(holder, **limit, to="\r\n".join(names))
+    assert save(holder, review(holder, **limit, to="\r\n".join(names[:1000]))) == 303
+    file.write_bytes(
+        file.read_bytes().replace(b"\nfill_gaps", b"\nbare_digests = true\ndelay = 9\nfill_gaps")
+    )
+    expected = tomllib.loads(file.read_text("utf-8"))
+    assert (len(expected["rule"][1]["most"]), expected["rule"][1]["fees_per_day"]) == (41, {"ETH": "0.05"})
+    for entry in ("most", "fees_per_day"):
+        form = open_change(holder) | {f"{entry}_0": "3"}
+        assert save(holder, holder.post("/rules/review", **form)[1]) == 303
+        expected["rule"][1][entry]["ETH"] = "3"
+        assert tomllib.loads(file.read_text("utf-8")) == expected
+
+
+def test_an_edited_rule_can_be_removed_and_is_changed_only_if_the_form_shows_all_of_it(holder, file):
+    file.write_text("version = 6\n")
+    save(holder, review(holder, fill_gaps="on"))
+    text = file.read_text()
+    for old, new, can_change in (
+        ('"auto"\n', '"auto"\r\n', True),
+        ('{"ETH" = "4"}', "{ ETH = '4' }", True),
+        ('to = ["*"]', '  to   = [\n  "No. #1",\n]', True),
+        ('"Sign"', '"Sign", "Refresh"', False),
+        ("vaults = [", 'vaults = ["*", ', False),
+        (LIMIT["vault"], "*", False),
+        ('"auto"', '"ask"', False),
+        ('to = ["*"]', 'to = ["*", "Paymaster"]', False),
+        ('to = ["*"]', "", False),
+        ("fill_gaps", "fees_per_day = {}\nfill_gaps", False),
+    ):
+        file.write_bytes((text.replace(old, new) + "# The end.").encode())
+        assert buttons(holder.get("/rules")[1]) == ["Remove", *["Change"] * can_change], new
+        form = holder.hidden("/rules", "review")
+        assert ("Save the rule" in review(holder, rule=form["rule"])) == can_change
+        save(holder, holder.post("/rules/review", **form)[1])
+        assert file.read_text() == "version = 6\n# The end."
+    file.write_text(text.replace("most = {", 'most = {GONE = "7", '))
+    assert {("asset_0", "GONE"), ("most_0", "7")} <= open_change(holder).items()
+
+
+def test_a_holder_of_two_vaults_chooses_the_vault_before_its_assets(keyed, holder, monkeypatch):
+    (own,) = keyed.store("a").anchors.all()
+    other = replace(own, anchor=replace(own.anchor, vault_id="0"))
+    monkeypatch.setattr(keyed.store("a").anchors, "all", lambda: [other, own])
+    assert buttons(holder.get("/rules/form")[1]) == ["Continue"]
+    page = holder.post("/rules/form", token=holder.token, vault=LIMIT["vault"])[1]
+    assert hidden_fields(page, "review")["vault"] == LIMIT["vault"]
