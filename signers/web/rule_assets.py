@@ -45,18 +45,17 @@ def describe_networks(rule: SpendingLimits, book: AddressBook) -> list[str]:
     if newer := symbols.keys() - networks:
         raise NodeError("bad_rule", f"a limit in {min(newer)} needs version = 4 or higher in policy.toml")
     payable = {chain for coin in book.fee_symbols(symbols) if fees.get(coin) for chain in networks[coin]}
-    lines = []
     for symbol in symbols:
-        if not (chains := [chain for chain in networks[symbol] if chain in payable]):
+        if payable.isdisjoint(networks[symbol]):
             raise NodeError(
                 "bad_rule",
                 f"fees count too, so the coin of {chain_name(networks[symbol][0])} needs a limit, with a"
                 f" highest fee above 0, before {symbol} can be paid",
             )
-        lines.append(f"{symbol} on {', '.join(map(chain_name, chains))}")
     names = {
         each.name for entries in (book.payees, book.contracts) for each in entries if each.chain in payable
     }
     if not {ANYBODY, *names} & {*(rule.to or ())}:
         raise NodeError("bad_rule", "no listed recipient is on a network of these assets: check the assets")
-    return lines
+    # A Safe's payment has no fee, so it also matches on a network whose coin has no limit.
+    return [f"{symbol} on {', '.join(map(chain_name, networks[symbol]))}" for symbol in symbols]
