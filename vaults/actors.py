@@ -5,14 +5,14 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from foundation.audit import services as audit
-from vaults.models import ApiKey, Member, Node, Organisation
+from vaults.models import ApiKey, Member, Node, Organisation, ReadToken
 
 
 @dataclass(frozen=True)
 class Actor:
     """The identity on whose behalf a service runs.
 
-    `label` names it in the audit log: "api_key:<id>", "member:<id>", "node:<id>" or "system:<name>".
+    `label` names it in the audit log, such as "api_key:<id>", "member:<id>", "node:<id>" or "system:<name>".
     """
 
     label: str
@@ -23,6 +23,10 @@ class Actor:
     @classmethod
     def of_api_key(cls, api_key: ApiKey) -> "Actor":
         return cls(f"api_key:{api_key.id}", api_key.organisation, api_key.member, api_key)
+
+    @classmethod
+    def of_read_token(cls, token: ReadToken) -> "Actor":
+        return cls(f"read_token:{token.id}", token.member.organisation, token.member)
 
     @classmethod
     def of_member(cls, member: Member) -> "Actor":

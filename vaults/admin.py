@@ -27,6 +27,7 @@ from vaults.models import (
     Organisation,
     PolicyAttachment,
     Project,
+    ReadToken,
     ReleaseUpgrade,
     RootKey,
     RowCount,
@@ -80,6 +81,13 @@ class ApiKeyAdmin(ReadOnlyAdmin):
     def has_revoke_permission(self, request: HttpRequest) -> bool:
         # A user may revoke the API keys that the user can see.
         return self.has_view_permission(request)
+
+
+@admin.register(ReadToken)
+class ReadTokenAdmin(ReadOnlyAdmin):
+    organisation_path = "member__organisation"
+    list_display = ("name", "id", "member", "expires_at", "revoked_at")
+    exclude = ("secret_hash",)
 
 
 @admin.register(SignedRequest)

@@ -19,6 +19,7 @@ class VaultsConfig(AppConfig):
             "node": models.Node,
             "organisation": models.Organisation,
             "project": models.Project,
+            "read_token": models.ReadToken,
             "user": User,
             "vault": models.Vault,
         }

@@ -83,6 +83,26 @@ class ApiKey(models.Model):
         return self.name
 
 
+class ReadToken(models.Model):
+    """A Bearer token that reads part of the API with a member's current rights. Only its hash is stored."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    member = models.ForeignKey(Member, on_delete=models.PROTECT, related_name="read_tokens")
+    name = models.CharField(max_length=30)
+    secret_hash = models.CharField(max_length=64, unique=True)
+    vault_ids = models.JSONField(default=list)  # an empty list allows all vaults of the organisation
+    expires_at = models.DateTimeField()
+    revoked_at = models.DateTimeField(null=True, blank=True)
+    created_at = models.DateTimeField(default=timezone.now, editable=False)
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def is_expired(self) -> bool:
+        return self.expires_at <= timezone.now()
+
+
 class SignedRequest(models.Model):
     """An executed API request and its stored response, which a replay of the request gets again.
 

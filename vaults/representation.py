@@ -62,13 +62,14 @@ def vault(row: Vault) -> responses.Vault:
 def vault_with_signing_group(row: Vault) -> responses.Vault:
     """Serialize a vault with its history, and with the only group that can sign.
 
-    Prefetch `root_keys` and `groups__holders__node` for a list.
+    Prefetch `root_keys`, `freezes` and `groups__holders__node` for a list.
     """
     prefetch_related_objects([row], "groups" if row.history_tip else "groups__holders__node")
     usable = [each for each in row.groups.all() if _is_in_use(each)]
     ids = [str(each.id) for each in signing_groups(usable)]
     result: responses.Vault = {
         **vault(row),
+        "frozen": any(each.lifted_at is None for each in row.freezes.all()),
         "history": {
             "proved": bool(row.history_tip),
             "conflict": row.history_conflict,

@@ -107,6 +107,7 @@ class Vault(TypedDict):
     created_timestamp: Timestamp
     # R19: exporting the root key exports every key below it.
     exported_timestamp: Annotated[Timestamp | None, doc("When the private keys were first exported")]
+    frozen: NotRequired[Annotated[bool, doc("Absent in webhook events")]]
     history: NotRequired[Annotated[VaultHistory, doc("Absent in webhook events")]]
     signing_group_id: NotRequired[Annotated[Uuid, doc("The group that signs, if exactly one can")]]
 

@@ -30,6 +30,7 @@ from vaults.api.base import SUCCESS_STATUS
 from vaults.api.errors import SerializedResponse
 from vaults.api.idempotency import IDEMPOTENCY_HEADER
 from vaults.api.operations import TEXT, ApiOperation, QueryParameter, Schema, ref
+from vaults.api.read_tokens import is_open_to_tokens
 from vaults.errors import HTTP_STATUS as ERROR_STATUS
 from vaults.errors import ErrorCode
 from vaults.responses import Error
@@ -47,6 +48,8 @@ The coordinator signs every response under /v2, including errors and 304 respons
 
 `BIZ-RESP-SIGNATURE = hex(Ed25519(SHA-256(SHA-256(body "|" BIZ-TIMESTAMP))))`
 
+Operations that list `ReadToken` also accept a read-only token: `Authorization: Bearer TOKEN`.
+
 An unknown query parameter is refused, or named in the response header `X-Ignored-Parameters`.
 
 Every authenticated GET endpoint except the event stream also supports HEAD. See
@@ -59,9 +62,9 @@ _ERROR_MEANINGS = {
     ErrorCode.NO_ENDPOINT: "No endpoint has this path.",
     ErrorCode.HEADERS_MISSING: "An authentication header is missing.",
     ErrorCode.BAD_SIGNATURE: "The signature is invalid, or the nonce is too far from the current time.",
-    ErrorCode.KEY_UNKNOWN: "The API key is unknown, no longer valid, or not allowed from this IP address.",
+    ErrorCode.KEY_UNKNOWN: "The key or token is unknown, no longer valid, or not allowed from this address.",
     ErrorCode.FORBIDDEN: "A scope, a role, the vault policy or a security rule forbids the request.",
-    ErrorCode.TOO_MANY: "The API key has exceeded its rate limit or has too many open event streams.",
+    ErrorCode.TOO_MANY: "The key or token has exceeded its rate limit or has too many open event streams.",
     ErrorCode.NOT_FOUND: "The object does not exist, or belongs to another organisation.",
     ErrorCode.WRONG_STATE: "The object's state does not allow the action.",
     ErrorCode.DUPLICATE: "The name is already taken, or the object already exists.",
@@ -122,7 +125,8 @@ def document() -> dict[str, Any]:
             },
             "headers": _response_headers(),
             "securitySchemes": {
-                name: {"type": "apiKey", "in": "header", "name": header} for name, header in _SECURITY.items()
+                **{key: {"type": "apiKey", "in": "header", "name": name} for key, name in _SECURITY.items()},
+                "ReadToken": {"type": "http", "scheme": "bearer", "description": "A read-only token"},
             },
         },
     }
@@ -210,6 +214,8 @@ def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Sc
         responses[str(error)] = {"$ref": f"#/components/responses/{error}"}
     result["responses"] = responses
     result["security"] = [] if public else [{name: [] for name in _SECURITY}]
+    if is_open_to_tokens(method, path.removeprefix("/")):
+        result["security"].append({"ReadToken": []})
     return result
 
 
@@ -227,8 +233,7 @@ def _error_statuses(
     yield 400
     if not public:
         yield 401
-        if scope:
-            yield 403
+        yield 403
         if operation.references_objects or "<" in path:
             yield 404
         if method in ("POST", "PUT"):

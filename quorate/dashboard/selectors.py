@@ -257,7 +257,7 @@ def health(viewer: Viewer) -> HealthSummary:
     )
     return HealthSummary(
         vaults=vaults(groups_in_use()),
-        can_sign=_count_ready_to_sign(viewer),
+        can_sign=len(find_ready_to_sign(viewer.filter_visible(Vault.objects.all(), "organisation"))),
         recoverable=vaults(backup_status.select_recoverable_groups()),
         holders=len(restore_tests),
         holders_tested=sum(not backup_status.is_restore_test_overdue(at) for at in restore_tests.values()),
@@ -273,14 +273,14 @@ def health(viewer: Viewer) -> HealthSummary:
     )
 
 
-def _count_ready_to_sign(viewer: Viewer) -> int:
-    rows = Vault.objects.filter(history_conflict=False)
+def find_ready_to_sign(vaults: "QuerySet[Vault]") -> set[uuid.UUID]:
+    """Return the ids of those vaults that can sign now."""
+    rows = vaults.filter(history_conflict=False)
     # Only an address book that the policy names by its hash can be missing. The test is made in SQL, so that
     # the page loads no policies.
     stored = PolicyAttachment.objects.filter(vault=OuterRef("pk"), vault__policy__contains=F("hash"))
     rows = rows.filter(~Q(policy__contains='"book":{"hash":') | Exists(stored))
-    readiness = load_readiness(viewer.filter_visible(rows, "organisation"))
-    return sum(any(group.can_sign for group in groups) for groups in readiness.values())
+    return {id for id, groups in load_readiness(rows).items() if any(group.can_sign for group in groups)}
 
 
 @dataclass(frozen=True)
@@ -317,23 +317,29 @@ class NodeListItem:
 
 def list_nodes(viewer: Viewer, limit: int = 500) -> list[NodeListItem]:
     """Return the nodes of the viewer's organisations and the service signers, most recently seen first."""
-    rows = Node.objects.exclude(pk__in=retired_nodes())
-    if not viewer.is_superuser:
-        rows = rows.filter(Q(organisation__in=viewer.organisations) | Q(kind=NodeKind.SERVICE))
-    rows = rows.select_related("owner", "organisation").order_by(
-        F("last_seen_at").desc(nulls_last=True), "name"
-    )
-    nodes = list(rows[:limit])
+    rows = select_nodes(None if viewer.is_superuser else viewer.organisations)
+    nodes = list(rows.order_by(F("last_seen_at").desc(nulls_last=True), "name")[:limit])
+    return describe_nodes(nodes, viewer.filter_visible(Vault.objects.all(), "organisation"))
+
+
+def select_nodes(organisations: Iterable[uuid.UUID] | None) -> "QuerySet[Node]":
+    """Select the service signers and the organisations' nodes, unless retired. None means all nodes."""
+    rows = Node.objects.exclude(pk__in=retired_nodes()).select_related("owner", "organisation")
+    if organisations is None:
+        return rows
+    return rows.filter(Q(organisation__in=organisations) | Q(kind=NodeKind.SERVICE))
+
+
+def describe_nodes(nodes: Sequence[Node], vaults: "QuerySet[Vault]") -> list[NodeListItem]:
+    """Return the state of each node's shares of these vaults."""
     ids = [node.pk for node in nodes]
-    held, newest = _holdings_by_node(viewer, ids), backup_status.load_latest_backup_times(ids)
+    held, newest = _holdings_by_node(vaults, ids), backup_status.load_latest_backup_times(ids)
     return [_node_list_item(node, held[node.pk], newest.get(node.pk)) for node in nodes]
 
 
-def _holdings_by_node(viewer: Viewer, node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
+def _holdings_by_node(vaults: "QuerySet[Vault]", node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
     """Return each node's holder rows in the groups in use, with epochs and backup times."""
-    rows = viewer.filter_visible(
-        backup_status.select_holders_with_backups(), "group__vault__organisation"
-    ).filter(node__in=node_ids)
+    rows = backup_status.select_holders_with_backups().filter(group__vault__in=vaults, node__in=node_ids)
     reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node")).values("epoch")
     held: dict[str, list[dict[str, Any]]] = {node_id: [] for node_id in node_ids}
     for row in rows.annotate(reported=Subquery(reported)).values(

@@ -20,7 +20,8 @@ class TransferAttempt(TypedDict):
     ]
     transaction_hash: str | None
     signed_transaction: Annotated[
-        str | None, doc("The raw transaction in hex, which anybody can broadcast; null in events")
+        str | None,
+        doc("The raw transaction in hex, which anybody can broadcast; null in events and for tokens"),
     ]
     broadcast_timestamp: Timestamp | None
 

@@ -152,7 +152,7 @@ ORGANISATION = {
     " policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
     " signingresult tssrequest unconfirmedupload voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"
-    " policyattachment project rootkey vault",
+    " policyattachment project readtoken rootkey vault",
     "payments": "account addresscounter attempt balancesnapshot sweep sweepsender transfer watchedaddress",
     "rpc": "asked rpckey",
     "waas": "backup ceremony environment issuerkey shareset storedshare wallet walletuser",

@@ -24,7 +24,6 @@ from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, invalid
-from vaults.selectors import get_vault
 from vaults.services import HolderChoice
 from wire.codec.client_fields import read_external_id
 from wire.codec.record import Record, text
@@ -142,9 +141,9 @@ class RequestListView(ApiView):
         references_objects=True,
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.RequestPage:
-        rows = selectors.select_requests(request.organisation)
+        rows = selectors.select_requests(request.organisation).filter(request.in_vaults())
         if vault_ids := filters.parse_uuids(request, "vault_id"):
-            vaults = [get_vault(organisation=request.organisation, vault_id=str(id)) for id in vault_ids]
+            vaults = [require_vault(request, str(id)) for id in vault_ids]
             rows = rows.filter(vault__in=vaults)
         return paginate_without_total(
             filters.apply_filters(rows, request),
@@ -174,6 +173,7 @@ def _read_response(
     tss_request, rows = yield from gather(
         selectors.read_request(request.organisation, request_id), selectors.read_signatures(request_id)
     )
+    request.check_vault(tss_request.vault_id, "TSS request")
     ended = tss_request.state not in OPEN_STATES
     if tss_request.type != RequestType.SIGN:
         result = serialize_request(tss_request)
@@ -208,7 +208,16 @@ class ExportPackageView(ApiView):
 class ExplanationView(ApiView):
     @ApiOperation(_READ_SCOPE, "Explain a request's state and what to do next", "Requests")
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Explanation:
-        return explanation.explain_request(_get_request(request, ids))
+        result = explanation.explain_request(_get_request(request, ids))
+        if request.vault_ids:
+            # These two lists can name other vaults and their requests.
+            groups, reasons = result["also_holds"], result["waiting_for"]
+            visible = TssRequest.objects.filter(request.in_vaults())
+            result["also_holds"] = [each for each in groups if each["vault_id"] in request.vault_ids]
+            result["waiting_for"] = [
+                each for each in reasons if "request_id" not in each or visible.filter(pk=each["request_id"])
+            ]
+        return result
 
 
 class TimelineView(ApiView):
@@ -288,4 +297,6 @@ class RequestReplaceView(ApiView):
 
 
 def _get_request(request: ApiRequest, ids: dict[str, str]) -> TssRequest:
-    return selectors.get_request(organisation=request.organisation, request_id=ids["tss_request_id"])
+    row = selectors.get_request(organisation=request.organisation, request_id=ids["tss_request_id"])
+    request.check_vault(row.vault_id, "TSS request")
+    return row

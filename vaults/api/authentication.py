@@ -1,6 +1,6 @@
-"""Authentication of /v2 requests, each of which is signed with an API key.
+"""Authentication of /v2 requests, each of which is signed with an API key or has a read-only token.
 
-Every well-formed request causes the same work, whether or not its key is registered: the signature is
+Every signed request causes the same work, whether or not its key is registered: the signature is
 verified against the public key in the header, then the key is looked up, and only then is the request
 accepted or rejected.
 """
@@ -19,10 +19,10 @@ from rest_framework.request import Request
 from foundation.app_settings import app_settings
 from foundation.db import Batched, CompiledQuery, run_batched
 from vaults.actors import Actor
-from vaults.api import denial_audit
+from vaults.api import denial_audit, read_tokens
 from vaults.api.signatures import SignedRequestParts, find_signed_message
 from vaults.errors import ErrorCode, ServiceError
-from vaults.models import ApiKey
+from vaults.models import ApiKey, ReadToken
 from wire.signing.signed_request import SignedHttpRequest
 
 KEY_HEADER = "BIZ-API-KEY"
@@ -56,7 +56,12 @@ class ApiCredential:
 class SignedRequestAuthentication(BaseAuthentication):
     """DRF authentication that sets `request.user` to the actor and `request.auth` to the credential."""
 
-    def authenticate(self, request: Request) -> tuple[Actor, ApiCredential]:
+    def authenticate(self, request: Request) -> tuple[Actor, ApiCredential | ReadToken]:
+        scheme, _, secret = request.headers.get("Authorization", "").partition(" ")
+        # The Authorization header of a signed request is meant for a proxy.
+        if scheme.lower() == "bearer" and KEY_HEADER not in request.headers:
+            token = read_tokens.authenticate(get_asgi_request(request), secret.strip())
+            return Actor.of_read_token(token), token
         credential = authenticate(get_asgi_request(request))
         return Actor.of_api_key(credential.api_key), credential
 
@@ -120,11 +125,17 @@ def get_asgi_request(request: Request) -> ASGIRequest:
 
 
 def get_credential(request: Request) -> ApiCredential:
-    """Return the credential of an authenticated DRF request."""
+    """Return the credential of a signed DRF request."""
     credential: object = request.auth
     if not isinstance(credential, ApiCredential):
-        raise TypeError("the request is not authenticated")
+        raise TypeError("the request is not signed")
     return credential
+
+
+def get_caller(request: Request) -> ApiKey | ReadToken:
+    """Return the API key or the read-only token of an authenticated DRF request."""
+    credential: object = request.auth
+    return credential if isinstance(credential, ReadToken) else get_credential(request).api_key
 
 
 def _require_header(request: ASGIRequest, name: str) -> str:

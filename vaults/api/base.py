@@ -2,7 +2,9 @@
 
 from collections.abc import Callable, Collection
 from typing import Any, Generic, TypeVar
+from uuid import UUID
 
+from django.db.models import Q
 from django.http import HttpResponse
 from rest_framework.exceptions import MethodNotAllowed
 from rest_framework.request import Request
@@ -11,14 +13,14 @@ from rest_framework.views import APIView
 from foundation.db import Batched, gather, run_batched
 from foundation.runtime import prefer_wait
 from vaults.actors import Actor
-from vaults.api import authentication, denial_audit, etags, idempotency, rate_limit
-from vaults.api.authentication import get_asgi_request, get_credential
+from vaults.api import authentication, denial_audit, etags, idempotency, rate_limit, read_tokens
+from vaults.api.authentication import ApiCredential, get_asgi_request, get_caller, get_credential
 from vaults.api.body import RequestBody
 from vaults.api.errors import SerializedResponse, as_service_error
 from vaults.api.operations import OperationsMixin
 from vaults.api.query_names import CUSTOMER_FILTERS, refuse_unknown_parameters
-from vaults.errors import ErrorCode, ServiceError, invalid
-from vaults.models import Organisation, Vault
+from vaults.errors import ErrorCode, ServiceError, invalid, not_found
+from vaults.models import ApiKey, Organisation, ReadToken, Vault
 from vaults.scopes import has_scope
 from vaults.selectors import read_vault
 
@@ -32,15 +34,34 @@ SUCCESS_STATUS = {"GET": 200, "HEAD": 200, "PUT": 200, "POST": 201}
 class ApiRequest:
     """An authenticated API request, with its actor and typed access to its body and query parameters.
 
-    `vault` is the vault in the URL of a POST or PUT, as it was when the transaction began.
+    `vault` is the vault in the URL of a POST or PUT, as it was when the transaction began. `vault_ids` are
+    the only vaults that the client may read, or is empty if it may read all vaults of its organisation.
     """
 
     def __init__(self, request: Request, vault: Vault | None = None) -> None:
         self.vault = vault
         self._request = request
-        self.credential = get_credential(request)
-        self.actor = Actor.of_api_key(self.credential.api_key)
-        self.organisation: Organisation = self.credential.api_key.organisation
+        caller = get_caller(request)
+        owner = caller.member if isinstance(caller, ReadToken) else caller
+        self.organisation: Organisation = owner.organisation
+        self.vault_ids: list[str] = caller.vault_ids if isinstance(caller, ReadToken) else []
+
+    @property
+    def credential(self) -> ApiCredential:
+        return get_credential(self._request)
+
+    @property
+    def actor(self) -> Actor:
+        return Actor.of_api_key(self.credential.api_key)
+
+    def in_vaults(self, path: str = "vault") -> Q:
+        """Return the filter for `vault_ids`. `path` is the ORM lookup from a model to its vault."""
+        return Q(**{f"{path}__in": self.vault_ids}) if self.vault_ids else Q()
+
+    def check_vault(self, vault_id: UUID, what: str) -> None:
+        """Raise ServiceError 2028, as for an unknown `what`, if `vault_ids` excludes its vault."""
+        if self.vault_ids and str(vault_id) not in self.vault_ids:
+            raise not_found(what)
 
     def body(self) -> RequestBody:
         """Return the JSON object in the request body. Raises ServiceError 2003 or 2006."""
@@ -94,11 +115,11 @@ class ApiRequest:
     def wait_until_final(self, scope: str, poll: Callable[[], Polled | Batched[Polled]]) -> None:
         """Delay the response until `poll` reports a final result, if the client sent `Prefer: wait`.
 
-        The request waits only while the API key has `scope`.
+        The request waits only while the API key has `scope`. A request with a token never waits.
         """
-        request, api_key = get_asgi_request(self._request), self.credential.api_key
+        request, api_key = get_asgi_request(self._request), get_caller(self._request)
         waiter = prefer_wait.get_prefer_wait(request)
-        if waiter is None or not has_scope(api_key, scope):
+        if waiter is None or isinstance(api_key, ReadToken) or not has_scope(api_key, scope):
             return
 
         def poll_again() -> prefer_wait.PollResult | None:
@@ -143,7 +164,8 @@ class ApiView(OperationsMixin, APIView):
         self.perform_authentication(request)
         # The rate limit comes after authentication. Anybody can name a public key, so only requests that its
         # owner signed may count against it.
-        rate_limit.check_rate_limit(get_credential(request).api_key)
+        if isinstance(caller := get_caller(request), ApiKey):
+            rate_limit.check_rate_limit(caller)
 
     def get(self, request: Request, **ids: str) -> HttpResponse:
         try:
@@ -151,7 +173,7 @@ class ApiView(OperationsMixin, APIView):
         except Exception as cause:
             error = as_service_error(cause)
             if denial_audit.is_denial(error):
-                denial_audit.record(get_credential(request).api_key, get_asgi_request(request), error)
+                denial_audit.record(get_caller(request), get_asgi_request(request), error)
             raise
 
     def post(self, request: Request, **ids: str) -> HttpResponse:
@@ -173,9 +195,10 @@ class ApiView(OperationsMixin, APIView):
         refuse_unknown_parameters(request._request)
         method = self._method(request)
         handler = getattr(self, f"handle_{method.lower()}")
-        return SerializedResponse.from_json(
-            SUCCESS_STATUS[method], handler(ApiRequest(request, vault), **ids)
-        )
+        value = handler(ApiRequest(request, vault), **ids)
+        if isinstance(get_caller(request), ReadToken):
+            value = read_tokens.filter_response(value)
+        return SerializedResponse.from_json(SUCCESS_STATUS[method], value)
 
     @staticmethod
     def _method(request: Request) -> str:

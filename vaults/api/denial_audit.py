@@ -6,7 +6,7 @@ from django.db import transaction
 from foundation.audit import throttle
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
-from vaults.models import ApiKey
+from vaults.models import ApiKey, ReadToken
 
 
 def is_denial(error: ServiceError) -> bool:
@@ -17,11 +17,14 @@ def is_denial(error: ServiceError) -> bool:
     return error.code in (ErrorCode.FORBIDDEN, ErrorCode.NOT_FOUND)
 
 
-def record(api_key: ApiKey, request: ASGIRequest, error: ServiceError) -> None:
-    """Record in the audit log that a request with this API key was denied."""
+def record(caller: ApiKey | ReadToken, request: ASGIRequest, error: ServiceError) -> None:
+    """Record in the audit log that a request with this API key or token was denied."""
     raw_path: bytes = request.scope.get("raw_path") or request.path.encode()
     endpoint = f"{request.method} {raw_path.decode('ascii', 'backslashreplace')}"
-    record_for_actor(Actor.of_api_key(api_key), endpoint, error)
+    if isinstance(caller, ApiKey):
+        record_for_actor(Actor.of_api_key(caller), endpoint, error)
+    elif throttle.should_record((caller.pk, error.code)):  # A dashboard repeats a denied request for ever.
+        record_for_actor(Actor.of_read_token(caller), endpoint, error)
 
 
 def record_for_actor(actor: Actor, endpoint: str, error: ServiceError) -> None:

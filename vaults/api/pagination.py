@@ -28,7 +28,7 @@ class PageOrder:
     descending: bool = True
 
     def order_by_fields(self, *, descending: bool) -> tuple[str, ...]:
-        names = (self.time, "id") if self.time else ("id",)
+        names = (self.time, "pk") if self.time else ("pk",)
         return tuple(f"-{name}" if descending else name for name in names)
 
 
@@ -116,7 +116,7 @@ class _CursorSigner:
     def filter_beyond(self, position: list[str], *, descending: bool) -> Q:
         """Return the filter for the rows that follow `position` in the given direction."""
         direction = "lt" if descending else "gt"
-        past_id = Q(**{f"id__{direction}": position[0]})
+        past_id = Q(**{f"pk__{direction}": position[0]})
         if not self._time:
             return past_id
         time = datetime.fromisoformat(position[1])

@@ -5,8 +5,9 @@ from typing import TYPE_CHECKING
 from rest_framework.permissions import BasePermission
 from rest_framework.request import Request
 
-from vaults.api.authentication import get_credential
-from vaults.scopes import has_scope
+from vaults.api.authentication import get_caller
+from vaults.models import ReadToken
+from vaults.scopes import has_scope, role_allows
 
 if TYPE_CHECKING:
     # A runtime import would be circular, because DRF's views load this module while they are being imported.
@@ -24,5 +25,8 @@ class HasScope(BasePermission):
         if operation is None:
             return False
         scope: str | None = operation.scope
+        if isinstance(caller := get_caller(request), ReadToken):
+            self.message = f"The role of the token's member does not allow the scope {scope}."
+            return scope is None or role_allows(caller.member.role, scope)
         self.message = f"The API key does not have the scope {scope}, or its member's role does not allow it."
-        return scope is None or has_scope(get_credential(request).api_key, scope)
+        return scope is None or has_scope(caller, scope)

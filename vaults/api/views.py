@@ -66,12 +66,13 @@ class VaultListView(ApiView):
             raise missing("vault_type")
         project = _optional_project(request, request.query_value("project_id"))
         rows = selectors.vaults(organisation=request.organisation, types=types, project=project)
+        rows = rows.filter(request.in_vaults("pk"))
         project_id = project.id if project else None
         scopes = [selectors.vaults_scope(request.organisation.id, type, project_id) for type in types]
         return paginate(
-            rows.prefetch_related("groups__holders__node"),
+            rows.prefetch_related("groups__holders__node", "freezes"),
             request,
-            total=sum(map(row_counts.get_total, scopes)),
+            total=rows.count() if request.vault_ids else sum(map(row_counts.get_total, scopes)),
             shape=representation.vault_with_signing_group,
         )
 
@@ -208,10 +209,12 @@ class ApiKeyInfoView(ApiView):
 
 
 def require_vault(request: ApiRequest, vault_id: str) -> Vault:
-    """Return the vault if it belongs to the client's organisation. Raises ServiceError 2028."""
+    """Return the vault if the client may see it. Raises ServiceError 2028."""
     if request.vault is not None and str(request.vault.pk) == vault_id:
         return request.vault
-    return selectors.get_vault(organisation=request.organisation, vault_id=vault_id)
+    vault = selectors.get_vault(organisation=request.organisation, vault_id=vault_id)
+    request.check_vault(vault.pk, "vault")
+    return vault
 
 
 def require_group(request: ApiRequest, ids: dict[str, str]) -> Group:

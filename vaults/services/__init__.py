@@ -40,6 +40,7 @@ from vaults.services.organisations import (
     set_service_signer,
     set_site_administrator,
 )
+from vaults.services.read_tokens import GeneratedToken, create_read_token, revoke_read_token
 from vaults.services.vaults import (
     announce_policy,
     announce_vault,
@@ -59,6 +60,7 @@ __all__ = [
     "Administrator",
     "GeneratedKey",
     "GeneratedPassword",
+    "GeneratedToken",
     "HolderChoice",
     "add_member",
     "announce_policy",
@@ -71,6 +73,7 @@ __all__ = [
     "create_group",
     "create_organisation",
     "create_project",
+    "create_read_token",
     "create_user",
     "create_vault",
     "enrol_node",
@@ -88,6 +91,7 @@ __all__ = [
     "restore_node",
     "retire_group",
     "revoke_api_key",
+    "revoke_read_token",
     "schedule_refresh",
     "set_email",
     "set_enabled",

@@ -1076,6 +1076,36 @@ export type NodeRefusal = {
   tss_node_id: string;
 };
 
+/** A signer node. The counts cover only the vaults that the client may read. */
+export type NodeStatus = {
+  backup_timestamp: number | null;
+  drill_overdue: boolean;
+  /** Since when all its shares have passed a restore test */
+  drill_timestamp: number | null;
+  last_seen_timestamp: number | null;
+  name: string;
+  online: boolean;
+  owner_id: string | null;
+  owner_name: string | null;
+  /** The number of groups in use in which the node is a holder */
+  shares: number;
+  /** Shares that are newer than the coordinator's share set */
+  shares_ahead: number;
+  /** Shares that are older than the coordinator's share set */
+  shares_behind: number;
+  shares_being_replaced: number;
+  shares_without_backup: number;
+  software: string;
+  tss_node_id: string;
+  /** `Cobo` for a service signer, `API` for any other node */
+  type: "API" | "Cobo";
+};
+
+export type NodeStatusPage = {
+  data: Array<NodeStatus>;
+  pagination: Cursors;
+};
+
 export type Notice = {
   code: string;
   message: string;
@@ -1244,6 +1274,16 @@ export type Queries = {
     types?: string;
     last_event_id?: number;
   };
+  "/nodes": {
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/nodes/{tss_node_id}/requests": {
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
   "/requests": {
     vault_id?: string;
     limit?: number;
@@ -1326,6 +1366,11 @@ export type Queries = {
     min_created_timestamp?: number;
     /** Unix milliseconds */
     max_created_timestamp?: number;
+    limit?: number;
+    after?: string;
+    before?: string;
+  };
+  "/vaults": {
     limit?: number;
     after?: string;
     before?: string;
@@ -1991,7 +2036,7 @@ export type Transfer = {
 export type TransferAttempt = {
   broadcast_timestamp: number | null;
   cancels: boolean;
-  /** The raw transaction in hex, which anybody can broadcast; null in events */
+  /** The raw transaction in hex, which anybody can broadcast; null in events and for tokens */
   signed_transaction: string | null;
   /** `void`: the request ended before signing began. `lost`: it failed during signing */
   state: "pending" | "signed" | "void" | "lost";
@@ -2056,6 +2101,8 @@ export type Vault = {
   /** When the private keys were first exported */
   exported_timestamp: number | null;
   /** Absent in webhook events */
+  frozen?: boolean;
+  /** Absent in webhook events */
   history?: VaultHistory;
   name: string;
   project_id: string | null;
@@ -2071,6 +2118,20 @@ export type VaultBackups = {
   recoverable: boolean;
 };
 
+export type VaultFreeze = {
+  /** Unix milliseconds */
+  created_timestamp: number;
+  reason: string;
+  tss_node_id: string;
+};
+
+/** The most urgent fact about a vault, as in the web console. The wording may change. */
+export type VaultHealth = {
+  label: string;
+  level: "good" | "warn" | "bad";
+  message: string;
+};
+
 export type VaultHistory = {
   /** Whether the coordinator knows changes that contradict each other */
   conflict: boolean;
@@ -2082,6 +2143,37 @@ export type VaultHistory = {
 
 export type VaultName = {
   name: string;
+};
+
+export type VaultStatus = {
+  /** The number of requests that await approval */
+  awaiting_approval: number;
+  backups: VaultBackups;
+  /** Whether a payment below all spending tiers could be signed now */
+  can_sign: boolean;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  /** When the private keys were first exported */
+  exported_timestamp: number | null;
+  /** The freezes in force, oldest first */
+  freezes: Array<VaultFreeze>;
+  /** Absent in webhook events */
+  frozen?: boolean;
+  health: VaultHealth;
+  /** Absent in webhook events */
+  history?: VaultHistory;
+  name: string;
+  project_id: string | null;
+  root_pubkeys: Array<RootPubkey>;
+  /** The group that signs, if exactly one can */
+  signing_group_id?: string;
+  type: "Org-Controlled" | "User-Controlled";
+  vault_id: string;
+};
+
+export type VaultStatusPage = {
+  data: Array<VaultStatus>;
+  pagination: Cursors;
 };
 
 export type VoteCount = {

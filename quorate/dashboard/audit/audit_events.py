@@ -151,7 +151,13 @@ _LINKED: dict[str, tuple["QuerySet[Any]", Callable[[Any], Phrase]]] = {
     ),
 }
 # These are the nouns for the other kinds of labels, and for labels whose row does not exist.
-_NOUNS = {"tss_request": "request", "api_key": "API key", "rpc_key": "RPC key", "name": "user name"}
+_NOUNS = {
+    "read_token": "read-only token",
+    "tss_request": "request",
+    "api_key": "API key",
+    "rpc_key": "RPC key",
+    "name": "user name",
+}
 _NAMED_WITHOUT_NOUN = ("organisation", "user")
 
 

@@ -113,6 +113,7 @@ def _concerns_member(member: Member) -> Q:
         f"member:{member.pk}",
         f"user:{member.user_id}",
         *_labels("api_key", ApiKey.objects.filter(member=member)),
+        *_labels("read_token", member.read_tokens.all()),
         *_labels("rpc_key", member.rpc_keys.all()),
         *_labels("node", Node.objects.filter(owner=member)),
     ]

@@ -40,6 +40,8 @@ _ORGANISATIONS = {
     "member.role_changed": "{actor} changed the role of {subject} from {from} to {to}",
     "project.created": "{actor} created {subject}",
     "project.updated": "{actor} renamed {subject} to “{name}”",
+    "read_token.created": "{actor} created {subject}",
+    "read_token.revoked": "{actor} revoked {subject}",
     "api_key.granted": "{actor} created {subject}",
     "api_key.revoked": "{actor} revoked {subject}",
     "api_key.response_key_set": "{actor} changed the response key of {subject}",

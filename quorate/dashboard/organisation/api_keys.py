@@ -1,4 +1,4 @@
-"""Pages for listing, creating and revoking API keys."""
+"""Pages for listing, creating and revoking API keys and read-only tokens."""
 
 from datetime import UTC, datetime, time
 from typing import Any
@@ -8,6 +8,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.forms.base import (
+    MemberContext,
     as_form_errors,
     check_recent_login,
     form_view,
@@ -15,8 +16,9 @@ from quorate.dashboard.forms.base import (
     require_member,
 )
 from vaults import services
-from vaults.models import ApiKey, Member
+from vaults.models import ApiKey, Member, ReadToken
 from vaults.scopes import ALL_SCOPES, READ_SCOPES, WALLET_SCOPES
+from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 from vaults.text_validation import split_commas
 
 
@@ -26,7 +28,12 @@ def api_keys(request: HttpRequest, organisation_id: str) -> HttpResponse:
     keys = ApiKey.objects.filter(organisation=ctx.organisation).select_related("member")
     keys = keys.order_by("revoked_at", "-created_at")
     writers = {key for key in keys if set(key.scopes) - set(READ_SCOPES)}
-    return ctx.render("api_keys", title="API keys", keys=keys, writers=writers)
+    rows = ReadToken.objects.filter(member__organisation=ctx.organisation).select_related("member__user")
+    tokens = [
+        (token, ctx.organisation.vaults.filter(pk__in=token.vault_ids).only("name", "organisation"))
+        for token in rows.order_by("-created_at")
+    ]
+    return ctx.render("api_keys", title="API keys", keys=keys, writers=writers, tokens=tokens)
 
 
 class NewApiKeyForm(forms.Form):
@@ -119,3 +126,54 @@ def revoke_key(request: HttpRequest, key_id: str) -> HttpResponse:
             return HttpResponseRedirect(back)
     lead = "API clients that use this key lose access immediately. This cannot be undone."
     return ctx.render_form(form, title=f"Revoke {api_key.name}", lead=lead, button="Revoke key", back=back)
+
+
+class NewTokenForm(forms.Form):
+    """The form for a new read-only token."""
+
+    name = forms.CharField(label="Name", max_length=30, help_text="The dashboard that will use this token.")
+    days = forms.IntegerField(
+        label="Days until it expires", min_value=1, max_value=MAX_DAYS, initial=DEFAULT_DAYS
+    )
+
+    def __init__(self, ctx: MemberContext) -> None:
+        super().__init__(ctx.post_data)
+        self.fields["member"] = forms.ModelChoiceField(
+            ctx.organisation.members.order_by("name"),
+            label="Owner",
+            initial=ctx.member,
+            help_text="The token does not work while this member is disabled.",
+        )
+        self.fields["vaults"] = forms.ModelMultipleChoiceField(
+            ctx.organisation.vaults.only("name", "organisation").order_by("name"),
+            required=False,
+            widget=forms.CheckboxSelectMultiple,
+            help_text="If you select none, the token reads all vaults, including future ones.",
+        )
+
+
+@form_view
+def new_token(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Create a read-only token, and show it once."""
+    ctx = require_member(request, organisation_id)
+    form, back = NewTokenForm(ctx), reverse("desk:api_keys", args=[organisation_id])
+    if form.is_valid() and check_recent_login(request, form):
+        with as_form_errors(form):
+            made = services.create_read_token(actor=ctx.actor, **form.cleaned_data)
+            return ctx.render("read_token", title=f"Read-only token {made.token.name}", made=made)
+    return ctx.render_form(
+        form, title="New read-only token", button="Create token", back=back, needs_recent=True
+    )
+
+
+@form_view
+def revoke_token(request: HttpRequest, token_id: str) -> HttpResponse:
+    token = get_or_404(ReadToken.objects.all(), token_id)
+    ctx = require_member(request, token.member.organisation_id)
+    form, back = forms.Form(ctx.post_data), reverse("desk:api_keys", args=[ctx.organisation.pk])
+    if form.is_valid():
+        with as_form_errors(form):
+            services.revoke_read_token(actor=ctx.actor, token=token)
+            return HttpResponseRedirect(back)
+    lead = "Dashboards that use this token lose access immediately. This cannot be undone."
+    return ctx.render_form(form, title=f"Revoke {token.name}", lead=lead, button="Revoke token", back=back)

@@ -26,7 +26,7 @@ class AdminPageLink(NamedTuple):
 
 _LINKS = (
     AdminPageLink("Members", "invite members, and manage their roles and logins", "people"),
-    AdminPageLink("API keys", "create and revoke keys for API clients", "api_keys"),
+    AdminPageLink("API keys", "create and revoke keys for API clients, and read-only tokens", "api_keys"),
     AdminPageLink("Webhooks", "send events to your own systems", "webhooks", "webhook.read"),
     AdminPageLink(
         "Payments (CSV export)",

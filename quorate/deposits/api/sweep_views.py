@@ -49,6 +49,7 @@ class SweepDetailView(ApiView):
         )
         if sweep is None:
             raise not_found("sweep")
+        request.check_vault(sweep.vault_id, "sweep")
 
         def poll() -> tuple[responses.Sweep, bool]:
             sweep.refresh_from_db()

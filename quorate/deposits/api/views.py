@@ -36,7 +36,7 @@ class DepositListView(ApiView):
         references_objects=True,
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.DepositPage:
-        rows = selectors.select_deposits(request.organisation)
+        rows = selectors.select_deposits(request.organisation).filter(request.in_vaults())
         if vault_ids := filters.parse_uuids(request, "vault_id"):
             rows = rows.filter(vault__in=[require_vault(request, str(each)) for each in vault_ids])
         return _list_deposits(request, rows)
@@ -57,6 +57,7 @@ class DepositDetailView(ApiView):
         deposit = selectors.select_deposits(request.organisation).filter(pk=key).first() if key else None
         if deposit is None:
             raise not_found("deposit")
+        request.check_vault(deposit.vault_id, "deposit")
         return serialize_deposit(deposit)
 
 

@@ -25,7 +25,6 @@ from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
 from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid
 from vaults.scopes import has_scope
-from vaults.selectors import get_vault
 from wire.codec.client_fields import ClientFields, read_external_id
 from wire.signing.transfer_request import parse_address
 
@@ -121,9 +120,9 @@ class TransferListView(ApiView):
         references_objects=True,
     )
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.TransferPage:
-        rows = selectors.select_transfers(request.organisation)
+        rows = selectors.select_transfers(request.organisation).filter(request.in_vaults())
         if vault_ids := filters.parse_uuids(request, "vault_id"):
-            vaults = [get_vault(organisation=request.organisation, vault_id=str(id)) for id in vault_ids]
+            vaults = [require_vault(request, str(id)) for id in vault_ids]
             rows = rows.filter(vault__in=vaults)
         return _list_transfers(request, rows)
 
@@ -252,7 +251,9 @@ def _list_transfers(request: ApiRequest, rows: "QuerySet[Transfer]") -> response
 
 
 def _get_transfer(request: ApiRequest, transfer_id: str) -> Transfer:
-    return selectors.get_transfer(organisation=request.organisation, transfer_id=transfer_id)
+    transfer = selectors.get_transfer(organisation=request.organisation, transfer_id=transfer_id)
+    request.check_vault(transfer.vault_id, "transfer")
+    return transfer
 
 
 def _respond(request: ApiRequest, transfer: Transfer, *, is_current: bool = False) -> responses.Transfer:

@@ -40,6 +40,8 @@ ACTS = {
     "generate_api_key": ["api_key.granted"],
     "register_api_key": ["api_key.granted"],
     "revoke_api_key": ["api_key.revoked"],
+    "create_read_token": ["read_token.created"],
+    "revoke_read_token": ["read_token.revoked"],
     "set_response_key": ["api_key.response_key_set"],
     "create_enrolment_code": ["enrolment_code.created"],
     "enrol_node": ["node.enrolled"],
@@ -121,7 +123,9 @@ def test_every_service_records_the_audit_events_listed_for_it(coordinator: Simul
 
 def call_member_services(book: ServiceRecorder) -> None:
     organisation: Organisation = book.do(services.create_organisation, actor=ACTOR, name="Acts")
-    book.do(services.create_admin, actor=ACTOR, organisation=organisation, username="ada", name="Ada")
+    ada = book.do(services.create_admin, actor=ACTOR, organisation=organisation, username="ada", name="Ada")
+    made = book.do(services.create_read_token, actor=ACTOR, member=ada.member, name="wall")
+    book.do(services.revoke_read_token, actor=ACTOR, token=made.token)
     user = book.do(services.create_user, actor=ACTOR, username="ben", password="a long password")
     book.do(services.set_email, actor=ACTOR, user=user, email="ben@example.org")
     book.do(services.set_enabled, actor=ACTOR, user=user, enabled=False)

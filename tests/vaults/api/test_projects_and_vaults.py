@@ -47,6 +47,7 @@ def test_a_new_vault_has_the_cobo_fields_emits_an_event_and_later_shows_its_root
     vault = tenant.client.post("/wallets/mpc/vaults", body).json
     cobo_fields = {"vault_id", "project_id", "name", "type", "root_pubkeys", "created_timestamp"}
     assert vault.pop("history") == {"proved": False, "conflict": False, "nodes_to_upgrade": []}
+    assert vault.pop("frozen") is False
     assert set(vault) == cobo_fields | {"exported_timestamp"}
     assert (vault["name"], vault["type"], vault["project_id"]) == (body["name"], "Org-Controlled", None)
     assert vault["root_pubkeys"] == []

@@ -1,4 +1,4 @@
-"""The `access` command, which manages users, roles, node owners, API keys and the service signer."""
+"""The `access` command, which manages users, roles, node owners, API keys, tokens and the service signer."""
 
 import secrets
 from collections.abc import Callable
@@ -11,30 +11,48 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from vaults import services
 from vaults.management.command_helpers import (
     as_command_errors,
+    find_by_id,
     find_member,
     find_user,
+    int_in_range,
     print_json,
     resolve_organisation,
     shell_actor,
 )
-from vaults.models import ApiKey, Node, Role
+from vaults.models import ApiKey, Node, ReadToken, Role
 from vaults.services.api_keys import normalize_key_hex
 from vaults.services.organisations import complete_member
+from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 
 
 class Command(BaseCommand):
-    help = "Manage access: users, roles, node owners, API keys and the service signer."
+    help = "Manage access: users, roles, node owners, API keys, tokens and the service signer."
 
     def add_arguments(self, parser: CommandParser) -> None:
         actions = parser.add_subparsers(dest="act", required=True)
         add = actions.add_parser("add-member", help="add a member; a new user's password is printed once")
         role = actions.add_parser("change-role", help="change a member's role")
-        for subparser in (add, role):
+        token = actions.add_parser(
+            "create-token", help="create a member's read-only token, and print it once"
+        )
+        for subparser in (add, role, token):
             subparser.add_argument(
                 "--organisation", default="", help="the organisation's id (optional if there is only one)"
             )
             subparser.add_argument("--username", required=True, help="the user's login name")
+        for subparser in (add, role):
             subparser.add_argument("--role", choices=Role.values, required=True, help="the member's role")
+        token.add_argument("--name", required=True, help="the token's name")
+        token.add_argument(
+            "--expires-days",
+            type=int_in_range(1, MAX_DAYS),
+            default=DEFAULT_DAYS,
+            help=f"the number of days until the token expires (default: {DEFAULT_DAYS})",
+        )
+        token.add_argument("--vault", action="append", help="a vault's id; may be repeated (default: all)")
+        actions.add_parser("revoke-token", help="revoke a read-only token").add_argument(
+            "--token-id", required=True, help="the token's id"
+        )
         add.add_argument("--name", required=True, help="the member's display name")
         email = actions.add_parser("set-email", help="set or remove a user's e-mail address")
         email.add_argument("--username", required=True, help="the user's login name")
@@ -89,6 +107,8 @@ class Command(BaseCommand):
             "site-administrator": _set_site_administrator,
             "own-node": _set_node_owner,
             "revoke-key": _revoke_key,
+            "create-token": _create_token,
+            "revoke-token": _revoke_token,
             "response-key": _set_response_key,
             "service-signer": _set_service_signer,
         }
@@ -187,6 +207,26 @@ def _revoke_key(options: dict[str, Any]) -> dict[str, Any]:
     api_key = _find_api_key(options["public_key"])
     services.revoke_api_key(actor=shell_actor(), api_key=api_key)
     return {"api_key_id": str(api_key.id), "revoked": True}
+
+
+def _create_token(options: dict[str, Any]) -> dict[str, Any]:
+    member = find_member(resolve_organisation(options["organisation"]), options["username"])
+    own = member.organisation.vaults.all()
+    made = services.create_read_token(
+        actor=shell_actor(),
+        member=member,
+        name=options["name"],
+        days=options["expires_days"],
+        vaults=[find_by_id(own, id, f"The organisation has no vault {id}.") for id in options["vault"] or ()],
+    )
+    return {"token_id": str(made.token.pk), "token": made.secret}
+
+
+def _revoke_token(options: dict[str, Any]) -> dict[str, Any]:
+    # The message does not repeat the argument, which may be the token itself.
+    token = find_by_id(ReadToken.objects.all(), options["token_id"], "No read-only token has this id.")
+    services.revoke_read_token(actor=shell_actor(), token=token)
+    return {"token_id": str(token.pk), "revoked": True}
 
 
 def _set_service_signer(options: dict[str, Any]) -> dict[str, Any]:

@@ -18,6 +18,7 @@ from tests.quorate.deposits.sweeping import create_finished_sweep
 from tests.tss.simulation import SimulatedCoordinator
 from tss.models import TssRequest
 from vaults.models import ApiKey, Member
+from vaults.services import create_read_token
 from wire.signing.transfer_request import EvmCall, FeeChoice
 
 
@@ -37,7 +38,9 @@ def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dic
         actor=coordinator.actor, vault=coordinator.vault, external_id="payer", label=""
     )
     received = deposit(address.checksummed, token="")
+    ann = Member.objects.get(name="ann")
     things = {
+        "token_id": create_read_token(actor=coordinator.actor, member=ann, name="wall").token.pk,
         "deposit_id": received.pk,
         "balance_id": AddressBalance.objects.get(Holding.of(received).select()).pk,
         "sweep_id": create_finished_sweep(coordinator.vault.pk).pk,
@@ -46,7 +49,7 @@ def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dic
         "vault_id": coordinator.vault.id,
         "group_id": coordinator.group.id,
         "request_id": request.id,
-        "member_id": Member.objects.get(name="ann").id,
+        "member_id": ann.id,
         "tss_node_id": coordinator.signers[1].node_id,
         "key_id": ApiKey.objects.first().id,  # type: ignore[union-attr]
         "endpoint_id": endpoint.id,

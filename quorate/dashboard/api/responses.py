@@ -1,0 +1,59 @@
+"""Response types for the status of vaults and nodes. Their names and texts appear in the OpenAPI document."""
+
+from typing import Annotated, TypedDict
+
+from tss.responses import VaultBackups
+from vaults.responses import Count, Cursors, NodeId, Timestamp, Uuid, Vault, doc, one_of
+
+
+class VaultHealth(TypedDict):
+    """The most urgent fact about a vault, as in the web console. The wording may change."""
+
+    level: Annotated[str, one_of("good", "warn", "bad")]
+    label: str
+    message: str
+
+
+class VaultFreeze(TypedDict):
+    tss_node_id: NodeId
+    reason: str
+    created_timestamp: Timestamp
+
+
+class VaultStatus(Vault):
+    health: VaultHealth
+    can_sign: Annotated[bool, doc("Whether a payment below all spending tiers could be signed now")]
+    freezes: Annotated[list[VaultFreeze], doc("The freezes in force, oldest first")]
+    backups: VaultBackups
+    awaiting_approval: Annotated[Count, doc("The number of requests that await approval")]
+
+
+class VaultStatusPage(TypedDict):
+    data: list[VaultStatus]
+    pagination: Cursors
+
+
+class NodeStatus(TypedDict):
+    """A signer node. The counts cover only the vaults that the client may read."""
+
+    tss_node_id: NodeId
+    name: str
+    type: Annotated[str, one_of("API", "Cobo"), doc("`Cobo` for a service signer, `API` for any other node")]
+    owner_id: Uuid | None
+    owner_name: str | None
+    software: str
+    online: bool
+    last_seen_timestamp: Timestamp | None
+    shares: Annotated[Count, doc("The number of groups in use in which the node is a holder")]
+    shares_behind: Annotated[Count, doc("Shares that are older than the coordinator's share set")]
+    shares_ahead: Annotated[Count, doc("Shares that are newer than the coordinator's share set")]
+    shares_being_replaced: Count
+    shares_without_backup: Count
+    backup_timestamp: Timestamp | None
+    drill_timestamp: Annotated[Timestamp | None, doc("Since when all its shares have passed a restore test")]
+    drill_overdue: bool
+
+
+class NodeStatusPage(TypedDict):
+    data: list[NodeStatus]
+    pagination: Cursors

@@ -1,0 +1,126 @@
+"""API views for the status of vaults and nodes, and for the requests that wait for a holder."""
+
+from collections.abc import Sequence
+
+from django.db.models import Exists, OuterRef, Q, QuerySet, prefetch_related_objects
+
+from quorate.dashboard import selectors
+from quorate.dashboard.api import responses
+from quorate.dashboard.vaults import vault_health
+from tss.freezes import list_active_freezes
+from tss.models import OPEN_STATES, State, Voter
+from tss.nodes.backup_status import serialize_backup_status
+from tss.representation import milliseconds, serialize_request
+from tss.responses import RequestPage
+from tss.selectors import select_requests
+from vaults.api.base import ApiRequest, ApiView
+from vaults.api.operations import ApiOperation
+from vaults.api.pagination import PageOrder, paginate_without_total
+from vaults.api.schemas import PAGE_PARAMETERS
+from vaults.api.views import require_vault
+from vaults.errors import not_found
+from vaults.models import Holder, Node, Vault
+from vaults.representation import holder_type, vault_with_signing_group
+
+# A vault's status names its holders, so it has the scope of groups, like its backups.
+_SCOPE, _TAG = "mpc_key_group.read", "Dashboards"
+
+
+class VaultStatusListView(ApiView):
+    @ApiOperation(_SCOPE, "List vaults with their health, freezes and backups", _TAG, PAGE_PARAMETERS)
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.VaultStatusPage:
+        rows = request.organisation.vaults.filter(request.in_vaults("pk"))
+        page = paginate_without_total(rows, request, shape=lambda row: row)
+        return {"data": _serialize_vaults(page["data"]), "pagination": page["pagination"]}
+
+
+class VaultStatusView(ApiView):
+    @ApiOperation(_SCOPE, "Get a vault with its health, freezes and backups", _TAG)
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.VaultStatus:
+        return _serialize_vaults([require_vault(request, ids["vault_id"])])[0]
+
+
+class NodeStatusListView(ApiView):
+    @ApiOperation(_SCOPE, "List the nodes that are not retired", _TAG, PAGE_PARAMETERS)
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.NodeStatusPage:
+        order = PageOrder("enrolled_at")
+        page = paginate_without_total(_select_nodes(request), request, shape=lambda row: row, order=order)
+        return {"data": _serialize_nodes(request, page["data"]), "pagination": page["pagination"]}
+
+
+class NodeStatusView(ApiView):
+    @ApiOperation(_SCOPE, "Get a node", _TAG)
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.NodeStatus:
+        return _serialize_nodes(request, [_get_node(request, ids)])[0]
+
+
+class WaitingRequestListView(ApiView):
+    @ApiOperation(_SCOPE, "List the requests that wait for a holder's vote", _TAG, PAGE_PARAMETERS)
+    def handle_get(self, request: ApiRequest, **ids: str) -> RequestPage:
+        votes = selectors.open_votes().filter(request=OuterRef("pk"), node=_get_node(request, ids))
+        rows = select_requests(request.organisation).filter(
+            request.in_vaults(), Exists(votes), state=State.AWAITING_APPROVAL
+        )
+        order = PageOrder("expires_at", descending=False)
+        return paginate_without_total(rows, request, shape=serialize_request, order=order)
+
+
+def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
+    prefetch_related_objects(vaults, "root_keys", "freezes", "groups")
+    health, waiting = vault_health.assess(vaults), selectors.count_awaiting_approval(vaults)
+    ready = selectors.find_ready_to_sign(Vault.objects.filter(pk__in=health))
+    return [
+        {
+            **vault_with_signing_group(vault),
+            "health": {"level": state.level, "label": state.label, "message": state.sentence},
+            "can_sign": vault.pk in ready,
+            "freezes": [
+                {"tss_node_id": each.card.node_id, "reason": each.reason, "created_timestamp": each.time}
+                for each in list_active_freezes(vault.pk)
+            ],
+            "backups": serialize_backup_status(vault),
+            "awaiting_approval": waiting.get(vault.pk, 0),
+        }
+        for vault, state in zip(vaults, health.values(), strict=True)
+    ]
+
+
+def _select_nodes(request: ApiRequest) -> "QuerySet[Node]":
+    """Select the nodes that the client may see. A token for some vaults sees their holders and voters."""
+    rows = selectors.select_nodes([request.organisation.pk])
+    if not request.vault_ids:
+        return rows
+    holders = Holder.objects.filter(request.in_vaults("group__vault"))
+    voters = Voter.objects.filter(request.in_vaults("request__vault"), request__state__in=OPEN_STATES)
+    return rows.filter(Q(pk__in=holders.values("node")) | Q(pk__in=voters.values("node")))
+
+
+def _get_node(request: ApiRequest, ids: dict[str, str]) -> Node:
+    if (node := _select_nodes(request).filter(pk=ids["tss_node_id"]).first()) is None:
+        raise not_found("node")
+    return node
+
+
+def _serialize_nodes(request: ApiRequest, nodes: Sequence[Node]) -> list[responses.NodeStatus]:
+    vaults = request.organisation.vaults.filter(request.in_vaults("pk"))
+    return [
+        {
+            "tss_node_id": item.node.pk,
+            "name": item.node.name,
+            "type": holder_type(item.node),
+            "owner_id": str(item.node.owner.pk) if item.node.owner else None,
+            "owner_name": item.node.owner.name if item.node.owner else None,
+            "software": item.node.software,
+            "online": item.online,
+            "last_seen_timestamp": milliseconds(item.node.last_seen_at) if item.node.last_seen_at else None,
+            "shares": item.groups,
+            "shares_behind": item.behind,
+            "shares_ahead": item.ahead,
+            "shares_being_replaced": item.being_replaced,
+            "shares_without_backup": item.unsaved,
+            "backup_timestamp": milliseconds(item.backed_up_at) if item.backed_up_at else None,
+            "drill_timestamp": milliseconds(item.drilled_at) if item.drilled_at else None,
+            "drill_overdue": item.groups > 0 and item.drill_overdue,
+        }
+        for item in selectors.describe_nodes(nodes, vaults)
+    ]

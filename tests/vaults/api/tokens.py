@@ -1,0 +1,36 @@
+"""An API client with a read-only token."""
+
+import secrets
+
+from tests.vaults.client import SignedApiRequest, send
+from tests.vaults.conftest import ACTOR
+from vaults import services
+
+
+class Reader:
+    """A new auditor of the organisation, with a token for `vaults`."""
+
+    def __init__(self, organisation, *vaults):
+        user = services.create_user(actor=ACTOR, username=secrets.token_hex(8), password=None)
+        self.member = services.add_member(
+            actor=ACTOR, organisation=organisation, user=user, role="auditor", name="Reader"
+        )
+        made = services.create_read_token(actor=ACTOR, member=self.member, name="wall", vaults=vaults)
+        self.token, self.secret = made.token, made.secret
+
+    def get(self, path, query=""):
+        return send_bearer(self.secret, "GET", f"/v2{path}", query)
+
+    def read(self, path, query=""):
+        reply = self.get(path, query)
+        assert reply.status == 200, reply.body
+        return reply.json
+
+    def expire(self):
+        self.token.expires_at = self.token.created_at
+        self.token.save()
+        return self
+
+
+def send_bearer(secret, method, path, query=""):
+    return send(SignedApiRequest(method, path, query, b"", {"Authorization": f"Bearer {secret}"}))

@@ -1,0 +1,69 @@
+"""Services for read-only tokens."""
+
+import secrets
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from datetime import timedelta
+from hashlib import sha256
+
+from django.db import transaction
+from django.utils import timezone
+
+from vaults import upgrades
+from vaults.actors import Actor
+from vaults.errors import invalid, wrong_state
+from vaults.models import Member, ReadToken, Vault
+from vaults.text_validation import validate_name
+
+DEFAULT_DAYS, MAX_DAYS = 90, 365
+
+
+@dataclass(frozen=True)
+class GeneratedToken:
+    """A new read-only token. Its `secret` is shown once and never stored."""
+
+    token: ReadToken
+    secret: str = field(repr=False)
+
+
+def hash_secret(secret: str) -> str:
+    """Return the stored form of a token. It has 256 random bits, so a fast hash is enough."""
+    return sha256(secret.encode()).hexdigest()
+
+
+def create_read_token(
+    *, actor: Actor, member: Member, name: str, days: int = DEFAULT_DAYS, vaults: Collection[Vault] = ()
+) -> GeneratedToken:
+    """Create a member's token, which reads only `vaults` if any are given. Raises ServiceError 2006, 2029."""
+    name = validate_name(name, field="name", max_length=30)
+    if not 1 <= days <= MAX_DAYS:
+        raise invalid("days", f"must be from 1 to {MAX_DAYS}")
+    if not member.user.is_active:
+        raise invalid("member", "is disabled")
+    if any(vault.organisation_id != member.organisation_id for vault in vaults):
+        raise invalid("vaults", "must belong to the member's organisation")
+    upgrades.require_finished("0.6.0", "Creating a read-only token")
+    secret = f"quorate_read_{secrets.token_hex(32)}"
+    with transaction.atomic():
+        token = ReadToken.objects.create(
+            member=member,
+            name=name,
+            secret_hash=hash_secret(secret),
+            vault_ids=sorted({str(vault.pk) for vault in vaults}),
+            expires_at=timezone.now() + timedelta(days=days),
+        )
+        detail = {"name": name, "member": str(member.pk), "vault_ids": token.vault_ids, "days": days}
+        actor.record_audit_event(
+            "read_token.created", f"read_token:{token.pk}", detail, member.organisation_id
+        )
+    return GeneratedToken(token, secret)
+
+
+def revoke_read_token(*, actor: Actor, token: ReadToken) -> None:
+    """Revoke the token immediately. Raises ServiceError 2029 if it is already revoked."""
+    with transaction.atomic():
+        if not ReadToken.objects.filter(pk=token.pk, revoked_at=None).update(revoked_at=timezone.now()):
+            raise wrong_state("The token has already been revoked.")
+        actor.record_audit_event(
+            "read_token.revoked", f"read_token:{token.pk}", {"name": token.name}, token.member.organisation_id
+        )
