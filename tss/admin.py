@@ -21,6 +21,7 @@ from tss.models import (
     NodeReport,
     NodeSetup,
     NotFrozenMessage,
+    Objection,
     PairingSlot,
     Participant,
     PolicyStatement,
@@ -56,6 +57,12 @@ class VoterAdmin(ReadOnlyAdmin):
 class ApprovalAdmin(ReadOnlyAdmin):
     organisation_path = "request__organisation"
     list_display = ("request", "node", "kind", "decision", "received_at")
+
+
+@admin.register(Objection)
+class ObjectionAdmin(ReadOnlyAdmin):
+    organisation_path = "request__organisation"
+    list_display = ("request", "name", "node", "received_at")
 
 
 @admin.register(Refusal)

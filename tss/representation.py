@@ -7,8 +7,15 @@ from functools import cache
 from django.urls import get_script_prefix, reverse
 
 from foundation.app_settings import app_settings
-from tss.models import Decision, State, TssRequest
-from tss.responses import COMPATIBLE_STATUS, ApprovalSummary, SourceGroup, TSSRequest, VoteCount
+from tss.models import Decision, Objection, State, TssRequest
+from tss.responses import (
+    COMPATIBLE_STATUS,
+    ApprovalSummary,
+    HolderObjection,
+    SourceGroup,
+    TSSRequest,
+    VoteCount,
+)
 from tss.vote_tally import Tally, get_holder_decisions, tally_votes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
@@ -62,6 +69,15 @@ def serialize_request(request: TssRequest) -> TSSRequest:
         "replaces": request.replaces_id,
         "external_id": request.external_id or None,
         "url": request_url(request),
+    }
+
+
+def serialize_objection(row: Objection) -> HolderObjection:
+    return {
+        "tss_node_id": row.node_id,
+        "name": row.name,
+        "reason": row.reason,
+        "created_timestamp": milliseconds(row.received_at),
     }
 
 

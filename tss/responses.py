@@ -90,6 +90,34 @@ class Signed(TypedDict, total=False):
     ]
 
 
+class HolderObjection(TypedDict):
+    tss_node_id: NodeId
+    name: str
+    reason: str
+    created_timestamp: Timestamp
+
+
+_Can = list[Annotated[str, one_of("submit", "vote", "object", "watch")]]
+
+
+class MemberAbilities(TypedDict):
+    member_id: Uuid
+    name: str
+    can: Annotated[_Can, doc("`submit` means that the member could get such a request approved")]
+
+
+class HolderAbilities(TypedDict):
+    tss_node_id: NodeId
+    name: str
+    can: _Can
+
+
+class Abilities(TypedDict):
+    tss_request_id: RequestId
+    members: list[MemberAbilities]
+    holders: Annotated[list[HolderAbilities], doc("The nodes that receive the request, while it is open")]
+
+
 class TSSRequest(TypedDict):
     tss_request_id: RequestId
     source_key_share_holder_group: SourceGroup | None
@@ -117,11 +145,14 @@ class TSSRequest(TypedDict):
     warnings: NotRequired[
         Annotated[
             list[str],
-            doc("Only for a new request: why a key is unproved, or tokens whose decimals cannot be checked"),
+            doc("Only for a new request: what its requester should read before the vote"),
         ]
     ]
     history: NotRequired[
         Annotated[VaultHistory, doc("Only for a new KeyGen or Import: the history it starts")]
+    ]
+    objections: NotRequired[
+        Annotated[list[HolderObjection], doc("Only for a request fetched by id that has any")]
     ]
     signatures: NotRequired[Annotated[list[Signature], doc("Only for a Sign request fetched by id")]]
     signed: NotRequired[Annotated[list[Signed], doc("Only for a Sign request fetched by id")]]
@@ -188,7 +219,7 @@ class Explanation(TypedDict):
     waiting_for: list[WaitReason]
     next: Annotated[str, doc("What to do next")]
     flags: Annotated[
-        list[Notice], doc("Warnings about approvers or a requester whose permissions have since been removed")
+        list[Notice], doc("Warnings about consequences, and about people who have lost their permissions")
     ]
     attempt: Count
     expires_timestamp: Timestamp

@@ -6,6 +6,7 @@ from tss.models import TssRequest
 from vaults.errors import wrong_state
 from vaults.models import Vault
 from wire.intents.intent import ERASE, KEY_CREATION_TYPES, POLICY_CHANGE
+from wire.policy.vault_policy import OPTIONS
 from wire.software_version import parse_version
 
 
@@ -19,5 +20,5 @@ def check_rollback(target: str, **_: object) -> None:
         if feature := find_entry_feature(parse_intent(request.intent), policy):
             raise wrong_state(f"{refusal} `{feature}` in request {request.pk}.")
     for vault_id, text in Vault.objects.values_list("pk", "policy").iterator():
-        if parse_policy(text).erase_after_backup:
-            raise wrong_state(f"{refusal} `erase_after_backup` in the policy of vault {vault_id}.")
+        for name in (name for name in OPTIONS if getattr(parse_policy(text), name)):
+            raise wrong_state(f"{refusal} `{name}` in the policy of vault {vault_id}.")

@@ -9,7 +9,7 @@ from django.db.models.functions import StrIndex, Upper
 
 from foundation.db import Batched, CompiledQuery, run_batched
 from tss import approval_cache
-from tss.models import COMPATIBLE_TYPES, ShareSet, SigningResult, State, TssRequest, Voter
+from tss.models import COMPATIBLE_TYPES, Objection, ShareSet, SigningResult, State, TssRequest, Voter
 from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Holder, HolderStatus, Node, Organisation, Vault
@@ -19,6 +19,7 @@ from wire.intents.intent import RECOVERY, RESHARE, Intent
 _REQUESTS = CompiledQuery(
     lambda organisation, requests: TssRequest.objects.filter(organisation=organisation, pk__in=requests)
 )
+_OBJECTIONS = CompiledQuery(lambda request: Objection.objects.filter(request=request).order_by("pk"))
 _SIGNATURES = CompiledQuery(
     lambda request: SigningResult.objects.filter(request=request).values_list("signatures", flat=True)
 )
@@ -55,6 +56,12 @@ def read_signatures(request_id: str) -> Batched[list[dict[str, Any]]]:
     """Read the stored signatures of a request, or []. The caller must check access to the request."""
     [found] = yield [_SIGNATURES.bind(request=request_id)]
     return found[0] if found else []
+
+
+def read_objections(request_id: str) -> Batched[list[Objection]]:
+    """Read the objections to a request, oldest first. The caller must check access to the request."""
+    [rows] = yield [_OBJECTIONS.bind(request=request_id)]
+    return rows
 
 
 def get_compatible_request(*, vault: Vault, request_id: str) -> TssRequest:

@@ -5,7 +5,7 @@ states and public data.
 """
 
 from foundation.events import outbox
-from tss.models import Approval, Decision, SetStatement, ShareSet, TssRequest
+from tss.models import Approval, Decision, Objection, SetStatement, ShareSet, TssRequest
 from vaults.models import Group
 
 _DECISION_EVENTS = {
@@ -27,6 +27,22 @@ def emit_decision(request: TssRequest, approval: Approval) -> None:
             "tss_node_id": approval.node_id,
             "signed_by": approval.kind,
             "decision": approval.decision,
+            "digest": request.digest,
+        },
+    )
+
+
+def emit_objection(request: TssRequest, objection: Objection) -> None:
+    """Emit the event for the objection of a holder who has no vote."""
+    outbox.emit(
+        organisation_id=str(request.organisation_id),
+        type="quorate.approval.objected",
+        data={
+            "data_type": "Objection",
+            "tss_request_id": request.id,
+            "vault_id": str(request.vault_id),
+            "tss_node_id": objection.node_id,
+            "reason": objection.reason,
             "digest": request.digest,
         },
     )

@@ -16,7 +16,7 @@ from wire.intents.intent import ERASE, EXPORT, IMPORT, REQUEST_TYPES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, MAX_CONTRACTS, AddressBook, AttachedAddressBook
 from wire.policy.attachments import MAX_ATTACHMENT_BYTES, AttachmentLoader, attachment_hash
 from wire.policy.contract_descriptors import ContractDescriptors
-from wire.policy.vault_policy import VaultPolicy, list_attachment_hashes, serialize_book
+from wire.policy.vault_policy import OPTIONS, VaultPolicy, list_attachment_hashes, serialize_book
 
 # Approvers cannot create requests, because the requester should not also approve (R14). Auditors only read.
 _DEFAULT_CREATORS = ("admin", "operator", "robot")
@@ -32,12 +32,13 @@ RULES = (
     "export_approvals",
     "erase_grace",
     "erase_after_backup",
+    "requester_votes",
     "shared_nodes",
     "book",
     "spending",
     "calls",
 )
-ERASE_AFTER_BACKUP_SINCE = "0.6.0"
+OPTIONS_SINCE = "0.6.0"
 _DURATION_RULES = ("request_lifetime", "erase_grace")
 
 
@@ -185,8 +186,9 @@ def apply_changes(
     for name in ("spending", "calls"):
         if document.get(name) == []:
             del document[name]
-    if document.get("erase_after_backup") is False:
-        del document["erase_after_backup"]
+    for name in OPTIONS:
+        if document.get(name) is False:
+            del document[name]
     if EXPORT not in document["creators"] and "export_approvals" not in updates:
         document.pop("export_approvals", None)
     try:

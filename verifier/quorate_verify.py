@@ -499,6 +499,7 @@ POLICY_EXTRAS = {
     "spending": list_of(record(above=amounts_shape, approvals=integer(2, MAX_PARTICIPANTS)), 16),
     "calls": list_of(ALLOWED_CALL, 64),
     "erase_after_backup": lambda value, what: require(value is True, what, "must be true, or omitted"),
+    "requester_votes": lambda value, what: require(value is True, what, "must be true, or omitted"),
 }
 
 

@@ -20,6 +20,7 @@ NATIVE_EVENT_TYPES = {
     "quorate.tss_request.failed": "A request of a Quorate-specific type failed, or ended without approval.",
     "quorate.approval.approved": "A holder approved a request.",
     "quorate.approval.rejected": "A holder rejected a request.",
+    "quorate.approval.objected": "A holder who has no vote objected to a request, which continues.",
     "quorate.approval.withdrawn": "A holder withdrew an approval.",
     "quorate.vault.policy_changed": "A vault policy was changed.",
     "quorate.vault.frozen": "A holder froze a vault. Signing stops until the MainGroup unfreezes it.",

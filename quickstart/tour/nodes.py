@@ -37,7 +37,6 @@ def start_tour_nodes(
     if "nodes" not in tour.data:
         entries = [*demo.data["nodes"], *in_parallel(create, list(nodes.values()))]
         tour.update(nodes=entries, service_node_id=demo.data["service_node_id"], results=[])
-    tour.update(treasury_id=demo.data["vault_id"])
     if not tour.data.get("pinned"):
         peers = [node for name, node in others.items() if name != demo.data.get("lost_node")]
         in_parallel(lambda node: node.pin([*peers, *nodes.values()]), list(nodes.values()))

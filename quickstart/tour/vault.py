@@ -20,7 +20,8 @@ from signers.workflow.node import open_store
 TOUR_VAULT = "Operations"
 _MAIN, _SPARE = (EVALUATOR, "dave", LOST), "erin"
 _GROUPS = (
-    ("signing_group_id", "SigningGroup", ("service", EVALUATOR)),
+    # The evaluator can request payments only if the other holder is a person (R14).
+    ("signing_group_id", "SigningGroup", ("dave", EVALUATOR)),
     ("recovery_group_id", "RecoveryGroup", ("service", "dave", "erin")),
 )
 _DEPOSIT_WEI = 5 * 10**18

@@ -15,7 +15,15 @@ from foundation.audit.models import AuditRow
 from foundation.audit.read_only_admin import ReadOnlyAdmin
 from quorate.dashboard.audit.audit_events import AuditEvent, describe_events
 from quorate.dashboard.display import labels
-from quorate.dashboard.models import KeyPlan, Letter, LetterKind, PolicyDraft, SearchProgress, SearchTerm
+from quorate.dashboard.models import (
+    FreezeLetter,
+    KeyPlan,
+    Letter,
+    LetterKind,
+    PolicyDraft,
+    SearchProgress,
+    SearchTerm,
+)
 from quorate.dashboard.payments.payment_status import prefetch_transfers, request_status
 from tss.models import TssRequest
 
@@ -34,6 +42,12 @@ class LetterAdmin(ReadOnlyAdmin):
     @admin.display(description="kind", ordering="kind")
     def purpose(self, row: Letter) -> str:
         return LetterKind(row.kind).label
+
+
+@admin.register(FreezeLetter)
+class FreezeLetterAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("vault", "node", "member", "created_at", "sent_at", "attempts")
 
 
 @admin.register(PolicyDraft)

@@ -8,36 +8,46 @@ from django.utils import timezone
 
 from foundation.runtime.models import Leased
 from tss.models import TssRequest
-from vaults.models import Group, Member, Vault
+from vaults.models import Group, Member, Node, Vault
 
 MAX_TERM_LENGTH = 128
 
 
 class LetterKind(models.TextChoices):
-    """The kinds of e-mail: the first notification, the reminder, and the call for an offline node."""
+    """The kinds of e-mail about a request."""
 
     WAITING = "waiting", "a request waits for your vote"
     REMINDER = "reminder", "a request that waits for your vote ends soon"
     OFFLINE = "offline", "an approved request waits for a node that is offline"
+    NOTICE = "notice", "you can object to a request"
+    OBJECTED = "objected", "a holder objects to a request on which you vote"
 
 
-class Letter(Leased):
-    """An e-mail to one member about one request. A constraint allows only one e-mail of each kind.
+class QueuedEmail(Leased):
+    """An e-mail to one member.
 
     `message_id` is the same in every attempt, so that mail clients show a duplicate only once. A worker holds
     the row's lease while it sends the e-mail, and only that worker may record the result. Only
     `quorate.dashboard.emails.approver_emails` changes these rows.
     """
 
-    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="letters")
-    member = models.ForeignKey(Member, on_delete=models.CASCADE, related_name="letters")
-    # These are the choices of 0.3.0, because later migrations only add. The database accepts every kind.
-    kind = models.CharField(max_length=8, choices=LetterKind.choices[:2])
     message_id = models.CharField(max_length=64, unique=True)
     created_at = models.DateTimeField(default=timezone.now)
     due_at = models.DateTimeField(default=timezone.now)
     attempts = models.PositiveIntegerField(default=0)
     sent_at = models.DateTimeField(null=True, blank=True)
+
+    class Meta:
+        abstract = True
+
+
+class Letter(QueuedEmail):
+    """An e-mail about one request. A constraint allows only one e-mail of each kind for each member."""
+
+    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="letters")
+    member = models.ForeignKey(Member, on_delete=models.CASCADE, related_name="letters")
+    # These are the choices of 0.3.0, because later migrations only add. The database accepts every kind.
+    kind = models.CharField(max_length=8, choices=LetterKind.choices[:2])
 
     class Meta:
         constraints: ClassVar = [
@@ -52,6 +62,29 @@ class Letter(Leased):
 
     def __str__(self) -> str:
         return f"{self.kind} {self.request_id}"
+
+
+class FreezeLetter(QueuedEmail):
+    """An e-mail about a holder's freeze.
+
+    `policy` is a hash of the vault policy, which changes when a freeze is lifted. A holder who only repeats a
+    freeze therefore causes no further e-mails.
+    """
+
+    vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)
+    node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
+    policy = models.CharField(max_length=64)
+    member = models.ForeignKey(Member, on_delete=models.CASCADE, related_name="+")
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(
+                fields=["vault", "node", "policy", "member"], name="one_letter_per_freeze"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return f"freeze of {self.vault_id}"
 
 
 class KeyPlan(models.Model):

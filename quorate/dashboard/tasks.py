@@ -11,6 +11,7 @@ from foundation.runtime.keyed_pool import KeyedPool
 from product import VERSION
 from quorate.dashboard import retention
 from quorate.dashboard.emails import approver_emails, invitation_emails
+from quorate.dashboard.models import FreezeLetter
 from quorate.dashboard.onboarding import key_plans
 from quorate.dashboard.search import index
 from vaults import upgrades
@@ -41,6 +42,8 @@ def queue_due_emails() -> None:
     approver_emails.queue_due_emails()
     for email_id in approver_emails.due_email_ids():
         task_queue.enqueue(SEND_EMAIL_TASK, email_id)
+    for email_id in approver_emails.due_email_ids(FreezeLetter):
+        mail_pool.dispatch((approver_emails.send_freeze_email, email_id))
     for invitation_id in invitation_emails.due_invitation_ids():
         task_queue.enqueue(invitation_emails.SEND_TASK, invitation_id)
 

@@ -8,6 +8,7 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 from django.db.models import QuerySet, prefetch_related_objects
 
+from mpc.session import MAX_PAIRED
 from mpc.xpub import HARDENED
 from quorate.payments import accounts, restore_guard
 from quorate.payments.models import AddressCounter, WatchedAddress
@@ -15,6 +16,7 @@ from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Curve, Vault
+from vaults.selectors import groups_in_use, signing_groups
 from vaults.text_validation import validate_name
 from wire.address_list import MAX_COUNT
 from wire.signing.own_addresses import FIRST_CUSTOMER_INDEX
@@ -80,6 +82,7 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
             raise wrong_state(
                 f"{problem} An administrator must state the first free index on the vault's Receive tab."
             )
+        _check_can_be_spent(vault)
         address = _insert_next(vault, counter.next_index, external_id, label)
         counter.next_index = address.index + 1
         counter.save(update_fields=["next_index"])
@@ -90,6 +93,15 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
     # A repeated request raises the mark too, because the first one may have crashed after its commit.
     transaction.on_commit(lambda: restore_guard.raise_mark(vault.pk, counter.next_index), robust=True)
     return address
+
+
+def _check_can_be_spent(vault: Vault) -> None:
+    groups = signing_groups(list(groups_in_use().filter(vault=vault).defer("manifest")))
+    if groups and all(group.participants > MAX_PAIRED for group in groups):
+        raise wrong_state(
+            f"The vault could not spend a deposit, because only a group of at most {MAX_PAIRED} holders can "
+            "sign ECDSA. Add a smaller Signing group first."
+        )
 
 
 def _insert_next(vault: Vault, first: int, external_id: str, label: str) -> WatchedAddress:

@@ -59,17 +59,18 @@ def _load_for_type(store: NodeStore, intent: Intent) -> VaultContext:
         lifts_freeze = any(freeze.is_lifted_by(intent) for freeze in freezes)
         return VaultContext(lifts_freeze=lifts_freeze, recovery=tuple(_load_recovery(store, intent.vault_id)))
     if intent.type == RECOVERY and intent.retires:
-        return VaultContext(old_main=_load_quorum(store, intent.retires[0].group_id))
+        return _load_old_main(store, intent.retires[0].group_id)
     if intent.type == ROLE_CHANGE:
         anchor = store.anchors.unauthenticated(intent.vault_id)
-        return VaultContext(old_main=_load_quorum(store, anchor.main_group_id) if anchor else None)
+        return _load_old_main(store, anchor.main_group_id) if anchor else VaultContext()
     return VaultContext()
 
 
-def _load_quorum(store: NodeStore, group_id: str) -> GroupQuorum | None:
-    """Return the threshold and size of a group's newest known share set, or None if no set is known."""
-    certificate = store.anchors.newest_certificate(group_id)
-    return _count_voters(store, certificate) if certificate else None
+def _load_old_main(store: NodeStore, group_id: str) -> VaultContext:
+    """Return the quorum and the holders of a group's newest share set, if this node knows one."""
+    if not (certificate := store.anchors.newest_certificate(group_id)):
+        return VaultContext()
+    return VaultContext(_count_voters(store, certificate), old_main_holders=tuple(holders_of(certificate)))
 
 
 def _load_recovery(store: NodeStore, vault_id: str) -> Iterator[GroupQuorum]:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from signers.checks import decision_facts
 from signers.checks.checked_request import Verdict
+from signers.checks.governance.objections import list_objections
 from signers.checks.history.proved_history import parse_entries
 from signers.checks.payments.double_payments import find_double_payments
 from signers.checks.payments.requesters import load_requester
@@ -37,7 +38,7 @@ def list_warnings(store: NodeStore, intent: Intent, book: AddressBook) -> list[s
                 *_warn_of_conflicting_changes(store, intent),
                 *_warn_of_lifted_freezes(store, intent),
             ]
-        return warnings
+        return [*list_objections(store, intent.digest().hex()), *warnings]
     # This uses the system clock, so that a request can be displayed even while that clock is behind (R15).
     now, warnings = clock(), find_double_payments(store, intent)
     requester, signed = load_requester(store, intent), store.signed_requests.get(intent.digest().hex())

@@ -11,6 +11,7 @@ from chains.decoders.effects import OperationEffect, OwnerChangeEffect
 from signers.checks import intent_checks
 from signers.checks.checked_request import Attempt, CheckedRequest, Verdict
 from signers.checks.governance import freeze_checks, pending_restrictions, vote_counting
+from signers.checks.governance.objections import OBJECTION
 from signers.checks.governance.vote_counting import Exclusions
 from signers.checks.history.proved_history import check_link
 from signers.checks.node_snapshot import NodeSnapshot
@@ -224,7 +225,9 @@ def _explain_node_only(request: CheckedRequest, known: NodeSnapshot, warnings: S
     # The coordinator chooses the form of a PolicyChange, and needs the older form only for older nodes.
     if intent.type == POLICY_CHANGE and not intent.names_freezes and known.rules.version >= 4:
         return "the request also lifts freezes that your node has not seen"
-    if known.decided_payment or any(warning != RESTORED for warning in warnings):
+    # An objection is not a veto, so it does not undo an approval that came before it.
+    ignored = (RESTORED, OBJECTION) if request.attempt else RESTORED
+    if known.decided_payment or not all(warning.startswith(ignored) for warning in warnings):
         return "your node has a warning about the request"
     if any(isinstance(effect, OwnerChangeEffect) for effect in effects):
         return "the request changes who controls a Safe"

@@ -79,12 +79,15 @@ def approve(context: CliContext, request: str | None, yes: bool) -> None:
         raise click.UsageError("With --yes, you must name the REQUEST to approve.")
     with context.unlock_node() as node:
         record = _find_or_fetch_request(node, request) if request else _find_waiting_request(node)
+        if not yes and node.store.setting("coordinator"):
+            with suppress(TransportError):
+                node.fetch_requests()  # An objection may have arrived while the node was not running.
         click.echo(request_status.full_description(node.store, record))
         node.check(record)
         if not yes:
             click.confirm("Approve this request?", abort=True)
         node.approve(record)
-        _deliver_decision(node, "You have approved the request.")
+        _deliver_decision(node, record, "You have approved the request.")
 
 
 @click.command()
@@ -97,8 +100,8 @@ def withdraw(context: CliContext, request: str, reason: str) -> None:
     The other holders may still be able to continue without you.
     """
     with context.unlock_node() as node:
-        node.withdraw(_find_request(node.store, request), reason)
-        _deliver_decision(node, "You have withdrawn your approval.")
+        node.withdraw(record := _find_request(node.store, request), reason)
+        _deliver_decision(node, record, "You have withdrawn your approval.")
 
 
 @click.command()
@@ -108,11 +111,13 @@ def withdraw(context: CliContext, request: str, reason: str) -> None:
 def reject(context: CliContext, request: str, reason: str) -> None:
     """Reject REQUEST permanently.
 
-    This node will never take part in it, even if it approved the request earlier.
+    This node will never take part in it, even if it approved the request earlier. If you have no vote,
+    the voters see your rejection as an objection.
     """
     with context.unlock_node() as node:
-        node.reject(_find_or_fetch_request(node, request), reason)
-        _deliver_decision(node, "You have rejected the request.")
+        node.reject(record := _find_or_fetch_request(node, request), reason)
+        note = "" if request_status.has_vote(node.store, record) else f" {request_status.NO_VETO}"
+        _deliver_decision(node, record, f"You have rejected the request.{note}")
 
 
 @click.command()
@@ -251,15 +256,15 @@ def _find_request(store: NodeStore, text: str) -> RequestRecord:
     return record
 
 
-def _deliver_decision(node: SignerNode, outcome: str) -> None:
+def _deliver_decision(node: SignerNode, record: RequestRecord, outcome: str) -> None:
     """Send the stored decision to the coordinator, and print `outcome` and whether delivery failed."""
     try:
         node.deliver()
     except TransportError as error:
-        click.echo(
-            f"{outcome} Your decision is stored, but not delivered yet ({error.message}). The running node"
-            " will try again.",
-            err=True,
+        problem = request_status.explain_declined(node.store, record.digest) or (
+            f"Your decision is stored, but not delivered yet ({error.message}). The running node will"
+            " try again."
         )
+        click.echo(f"{outcome} {problem}", err=True)
         return
     click.echo(outcome)

@@ -32,6 +32,7 @@ from wire.policy.attachments import MAX_ATTACHMENT_BYTES
 from wire.policy.policy_statement import MAX_GROUPS, SignedPolicyStatement
 from wire.policy.vault_policy import VaultPolicy
 from wire.signing.signed_request import SignedRequestChain
+from wire.votes.approval import NodeApproval
 from wire.votes.freeze import SignedFreeze
 from wire.votes.not_frozen import MAX_MESSAGES, NotFrozen
 from wire.votes.passkey_approval import PasskeyApproval
@@ -202,9 +203,10 @@ class RequestDocuments(_RequestTexts):
 
 @dataclass(frozen=True)
 class PresentedRequest(ResponseRecord):
-    """An open request that the coordinator presents to the node."""
+    """A presented open request. With `own_request`, this node's approval will not count (R14)."""
 
     documents: RequestDocuments
+    own_request: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
 
 
 @dataclass(frozen=True)
@@ -363,6 +365,9 @@ class NodeSyncResponse(ResponseRecord):
     changes: Annotated[ChangesReceipt | None, nested(ChangesReceipt, sparse=True)] = None
     # This is true if "not frozen" questions or statements are waiting for this node.
     not_frozen: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
+    objections: Annotated[
+        tuple[NodeApproval, ...], replace(list_of(NodeApproval, _MAX_ITEMS), sparse=True)
+    ] = ()
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from signers.checks.verdict import DELAYED
 from signers.errors import sanitize
 from signers.platforms.notifications import show_notification
 from signers.store.store import NodeStore, clock
-from signers.store.tables.notice_queue import EVENT, REFUSED, TAKEOVER
+from signers.store.tables.notice_queue import EVENT, OBJECTED, REFUSED, TAKEOVER
 from signers.threads import start_thread
 from signers.workflow.notifications.event_notices import DESKTOP_SETTING
 from signers.workflow.requests import request_status
@@ -39,7 +39,8 @@ class Announcer:
         # A key is a kind, a space and the name of an event, as in the queue of notices.
         texts = {notice.key: notice.text for notice in store.notices.recent(now)}
         for record in store.requests.all():
-            if record.code == DELAYED or request_status.waits_for_holder(store, record):
+            can_object = record.code == DELAYED or request_status.is_own_request(store, record)
+            if can_object or request_status.waits_for_holder(store, record):
                 texts.setdefault(f"{TAKEOVER if record.code else _WAITING} {record.digest}", "")
             elif record.code not in _NO_OBJECTION and store.notices.has(key := f"{REFUSED} {record.digest}"):
                 texts[key] = ""  # Other nodes may accept a Recovery that this node refuses.
@@ -61,9 +62,11 @@ class Announcer:
 
     def _describe(self, key: str, text: str, others: int) -> tuple[str, str]:
         """Return the text of a notification, and the path to which it leads."""
-        (kind, _, digest), path = key.partition(" "), "/history"
+        (kind, digest, *_), path = key.split(" "), "/history"
         if record := self._store.requests.get(digest):
-            action = "Your approval is needed" if kind == _WAITING else "You can object"
+            has_vote = kind == _WAITING and request_status.waits_for_holder(self._store, record)
+            action = "Your approval is needed" if has_vote else "You can object"
+            action = "A holder objects to a request" if kind == OBJECTED else action
             vault = self._store.vault_names.label(record.vault_id)
             text = f"{action} in vault {vault}: {request_status.request_title(self._store, record)}"
             path = "/overview" if others else f"/request/{digest}"

@@ -21,6 +21,7 @@ from signers.store.tables.approved_payments import ApprovedPayments
 from signers.store.tables.attachments import AttachmentStore
 from signers.store.tables.audit_watch import AuditStatements
 from signers.store.tables.cards import SeenCards
+from signers.store.tables.declined_decisions import DeclinedDecisions
 from signers.store.tables.evidence import EvidenceStore
 from signers.store.tables.facts import Facts
 from signers.store.tables.freezes import Freezes
@@ -110,6 +111,7 @@ class NodeStore:
         self.facts = Facts(database)
         self.vault_kinds = VaultKinds(database)
         self.vault_names = VaultNames(database)
+        self.declined = DeclinedDecisions(database)
         self.unsent = UndeliveredItems(database)
         self._high_water = self._stored_high_water = int(self.setting(HIGH_WATER) or 0)
 

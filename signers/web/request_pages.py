@@ -19,7 +19,7 @@ from signers.web.rendering import PageRenderer, PageResponse
 from signers.workflow.node import SignerNode
 from signers.workflow.requests import request_status
 from signers.workflow.requests.approval_view import ApprovalView, load_approval_view
-from wire.intents.intent import RECOVERY, Intent
+from wire.intents.intent import NOTIFYING_TYPES, RECOVERY, Intent
 from wire.summaries.descriptor_previews import has_unlisted_previews
 from wire.summaries.documents import ChangeRow
 from wire.summaries.policy_changes import MAX_ADDRESS_BOOK_ROWS
@@ -208,7 +208,9 @@ class RequestPages:
             needs_decision=may_run and request_status.waits_for_holder(store, record),
             can_reject=may_object and own_decision != REJECT,
             can_withdraw=may_object and own_decision == APPROVE,
-            has_vote=record.verdict != NOTICE,
+            no_veto="" if request_status.has_vote(store, record) else request_status.NO_VETO,
+            declined=request_status.explain_declined(store, record.digest),
+            ends_shares=bool(intent and intent.type in NOTIFYING_TYPES),
             is_undelivered=any(item.key[0] == record.digest for item in store.unsent.of_kind(DECISION)),
             is_refused=_is_refused(record),
             has_unlisted_changes=len(book_changes) > MAX_ADDRESS_BOOK_ROWS
@@ -258,7 +260,10 @@ class RequestPages:
 
     def _is_needed(self, record: RequestRecord) -> bool:
         """Return whether this node has approved a request that has not ended yet."""
-        return self._own_decision(record) == APPROVE and record.state == OPEN and not record.result
+        is_open = record.state == OPEN and not (
+            record.result or self._node.store.declined.get(record.digest, APPROVE)
+        )
+        return is_open and self._own_decision(record) == APPROVE
 
     def _own_decision(self, record: RequestRecord) -> str:
         own = self._node.store.requests.own_decision(record.digest, self._node.identity.node_id)
@@ -268,6 +273,8 @@ class RequestPages:
         store, decision = self._node.store, self._own_decision(record)
         result = "" if record.state == OPEN else f" The coordinator reports it as {record.state}."
         result = f" Result: {record.result}." if record.result else result
+        if decision == REJECT and not request_status.has_vote(store, record):
+            return f"You have objected to this request.{result}"
         if decision in (REJECT, WITHDRAW):
             return _DECISION_TEXTS[decision] + result
         if decision and (result or not (record.code or request_status.waits_for_holder(store, record))):

@@ -367,6 +367,7 @@ class SignerNode:
         response = self.state_reporter.sync_for_command(self.transport, SyncOutbox())
         policy = self._current_policy()
         self.updates.fetch_attachments([response])
+        self.decisions.receive_objections(response.objections)
         for presented in response.requests:
             self.decisions.handle_presented(presented.documents, policy)
 

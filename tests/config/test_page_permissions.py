@@ -146,10 +146,10 @@ ORGANISATION = {
     "cobo": "callback entry order wallet walletaddress",
     "deposits": "addressbalance adjustment balancereading deposit outflow tracegap vaultscan",
     "audit": "auditrow",
-    "dashboard": "keyplan letter",
+    "dashboard": "freezeletter keyplan letter",
     "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"
     " nodereport nodesetup notfrozenmessage pairingslot participant"
-    " policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
+    " objection policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
     " signingresult tssrequest unconfirmedupload voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"
     " policyattachment project readtoken rootkey vault",

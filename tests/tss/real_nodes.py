@@ -252,7 +252,7 @@ class CoordinatorWithRealNodes:
     def ask(self, type: str, group: Group | None = None, **changes: Any) -> TssRequest:
         target = "" if group is None else str(group.id)
         vault = Vault.objects.get(pk=self.vault.pk)
-        actor = Actor.system("test")
+        actor = changes.pop("actor", Actor.system("test"))
         return create_request(
             RequestParams(actor=actor, vault=vault, type=type, target_group_id=target, **changes)
         )

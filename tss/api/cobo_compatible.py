@@ -1,5 +1,7 @@
 """API views for TSS requests that are compatible with Cobo's API."""
 
+from collections.abc import Sequence
+
 from tss import responses, selectors, services
 from tss.builders.first_history import (
     explain_unproved,
@@ -7,6 +9,7 @@ from tss.builders.first_history import (
 )
 from tss.builders.params import COMPATIBLE, RequestParams
 from tss.models import COMPATIBLE_TYPES, OPEN_STATES, RequestType, TssRequest
+from tss.reports.review_flags import describe_consequences
 from tss.representation import serialize_request
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.body import RequestBody
@@ -19,7 +22,7 @@ from vaults.responses import Page, VaultHistory
 from vaults.selectors import get_group, parse_id
 from vaults.text_validation import check_text
 from wire.holders.manifest import MAX_PARTICIPANTS
-from wire.intents.intent import KEY_CREATION_TYPES
+from wire.intents.intent import KEY_CREATION_TYPES, SIGN
 
 MAX_DESCRIPTION = 1000
 
@@ -81,10 +84,14 @@ class CompatibleRequestCancelView(ApiView):
         return {**serialize_request(cancelled), "status": "Success"}
 
 
-def describe_first_key(created: TssRequest) -> responses.CreationNotes:
-    """Return whether an open KeyGen or Import is proved, and what prevents that, or else nothing."""
-    if created.type not in KEY_CREATION_TYPES or created.state not in OPEN_STATES:
+def build_creation_notes(created: TssRequest, known: Sequence[str] = ()) -> responses.CreationNotes:
+    """Return an open request's warnings, after the `known` ones, and whether a first key is proved."""
+    if created.state not in OPEN_STATES or created.type == SIGN:
         return {}
+    warnings = [*known, *describe_consequences(created)]
+    notes: responses.CreationNotes = {"warnings": warnings} if warnings else {}
+    if created.type not in KEY_CREATION_TYPES:
+        return notes
     warning = explain_unproved(created)
     old = list_old_nodes(created.vault.organisation, created.vault) if warning else []
     history: VaultHistory = {
@@ -94,7 +101,7 @@ def describe_first_key(created: TssRequest) -> responses.CreationNotes:
             {"tss_node_id": node.pk, "name": node.name, "software": node.software} for node in old
         ],
     }
-    return {"history": history, "warnings": [warning]} if warning else {"history": history}
+    return {**notes, "history": history}
 
 
 def parse_description(body: RequestBody) -> str:
@@ -105,7 +112,7 @@ def parse_description(body: RequestBody) -> str:
 
 def _serialize(row: TssRequest) -> responses.TSSRequest:
     """Serialize a request. As in Cobo's API, creating, reading and listing it return the same object."""
-    return {**serialize_request(row), **describe_first_key(row)}
+    return {**serialize_request(row), **build_creation_notes(row)}
 
 
 def _parse_source(body: RequestBody, type: str) -> tuple[str, list[str] | None]:

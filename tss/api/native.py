@@ -7,7 +7,7 @@ from typing import Annotated, cast
 from foundation.db import Batched, gather, run_batched
 from tss import responses, selectors, services
 from tss.api import filters
-from tss.api.cobo_compatible import describe_first_key, parse_description
+from tss.api.cobo_compatible import build_creation_notes, parse_description
 from tss.api.key_import import KeyImportBody
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER, HASH_PATTERN, LIST_PARAMETERS
 from tss.builders.params import NATIVE, RequestParams
@@ -15,7 +15,8 @@ from tss.ceremonies import signatures
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reports import explanation, timeline, verification_documents
-from tss.representation import serialize_request
+from tss.reports.participants import report_abilities
+from tss.representation import serialize_objection, serialize_request
 from tss.requests.lifecycle import end_wakeup_key
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
@@ -107,9 +108,7 @@ class VaultRequestListView(PreparingApiView[list[str]]):
             names=NATIVE,
         )
         tss_request = services.create_request(params, savepoint=False)
-        notes: responses.CreationNotes = (
-            {"warnings": warnings} if warnings else describe_first_key(tss_request)
-        )
+        notes = build_creation_notes(tss_request, warnings)
         request.listen(end_wakeup_key(tss_request.pk))
         request.wait_until_final(_READ_SCOPE, lambda: _read_response(request, tss_request.pk, notes))
         return {**_serialize_with_notes(tss_request), **notes}
@@ -177,6 +176,8 @@ def _read_response(
     ended = tss_request.state not in OPEN_STATES
     if tss_request.type != RequestType.SIGN:
         result = serialize_request(tss_request)
+        if objections := (yield from selectors.read_objections(request_id)):
+            result["objections"] = list(map(serialize_objection, objections))
         return {**result, **notes} if notes else result, ended
     stored = signatures.serialize_signatures(tss_request, rows)
     # The decoders in `chains` and `wire` build these entries, and cannot import the response type.
@@ -218,6 +219,12 @@ class ExplanationView(ApiView):
                 each for each in reasons if "request_id" not in each or visible.filter(pk=each["request_id"])
             ]
         return result
+
+
+class AbilitiesView(ApiView):
+    @ApiOperation(_READ_SCOPE, "List what each member and holder can do about a request", "Requests")
+    def handle_get(self, request: ApiRequest, **ids: str) -> responses.Abilities:
+        return report_abilities(_get_request(request, ids))
 
 
 class TimelineView(ApiView):

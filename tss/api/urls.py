@@ -23,6 +23,7 @@ urlpatterns = [
     path("nodes/<id:tss_node_id>/retire", nodes.NodeRetireView.as_view()),
     path("requests", native.RequestListView.as_view()),
     path(_NATIVE_REQUEST, native.RequestDetailView.as_view()),
+    path(f"{_NATIVE_REQUEST}/abilities", native.AbilitiesView.as_view()),
     path(f"{_NATIVE_REQUEST}/explain", native.ExplanationView.as_view()),
     path(f"{_NATIVE_REQUEST}/timeline", native.TimelineView.as_view()),
     path(f"{_NATIVE_REQUEST}/intent", native.IntentDocumentsView.as_view()),

@@ -36,11 +36,13 @@ class ActiveShareSet:
 class SourceHolders:
     """The source share set of a request, and its `eligible` holders, who may vote and deal.
 
-    The holders are listed in order of preference (R21).
+    The holders are listed in order of preference (R21). `counts_own_vote` says whether the approvals of the
+    requester's nodes count (R14).
     """
 
     active_set: ActiveShareSet
     eligible: Sequence[Holder]
+    counts_own_vote: bool = False
 
 
 @dataclass(frozen=True)

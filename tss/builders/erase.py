@@ -15,7 +15,7 @@ from tss.builders.node_versions import (
     supports,
 )
 from tss.builders.params import RequestParams
-from tss.builders.source_holders import get_expected_keys, is_own_node, select_all_voters
+from tss.builders.source_holders import get_expected_keys, select_all_voters
 from tss.documents import parse_manifest
 from tss.models import OPEN_STATES, Decision, RequestType, ShareSet, TssRequest
 from tss.requests.erase_safety import find_erase_risk
@@ -50,8 +50,9 @@ def build_erase(params: RequestParams, context: CreationContext) -> Draft:
     # The context has no rows of a deleted group.
     holders = list(group.holders.select_related("node").order_by("index"))
     erased_set = ActiveShareSet(group, share_set, parse_manifest(share_set.manifest), holders)
-    source = select_all_voters(context.require_active_set(main, params.names.source), params, context)
-    approvals = _count_extra_approvals(params, context, source.active_set, group) if context.tip else 0
+    main_set = context.require_active_set(main, params.names.source)
+    approvals = _count_extra_approvals(params, context, main_set, group) if context.tip else 0
+    source = select_all_voters(main_set, params, context, approvals)
     feature = pick_newest(PROVED_HISTORY, find_history_feature(context.history)) if context.tip else KEY_PROOF
     return Draft(
         target=group,
@@ -98,8 +99,6 @@ def _find_unanimity_obstacle(params: RequestParams, main: ActiveShareSet, group:
     for holder in main.holders:
         if not holder.can_approve:
             return f"but the node of {holder.name} is being replaced"
-        if is_own_node(holder.node, params.actor):
-            return "so a member who has no node in the Main group must request it"
     version = FEATURE_VERSIONS[UNANIMOUS_ERASE]
     if not upgrades.is_finished(version):
         return "which is possible once the operator has run `quorate manage upgrade finish`"

@@ -50,6 +50,7 @@ def build_role_change(params: RequestParams, context: CreationContext) -> Draft:
         source=source,
         expected=get_expected_keys(active_set),
         original_main=params.original_main,
+        told={x.node_id: x.name for x in context.list_holders(context.main)} if context.main else {},  # R17
     )
 
 

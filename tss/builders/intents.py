@@ -3,14 +3,15 @@
 import secrets
 from dataclasses import replace
 
+from tss.abilities import SERVICE_ACCOUNT
 from tss.builders.context import CreationContext
 from tss.builders.draft import Draft
 from tss.builders.history_link import build_history_link
 from tss.builders.node_versions import (
-    ERASE_AFTER_BACKUP,
     FEATURE_VERSIONS,
     GAS_MARK,
     NAMED_FREEZES,
+    POLICY_OPTIONS,
     PROVED_HISTORY,
     UNANIMOUS_ERASE,
     RequestVoters,
@@ -37,7 +38,6 @@ from wire.intents.intent import (
 from wire.policy.required_approvals import all_voters, required_votes
 from wire.policy.vault_policy import VaultPolicy
 
-SERVICE_ACCOUNT = "robot"
 # These actors are neither members nor API keys: `system` is the schedule or a management command, and
 # `rpc_key` is a key in a URL (`quorate.rpc.rpc_keys`). An intent limits the length of the requester's id.
 _SERVICE_ACTOR_KINDS = ("system", "rpc_key")
@@ -145,10 +145,8 @@ def _choose_versions(intent: Intent, draft: Draft, voters: RequestVoters, featur
     intent = replace(intent, protocol=protocol, min_software=min_software, lifts=lifts)
     if draft.lifts is None and intent.names_freezes:
         # Neither the operator's `MIN_SOFTWARE` nor a proved history may change which freezes the request
-        # lifts. An older node cannot read `history` or `erase_after_backup`, whatever this field says.
-        intent = replace(
-            intent, min_software=FEATURE_VERSIONS["" if feature == ERASE_AFTER_BACKUP else feature]
-        )
+        # lifts. An older node cannot read `history` or these options, whatever this field says.
+        intent = replace(intent, min_software=FEATURE_VERSIONS["" if feature in POLICY_OPTIONS else feature])
     return intent
 
 

@@ -189,6 +189,7 @@ def build_reshare(params: RequestParams, context: CreationContext) -> Draft:
         expected=get_expected_keys(active_set),
         replaces=replaces,
         retires=(active_set.retired(),),
+        told={holder.node_id: holder.name for holder in active_set.holders},  # R17
     )
 
 

@@ -23,7 +23,7 @@ from tss.models import Refusal
 from vaults import upgrades
 from vaults.errors import ServiceError, wrong_state
 from vaults.models import Group, Holder, HolderStatus, Node, Vault
-from vaults.policies import ERASE_AFTER_BACKUP_SINCE, current_policy
+from vaults.policies import OPTIONS_SINCE, current_policy
 from wire.ceremonies.ceremony_context import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
 from wire.history.state import VaultState
 from wire.holders.manifest import Manifest
@@ -39,7 +39,7 @@ from wire.policy.required_approvals import (
     tier_approvals,
     tier_approvals_of_0_3,
 )
-from wire.policy.vault_policy import VaultPolicy
+from wire.policy.vault_policy import OPTIONS, VaultPolicy
 from wire.software_version import parse_version
 
 _RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
@@ -53,6 +53,8 @@ _CALLS, _USER_OPERATION = "policy.calls", f"{_PAYLOADS}.{EVM_USER_OPERATION}"
 NAMED_FREEZES, PROVED_HISTORY = "intent.lifts", "intent.history"
 GAS_MARK = "intent.gas_for"
 UNANIMOUS_ERASE, ERASE_AFTER_BACKUP = f"intent.history.approvals.{ERASE}", "policy.erase_after_backup"
+REQUESTER_VOTES = "policy.requester_votes"
+POLICY_OPTIONS = {f"policy.{name}": name for name in OPTIONS}
 
 # This is the first node version that supports each feature. A key is a protocol, or the path of a document
 # field such as `policy.spending`. The empty key stands for no particular feature.
@@ -83,7 +85,7 @@ FEATURE_VERSIONS = {
     NAMED_FREEZES: NAMED_FREEZES_SINCE,
     PROVED_HISTORY: PROVED_HISTORY_SINCE,
     UNANIMOUS_ERASE: "0.6.0",
-    ERASE_AFTER_BACKUP: ERASE_AFTER_BACKUP_SINCE,
+    **dict.fromkeys(POLICY_OPTIONS, OPTIONS_SINCE),
 }
 
 # These texts tell holders what they can do instead of upgrading, or why they must upgrade.
@@ -101,6 +103,7 @@ _UPGRADE_ALTERNATIVES = {
     PROVED_HISTORY: " Older nodes cannot take part in the proved history of this vault.",
     UNANIMOUS_ERASE: " Older nodes cannot read an Erase request in the history of this vault.",
     ERASE_AFTER_BACKUP: " Older nodes cannot hold shares of a vault that has ever had `erase_after_backup`.",
+    REQUESTER_VOTES: " Older nodes cannot hold shares of a vault that has ever had `requester_votes`.",
     _ATTACHED_BOOK: (
         " Alternatively, leave contracts and memos out, and limit the address book to 100 recipients with one"
         " address each. Their names need at most 40 characters of one alphabet, words of at most 20, and no"
@@ -112,12 +115,13 @@ _VAULT_WIDE_FEATURES = {
     _ERASE: f"allows {ERASE} requests",
     _ATTACHED_BOOK: "has this address book",
     ERASE_AFTER_BACKUP: "waits for backups",
+    REQUESTER_VOTES: "counts the requester's approval",
 }
 _POLICY_FEATURES = {
     "policy.book": "book",
     "policy.spending": "spending",
     _CALLS: "calls",
-    ERASE_AFTER_BACKUP: "erase_after_backup",
+    **POLICY_OPTIONS,
 }
 
 
@@ -139,7 +143,7 @@ def find_entry_feature(intent: Intent, policy: VaultPolicy | None) -> str:
     """Return a feature of a request, with the policy after it, that is newer than proved histories, or ""."""
     if intent.type == ERASE and intent.history and intent.history.approvals:
         return UNANIMOUS_ERASE
-    return ERASE_AFTER_BACKUP if policy and policy.erase_after_backup else ""
+    return next((each for each, name in POLICY_OPTIONS.items() if policy and getattr(policy, name)), "")
 
 
 def find_history_feature(state: VaultState | None) -> str:

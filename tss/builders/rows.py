@@ -3,12 +3,12 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from tss.abilities import is_other_person, owns
 from tss.builders.draft import Draft
 from tss.builders.node_versions import (
     RequestVoters,
 )
 from tss.builders.params import RequestParams
-from tss.builders.source_holders import is_own_node
 from tss.models import (
     TssRequest,
     Voter,
@@ -18,7 +18,6 @@ from tss.requests.replaced_nodes import list_excluded
 from tss.vote_tally import count_minimum_voters
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
-from vaults.models import NodeKind
 from wire.codec.canonical_json import CanonicalError
 from wire.intents.intent import (
     Intent,
@@ -92,12 +91,8 @@ def build_voter_rows(
         for side in (SOURCE, TARGET)
     }
     nodes = request_voters.nodes
-    # R14: another person must consent, and the service signer is not a person.
-    others = [
-        nodes[node_id]
-        for node_id in all_voters(request_voters.votes)
-        if nodes[node_id].kind != NodeKind.SERVICE and not is_own_node(nodes[node_id], actor)
-    ]
+    counts_own_vote = draft.source is not None and draft.source.counts_own_vote
+    others = [x for x in all_voters(request_voters.votes) if is_other_person(nodes[x], actor.member)]  # R14
     if actor.member is not None and not others:
         raise ServiceError(
             ErrorCode.FORBIDDEN,
@@ -111,7 +106,8 @@ def build_voter_rows(
             name=request_voters.names[node_id],
             source=node_id in sides[SOURCE],
             target=node_id in sides[TARGET],
-            counts_as_source=node_id in sides[SOURCE] and not is_own_node(nodes[node_id], actor),
+            counts_as_source=node_id in sides[SOURCE]
+            and (counts_own_vote or not owns(actor.member, nodes[node_id])),
             signer=node_id in draft.seats and draft.seats[node_id].signer,
         )
         for node_id in dict.fromkeys((*all_voters(request_voters.votes), *draft.told))

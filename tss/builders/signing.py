@@ -2,6 +2,8 @@
 
 from mpc.errors import InvalidParameters
 from mpc.schemes import check_item
+from mpc.session import MAX_PAIRED
+from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
 from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, Draft
 from tss.builders.params import RequestParams
@@ -33,6 +35,12 @@ def build_sign(params: RequestParams, context: CreationContext) -> Draft:
     expected = get_expected_keys(active_set)
     with as_api_errors():
         batch = resolve_batch(params.batch, expected)
+    if batch.protocol in (SIGN_ECDSA, SIGN_ECDSA_1) and group.participants > MAX_PAIRED:
+        raise wrong_state(
+            f"This group has {group.participants} holders, but only a group of at most {MAX_PAIRED} can sign "
+            "ECDSA. Add a smaller Signing group.",
+            params.names.target,
+        )
     _check_items(active_set, batch)
     return Draft(
         target=group,

@@ -1,7 +1,9 @@
 """The source of a request: the holders of a share set that may vote and deal (R21)."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
+from dataclasses import replace
 
+from tss.abilities import Proposal, cap_approvals
 from tss.builders.context import CreationContext
 from tss.builders.draft import ActiveShareSet, SourceHolders
 from tss.builders.node_versions import FEATURE_VERSIONS, find_decoding_feature
@@ -9,14 +11,12 @@ from tss.builders.params import RequestParams
 from tss.documents import parse_certificate
 from tss.requests.replaced_nodes import REPLACING_TYPES
 from tss.vault_state import GOVERNING_TYPES
-from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
-from vaults.models import Holder, HolderStatus, Node, NodeKind
+from vaults.models import Holder, HolderStatus, NodeKind
 from vaults.representation import is_online
-from wire.holders.manifest import Manifest
-from wire.intents.intent import POLICY_CHANGE, SHARING_TYPES, SIGN, ExpectedKey
+from wire.intents.intent import POLICY_CHANGE, SIGN, ExpectedKey
 from wire.intents.payloads import DecodedPayload
-from wire.policy.required_approvals import is_capped, source_approvals_needed
+from wire.policy.required_approvals import source_approvals_needed
 
 
 def get_expected_keys(active_set: ActiveShareSet) -> tuple[ExpectedKey, ...]:
@@ -32,12 +32,12 @@ def rank_all_holders(active_set: ActiveShareSet) -> SourceHolders:
 
 
 def select_all_voters(
-    active_set: ActiveShareSet, params: RequestParams, context: CreationContext
+    active_set: ActiveShareSet, params: RequestParams, context: CreationContext, approvals: int = 0
 ) -> SourceHolders:
     """Return all holders of the set as the source, for a request on which every holder may vote.
 
-    Raises ServiceError 2006 if the caller named source holders, and 2025 or 2029 if the vote could never be
-    won.
+    The request needs at least `approvals`. Raises ServiceError 2006 if the caller named source holders, and
+    2025 or 2029 if the vote could never be won.
     """
     if params.source_node_ids is not None:
         raise invalid(
@@ -46,13 +46,15 @@ def select_all_voters(
         )
     source = rank_all_holders(active_set)
     valid = _exclude_replaced(source)
-    _check_enough_holders(valid, params, context)
+    proposal = _build_proposal(active_set, params, context)
+    proposal = replace(proposal, needed=max(proposal.needed, approvals))
+    source = replace(source, counts_own_vote=_check_enough_holders(valid, proposal, params).counts_own_vote)
     if params.type == POLICY_CHANGE and context.tip:
         # A service signer that is being replaced must not block the change that makes its vote needless.
         # The roster decides, because a restored database may not know the node's kind.
         people = {card.node_id for card in active_set.manifest.holders if card.kind != "service"}
         voters = [each for each in source.eligible if each in valid.eligible or each.node_id in people]
-        return SourceHolders(active_set, voters)
+        return replace(source, eligible=voters)
     return source
 
 
@@ -67,20 +69,15 @@ def choose_source_holders(
     Holders that are being replaced are never chosen. `payloads` has the decoded payloads of a Sign request.
     Raises ServiceError 2006 for an invalid entry, and 2025 or 2029 if the vote could never be won.
     """
+    proposal = _build_proposal(active_set, params, context, payloads)
     if params.source_node_ids is not None:
         named = SourceHolders(active_set, _validate_named_holders(active_set, params, params.source_node_ids))
-        _check_enough_holders(named, params, context, payloads)
-        return named
-    source = _exclude_replaced(rank_all_holders(active_set))
-    _check_enough_holders(source, params, context, payloads)
-    online_holders = [holder for holder in source.eligible if is_online(holder.node)]
-    able = [holder for holder in online_holders if not (holder.needs_refresh and params.type == SIGN)]
-    return (
-        SourceHolders(active_set, online_holders)
-        if len(_exclude_own_nodes(able, params))
-        >= _count_required_approvals(active_set, params, context, payloads)
-        else source
-    )
+        return _check_enough_holders(named, proposal, params)
+    source = _check_enough_holders(_exclude_replaced(rank_all_holders(active_set)), proposal, params)
+    online = [holder for holder in source.eligible if is_online(holder.node)]
+    able = {holder.node_id for holder in online if not (holder.needs_refresh and params.type == SIGN)}
+    is_enough = proposal.limited_to(able).can_be_approved(params.actor.member)
+    return replace(source, eligible=online) if is_enough else source
 
 
 def find_required_decoding(
@@ -91,11 +88,6 @@ def find_required_decoding(
         return ""
     nodes = (holder.node for holder in active_set.holders)
     return find_decoding_feature(params.vault_policy, payloads, active_set.manifest.threshold, nodes)
-
-
-def is_own_node(node: Node, actor: Actor) -> bool:
-    """Return whether the node belongs to the member who makes the request (R14)."""
-    return actor.member is not None and node.owner_id == actor.member.pk
 
 
 def _exclude_replaced(source: SourceHolders) -> SourceHolders:
@@ -124,19 +116,22 @@ def _validate_named_holders(
     return [by_id[node_id] for node_id in node_ids]
 
 
-def _count_required_approvals(
+def _build_proposal(
     active_set: ActiveShareSet,
     params: RequestParams,
     context: CreationContext,
-    payloads: Sequence[DecodedPayload],
-) -> int:
+    payloads: Sequence[DecodedPayload] = (),
+) -> Proposal:
     roster = active_set.manifest
     software = FEATURE_VERSIONS[find_required_decoding(active_set, params, payloads)]
     needed = source_approvals_needed(
         params.counted_type, roster.threshold, roster.participants, params.vault_policy, payloads, software
     )
     needed = cap_approvals(needed, params.type, roster, active_set.holders, is_proved=bool(context.tip))
-    return max(needed, count_approvals_to_settle(active_set, params, context))
+    needed = max(needed, count_approvals_to_settle(active_set, params, context))
+    named = params.source_node_ids or ()
+    nodes = [each.node for each in active_set.holders if each.can_approve or each.node_id in named]
+    return Proposal(params.type, params.vault_policy, needed, roster.participants, nodes)
 
 
 def count_approvals_to_settle(source: ActiveShareSet, params: RequestParams, context: CreationContext) -> int:
@@ -149,33 +144,9 @@ def count_approvals_to_settle(source: ActiveShareSet, params: RequestParams, con
     return context.conflict.approvals_to_settle(context.tip, source.manifest.role, left)
 
 
-def cap_approvals(
-    needed: int, type: str, roster: Manifest, holders: Iterable[Holder], *, is_proved: bool
-) -> int:
-    """Return the policy's number `needed`, or the group's size if all its holders are enough."""
-    if not is_capped(type, roster.role, is_proved=is_proved):
-        return needed
-    # A service signer that is being replaced must not block a Recovery.
-    services = [x for x in holders if not x.can_approve and roster.card_of(x.node_id).kind == "service"]
-    left_out = len(services) if is_proved and type in (*SHARING_TYPES, POLICY_CHANGE) else 0
-    return min(needed, max(roster.participants - left_out, roster.threshold))
-
-
-def _exclude_own_nodes(holders: Sequence[Holder], params: RequestParams) -> list[Holder]:
-    return [holder for holder in holders if not is_own_node(holder.node, params.actor)]
-
-
-def _check_enough_holders(
-    source: SourceHolders,
-    params: RequestParams,
-    context: CreationContext,
-    payloads: Sequence[DecodedPayload] = (),
-) -> None:
-    """Raise ServiceError if too few holders could approve, not counting the requester's own nodes."""
-    needed, available = (
-        _count_required_approvals(source.active_set, params, context, payloads),
-        len(source.eligible),
-    )
+def _check_enough_holders(source: SourceHolders, proposal: Proposal, params: RequestParams) -> SourceHolders:
+    """Return the source with `counts_own_vote` set, or raise ServiceError if too few could approve."""
+    needed, available, requester = proposal.needed, len(source.eligible), params.actor.member
     message = f"needs the approval of {needed} holders of the source group"
     if available < needed and params.source_node_ids is not None:
         raise invalid(
@@ -184,7 +155,7 @@ def _check_enough_holders(
         )
     if available < needed:
         raise wrong_state(f"The request {message}, but only {available} can approve.", params.names.source)
-    others = len(_exclude_own_nodes(source.eligible, params))
+    others = len(proposal.limited_to({each.node_id for each in source.eligible}).list_counting(requester))
     if others < needed:
         raise ServiceError(
             ErrorCode.FORBIDDEN,
@@ -192,3 +163,4 @@ def _check_enough_holders(
             " Ask a member who has no node in that group to submit it.",
             params.names.source_nodes,
         )
+    return replace(source, counts_own_vote=proposal.counts_own_vote(requester))

@@ -33,7 +33,7 @@ from tss.models.requests import (
 )
 from tss.models.share_sets import Erasure, HistoryEntry, SetStatement, ShareBackup, ShareSet
 from tss.models.shared_texts import SharedText
-from tss.models.votes import Approval, Decision, Introduction, Proofs, Refusal, SignedBy, Voter
+from tss.models.votes import Approval, Decision, Introduction, Objection, Proofs, Refusal, SignedBy, Voter
 
 __all__ = [
     "COMPATIBLE_TYPES",
@@ -55,6 +55,7 @@ __all__ = [
     "NodeReport",
     "NodeSetup",
     "NotFrozenMessage",
+    "Objection",
     "PairingSlot",
     "Participant",
     "PolicyStatement",

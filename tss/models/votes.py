@@ -33,7 +33,7 @@ class Voter(models.Model):
     name = models.CharField(max_length=100)
     source = models.BooleanField(default=False)
     target = models.BooleanField(default=False)
-    # R14: the requester's own vote does not count among the source holders.
+    # R14: this is false for the requester's own nodes, unless their approvals count (`tss.abilities`).
     counts_as_source = models.BooleanField(default=False)
     # For a target holder, this becomes `Holder.signer` in the new roster.
     signer = models.BooleanField(default=False)
@@ -74,7 +74,7 @@ class SignedBy(models.TextChoices):
 class Approval(models.Model):
     """A holder's signed decision. `signed` is the wire form, which every node verifies for itself.
 
-    A withdrawal overwrites the holder's approval.
+    A withdrawal or a node's rejection overwrites the holder's approval.
     """
 
     request = models.ForeignKey(
@@ -97,6 +97,30 @@ class Approval(models.Model):
 
     def __str__(self) -> str:
         return f"{self.decision} by {self.node_id}"
+
+
+class Objection(models.Model):
+    """The signed rejection of a holder who has no vote. It warns the voters, and stops nothing (R17)."""
+
+    request = models.ForeignKey(
+        TssRequest, on_delete=models.CASCADE, related_name="objections", db_index=False
+    )
+    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
+    name = models.CharField(max_length=100)
+    signed = models.JSONField()
+    received_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["request", "node"], name="one_objection_per_holder")
+        ]
+
+    def __str__(self) -> str:
+        return f"objection by {self.node_id}"
+
+    @property
+    def reason(self) -> str:
+        return str(self.signed["reason"])
 
 
 class Refusal(models.Model):

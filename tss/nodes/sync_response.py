@@ -36,6 +36,7 @@ from wire.software_version import parse_version
 
 _POLICY_STATEMENTS_SINCE = (0, 3, 0)
 NOT_FROZEN_SINCE = (0, 5, 0)
+_OBJECTIONS_SINCE = (0, 6, 0)
 # This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
 # again.
 _MAX_RESPONSE_BYTES = 8 << 20
@@ -57,6 +58,7 @@ class SyncResponse:
     freezes: list[dict[str, Any]] = field(default_factory=list)
     policy_news: list[str] = field(default_factory=list)
     erasures: list[dict[str, Any]] = field(default_factory=list)
+    objections: list[dict[str, Any]] = field(default_factory=list)
     epochs_wanted: list[str] = field(default_factory=list)
     not_frozen: bool = False
     urgent: bool = False
@@ -72,7 +74,7 @@ class SyncResponse:
             name: value for name, value in vars(self).items() if name not in ("epochs_wanted", "urgent")
         }
         # Nodes of 0.1.0 do not know these fields, so they are omitted when empty.
-        newer = ("codes", "freezes", "policy_news", "erasures", "not_frozen")
+        newer = ("codes", "freezes", "policy_news", "erasures", "not_frozen", "objections")
         return {name: value for name, value in fields.items() if value or name not in newer}
 
 
@@ -95,6 +97,11 @@ def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) 
         # A node that was rolled back would never fetch its messages.
         if rows.not_frozen and parse_version(node.software) >= NOT_FROZEN_SINCE:
             response.not_frozen = response.urgent = True
+    if rows.objections and parse_version(node.software) >= _OBJECTIONS_SINCE:
+        # Every response repeats them, but only a new one ends a long poll at once.
+        response.objections = rows.objections
+        signatures = frozenset(each["signature"] for each in rows.objections)
+        response.urgent |= throttle.should_record((node.pk, "objections"), signatures)
     return response
 
 
@@ -108,7 +115,7 @@ def _add_new_requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], res
         if response.requests and (bytes_left < 0 or bundle.certificate_page):
             break
         proof_cache.record_sent_proofs(node, request, bundle)
-        response.requests.append({"documents": bundle.documents})
+        response.requests.append(push_events.serialize_request(request, node, bundle.documents))
         response.certificates = bundle.certificate_page
         if bundle.certificate_page:
             break

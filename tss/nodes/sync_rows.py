@@ -22,6 +22,7 @@ from tss.models import (
     Message,
     NodeEpoch,
     NotFrozenMessage,
+    Objection,
     Participant,
     PolicyStatement,
     Proofs,
@@ -117,6 +118,15 @@ _VOTERS_WITH_PROOFS = CompiledQuery(
         request__digest__in=known,
     ).select_related("request")
 )
+# Objections are rare, so this query starts from them. A request that has just ended may still be known.
+_OBJECTIONS = CompiledQuery(
+    lambda node, known: (
+        Objection.objects.alias(place=_membership_subquery(Voter, request=OuterRef("request"), node=node))
+        .filter(Q(request__state=State.AWAITING_APPROVAL) | Q(request__digest__in=known), place__isnull=False)
+        .order_by("pk")
+        .values_list("signed", flat=True)[:MAX_KNOWN_REQUESTS]
+    )
+)
 _NODE_FREEZES = CompiledQuery(_select_node_freezes)
 _VERIFIED_SETS = CompiledQuery(_select_verified_sets)
 # A node learns of further vaults after it has fetched these.
@@ -192,6 +202,7 @@ class SyncRows(NamedTuple):
     * `freezes`: the id and time of the active freezes of the node's vaults.
     * `policy_news`: the ids of the vaults that have policy updates for the node.
     * `not_frozen`: the id of one "not frozen" message that waits for the node, if there is any.
+    * `objections`: the signed objections to the node's known and new requests.
     * `shares`: for a full report, the group id and id of each current Erase. For a report of changes, the id
       and epoch of the groups that are due for a check.
     """
@@ -203,6 +214,7 @@ class SyncRows(NamedTuple):
     freezes: list[tuple[int, datetime]]
     policy_news: list[uuid.UUID]
     not_frozen: list[int]
+    objections: list[dict[str, Any]]
     shares: Sequence[Any] = ()
 
 
@@ -221,6 +233,7 @@ def load_sync_rows(node: Node, cursor: SyncCursor) -> SyncRows:
         _NODE_FREEZES.bind(node=node.pk),
         _ANNOUNCED.bind(node=node.pk),
         _NOT_FROZEN.bind(node=node.pk),
+        _OBJECTIONS.bind(node=node.pk, known=known),
     ]
     if cursor.changes is None:
         groups = sorted(str(key) for text in cursor.epochs if (key := parse_id(text)) is not None)

@@ -1,4 +1,4 @@
-"""Warnings for open requests whose requester or approvers have lost their rights, or whose key is unproved.
+"""Warnings for open requests: about their consequences, and about people who have lost their rights.
 
 A flag revokes nothing. An approval is the signature of a node in the signed roster, and no account change at
 the coordinator can undo it. A user who doubts it must cancel the request or have the holder withdraw.
@@ -10,26 +10,35 @@ from tss.builders.first_history import (
 )
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, Decision, TssRequest
+from tss.reports.lockouts import find_new_lockouts
 from tss.responses import Notice
 from vaults.models import ApiKey, Member, Node
 from vaults.scopes import VOTING_ROLES
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.summaries.warnings import warn_of_large_group
 
 
 def list_review_flags(request: TssRequest) -> list[Notice]:
     """Return warnings about an open request. Reads its approvals."""
     if request.state not in OPEN_STATES:
         return []
-    return [*_flag_approvers(request), *_flag_requester(request), *_flag_unproved(request)]
+    return [*_flag_approvers(request), *_flag_requester(request), *list_consequences(request)]
 
 
-def _flag_unproved(request: TssRequest) -> list[Notice]:
+def list_consequences(request: TssRequest) -> list[Notice]:
+    """Return the warnings about what the request would leave behind."""
     try:
-        warning = explain_unproved(request)
+        found = {"unproved_key": explain_unproved(request), **find_new_lockouts(request)}
+        found.update(("no_ecdsa", text) for text in warn_of_large_group(parse_intent(request.intent)))
     except (CanonicalError, WireError):
         return []
-    return [_build_flag("unproved_key", warning.removesuffix("."))] if warning else []
+    return [_build_flag(code, text.removesuffix(".")) for code, text in found.items() if text]
+
+
+def describe_consequences(request: TssRequest) -> list[str]:
+    """Return the same warnings as sentences, for the requester."""
+    return [f"{each['message'][:1].upper()}{each['message'][1:]}." for each in list_consequences(request)]
 
 
 def _flag_approvers(request: TssRequest) -> list[Notice]:

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from django.db import IntegrityError, transaction
 
 from foundation.db import RawSql, execute_deferred, insert_sql
+from tss.abilities import may_request
 from tss.approval_cache import cache_approvals, cache_voters
 from tss.builders import Draft, RequestParams, build_draft
 from tss.builders.context import CreationContext, lock_and_load_context
@@ -14,7 +15,7 @@ from tss.builders.first_history import (
     HISTORY_KINDS,
 )
 from tss.builders.history_link import check_history_allows
-from tss.builders.intents import SERVICE_ACCOUNT, build_intent
+from tss.builders.intents import build_intent
 from tss.builders.rows import build_request_row, build_voter_rows
 from tss.freezes import is_stopped_by_freeze
 from tss.models import (
@@ -123,8 +124,7 @@ def _build_rows(
 def _check_creator(params: RequestParams) -> None:
     """Raise ServiceError 2025 unless the vault's policy lets the actor create this type of request (R12)."""
     allowed = params.vault_policy.creators.get(params.type, ())
-    role = params.actor.member.role if params.actor.member is not None else SERVICE_ACCOUNT
-    if role not in allowed:
+    if not may_request(params.actor.member, params.vault_policy, params.type):
         allowed_roles = f"only these roles: {', '.join(allowed)}" if allowed else "nobody"
         raise ServiceError(
             ErrorCode.FORBIDDEN,

@@ -21,11 +21,13 @@ from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from tss.requests.preconditions import is_past_commit_point
 from tss.services.cancel_retry import retry_request
 from tss.services.creation import create_request
+from tss.services.guarded_group_changes import set_first_policy
 from vaults import selectors, upgrades
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Node, Organisation, Vault, VaultType
+from vaults.policies import current_policy
 from vaults.services import HolderChoice
 from vaults.services.vaults import check_threshold
 from wire.typed_input import normalize_text
@@ -40,13 +42,14 @@ def request_first_key(
     threshold: int,
     history: str = "",
     prefer_backups: bool = False,
+    requester_votes: bool = False,
 ) -> TssRequest:
     """Return the KeyGen request for a `threshold`-of-`nodes` key in the named vault, creating it if needed.
 
     An open or successful request is returned unchanged, and a failed request is retried if that can help.
     Raises ServiceError like the API does, and 2029 if the vault already has a key with other holders.
     `history` is as in `RequestParams`, and an existing request must match it. `prefer_backups` calls
-    `choose_erase_after_backup`.
+    `choose_erase_after_backup`, and `requester_votes` turns on that option of the vault policy.
     """
     # The input is validated before anything is created.
     check_threshold(len(nodes), threshold)
@@ -55,6 +58,8 @@ def request_first_key(
     group = _get_or_create_main_group(
         actor, _get_or_create_vault(actor, organisation, vault_name), nodes, threshold
     )
+    if requester_votes and not current_policy(group.vault).requester_votes:
+        set_first_policy(actor=actor, vault=group.vault, changes={"requester_votes": True})
     request = _newest_key_gen(group)
     if request is not None and request.state in (*OPEN_STATES, State.SUCCEEDED, State.FAILED):
         kind = PROVED if parse_intent(request.intent).history or group.vault.history_tip else UNPROVED

@@ -21,6 +21,7 @@ from vaults.services import HolderChoice
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
+from wire.policy.vault_policy import OPTIONS
 
 # Requests of these types are resubmitted with their source group, which differs from their target group.
 _TYPES_WITH_OTHER_SOURCE = (RequestType.KEY_GEN_FROM_KEY_GROUP, RequestType.RECOVERY)
@@ -31,6 +32,7 @@ _REMOVED_RULES: dict[str, object] = {
     "spending": [],
     "calls": [],
     "export_approvals": None,
+    **dict.fromkeys(OPTIONS, False),
 }
 
 

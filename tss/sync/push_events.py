@@ -11,13 +11,18 @@ from typing import Any
 import msgspec
 
 from tss import proofs
+from tss.abilities import Ability, find_holder_ability
+from tss.approval_cache import get_voters
 from tss.models import Ceremony, CeremonyState, Proofs, TssRequest, Voter
 from tss.proofs import VerifiedHistory, to_base64
+from vaults.models import Node
 from vaults.representation import is_online
 from wire.ceremonies.envelope import Envelope
+from wire.software_version import parse_version
 
 # A node fetches a request with a longer certificate chain, in Base64 characters, with a sync request.
 _MAX_PUSHED_CERTIFICATES = 1 << 17
+_OWN_REQUEST_SINCE = (0, 6, 0)
 
 
 def prepare_request_events(
@@ -45,10 +50,21 @@ def prepare_request_events(
             continue
         event = _encode_event(requests=[{"documents": documents}])
         for voter, _ in recipients:
-            events[voter.node_id] = event
+            shown = serialize_request(request, voter.node, documents)
+            events[voter.node_id] = _encode_event(requests=[shown]) if "own_request" in shown else event
             if documents["certificates"]:
                 voter.proofs = Proofs.SOME if verified else Proofs.ALL
     return events
+
+
+def serialize_request(request: TssRequest, node: Node, documents: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a new request for a node, and say if the node's approval does not count in it (R14)."""
+    is_own = node.owner_id is not None and node.owner_id == request.requester_member_id
+    if is_own and parse_version(node.software) >= _OWN_REQUEST_SINCE:
+        voter = get_voters(request)[node.pk]
+        if voter.source and find_holder_ability(voter) != Ability.VOTE:
+            return {"documents": documents, "own_request": True}
+    return {"documents": documents}
 
 
 def build_passkey_events(node_id: str, vote: Mapping[str, Any]) -> dict[str, str]:

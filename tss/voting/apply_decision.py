@@ -34,7 +34,7 @@ logger = logging.getLogger(__name__)
 
 # These fields hold a passkey's proof. A different proof of the same vote is not a second vote.
 _PASSKEY_PROOF_FIELDS = {"authenticator_data", "client_data", "signature"}
-# A withdrawal overwrites these fields of the approval.
+# A withdrawal or rejection overwrites these fields of the approval.
 _WITHDRAWAL_FIELDS = ("decision", "reason", "signed", "early", "received_at")
 
 
@@ -145,9 +145,7 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
     earlier = next(holder_rows, None)
     if earlier is not None and ballot.is_same_as(earlier.signed):
         return
-    withdrawn = ballot.decision == Decision.WITHDRAW
-    # R13: a rejection or withdrawal is final, and an approval is binding until it is withdrawn.
-    if earlier is not None and not (withdrawn and earlier.decision == Decision.APPROVE):
+    if earlier is not None and not _can_replace(earlier, ballot):
         raise ItemRefused("already_decided", f"this holder has already voted (decision: {earlier.decision})")
     _check_open(request, ballot.decision)
     _check_time(request, ballot.time)
@@ -155,7 +153,7 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
         raise ItemRefused(
             "own_request", "the requester's own approval does not count for this request"
         )  # R14
-    if ballot.decision == Decision.REJECT and _has_lost_veto(request, voter):
+    if ballot.decision == Decision.REJECT and has_lost_veto(request, voter):
         raise ItemRefused("no_vote", "this node is being replaced, so it cannot reject this change")
     _store_decision(request, voter, ballot, earlier)
     if ballot.kind == SignedBy.PASSKEY and ballot.decision == Decision.APPROVE:
@@ -178,7 +176,14 @@ def _apply_decision(request: TssRequest, voter: Voter, ballot: VerifiedDecision)
             _withdraw(request, voter, ballot)
 
 
-def _has_lost_veto(request: TssRequest, voter: Voter) -> bool:
+def _can_replace(earlier: Approval, ballot: VerifiedDecision) -> bool:
+    """Return whether the decision is stronger than the holder's earlier one, which then ends (R13)."""
+    if ballot.decision == Decision.REJECT:
+        return ballot.kind == SignedBy.NODE and earlier.decision != Decision.REJECT
+    return (earlier.decision, ballot.decision) == (Decision.APPROVE, Decision.WITHDRAW)
+
+
+def has_lost_veto(request: TssRequest, voter: Voter) -> bool:
     """Return whether the voter is being replaced, and the request may be one that must come before that.
 
     A stolen node could otherwise reject every settlement of the conflict that forbids its removal.

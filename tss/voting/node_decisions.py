@@ -27,7 +27,8 @@ from tss.requests.lifecycle import record_event
 from tss.requests.locking import retry_on_conflict
 from tss.requests.replaced_nodes import REFRESH_NEEDED
 from tss.sync import proof_cache
-from tss.voting.apply_decision import VerifiedDecision, count_decisions
+from tss.voting.apply_decision import VerifiedDecision, count_decisions, has_lost_veto
+from tss.voting.objections import record_objection
 from vaults.actors import Actor
 from vaults.models import Holder, Node
 from wire.codec.canonical_json import Json
@@ -60,8 +61,8 @@ def accept_decisions(
     """Verify and count the decisions that nodes submit, and return the errors by position in `submitted`.
 
     The approval that wins the last vote approves the request, a rejection ends it, and a withdrawal revokes
-    an approval. Repeating a decision changes nothing, and only a withdrawal may follow an approval. `early`
-    has each decision's early messages (`Approval.early`).
+    an approval. The rejection of a holder without a vote is an objection. Repeating a decision changes
+    nothing. `early` has each decision's early messages (`Approval.early`).
     """
     refused: dict[int, Exception] = {}
     approvals: dict[int, wire_approval.NodeApproval] = {}
@@ -78,8 +79,18 @@ def accept_decisions(
     for position, approval in approvals.items():
         node, request = submitted[position][0], requests.get(approval.digest.hex())
         try:
-            voter = _check_can_vote(get_voters(request).get(node.pk) if request else None, node)
-            votes[position] = _verify_decision(voter, approval, early[position] if early else "")
+            voter = _require_recipient(get_voters(request).get(node.pk) if request else None, node)
+            if approval.decision == wire_approval.REJECT and not _has_veto(voter):
+                _verify_decision(voter, approval, "")
+                record_objection(voter, approval)
+                if voter.source or voter.target:
+                    # The node takes itself for a voter, so its holder must learn that the request goes on.
+                    raise ItemRefused(
+                        "no_vote", "this node is being replaced, so its rejection is only an objection"
+                    )
+            else:
+                _check_can_vote(voter)
+                votes[position] = _verify_decision(voter, approval, early[position] if early else "")
         except ITEM_ERRORS as error:
             refused[position] = error
     for voter, ballot in votes.values():
@@ -164,7 +175,7 @@ def accept_refusal(*, node: Node, value: Json) -> None:
     code = fields.text("code", max_length=MAX_CODE)
     message = fields.text("message", max_length=MAX_REASON)
     fields.end()
-    voter = require_voter(node, digest)
+    voter = _load_recipient(node, digest)
 
     def step(fresh: TssRequest) -> None:
         if fresh.state not in OPEN_STATES:
@@ -190,7 +201,8 @@ def accept_refusal(*, node: Node, value: Json) -> None:
                 detail={"node": node.tss_node_id, "code": code, "message": message},
             )
 
-    if proof_cache.retry_with_more_proofs(voter, code):
+    # A holder who is only notified needs the proofs too, but nobody waits for that holder.
+    if proof_cache.retry_with_more_proofs(voter, code) or not (voter.source or voter.target):
         return
     retry_on_conflict(voter.request_id, step)
     ceremony = (
@@ -225,22 +237,35 @@ def require_voter(node: Node, digest: bytes) -> Voter:
 
     A node that is not part of the request cannot tell whether the request exists.
     """
-    return _check_can_vote(next(iter(_VOTER(node=node.pk, digest=digest.hex())), None), node)
+    return _check_can_vote(_load_recipient(node, digest))
 
 
-def _check_can_vote(voter: Voter | None, node: Node) -> Voter:
-    """Return the voter, or raise ItemRefused if it is None or is only notified of the request."""
+def _load_recipient(node: Node, digest: bytes) -> Voter:
+    return _require_recipient(next(iter(_VOTER(node=node.pk, digest=digest.hex())), None), node)
+
+
+def _require_recipient(voter: Voter | None, node: Node) -> Voter:
     if voter is None:
         raise ItemRefused("unknown_digest", "this node is not a voter in any request with this digest")
-    if not (voter.source or voter.target):
-        raise ItemRefused("no_vote", "this node is only notified of the request and cannot vote on it")
     voter.node = node
     return voter
+
+
+def _check_can_vote(voter: Voter) -> Voter:
+    if not (voter.source or voter.target):
+        raise ItemRefused("no_vote", "this node is only notified of the request and cannot vote on it")
+    return voter
+
+
+def _has_veto(voter: Voter) -> bool:
+    return (voter.source or voter.target) and not has_lost_veto(voter.request, voter)
 
 
 def require_voter_card(voter: Voter) -> HolderCard:
     """Return the voter's card from the request's rosters. Raises ItemRefused if it is not listed."""
     card = get_holder_cards(voter.request).get(voter.node_id)
+    if card is None and not (voter.source or voter.target):
+        return HolderCard.from_json(voter.node.holder_card)  # No roster lists a former Main group.
     if card is None:
         raise ItemRefused("unknown_digest", "this node is not a voter in any request with this digest")
     return card

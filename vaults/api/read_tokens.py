@@ -35,9 +35,9 @@ _FIELD_NAMES = """
     gas_from gas_transfer_id groups has_more health held_deposits history hold_reason index internal is_gas
     key_share_holder_group_id key_share_holders kind label last_block last_seen_timestamp leaves_out level
     manifest_hash max_gas message min_amount mined_timestamp name needed next next_block
-    next_refresh_timestamp node node_ids nodes_to_upgrade nonce not_erased notes of online outcome owner_id
-    owner_name pagination participants path policy policy_hash position possible project_id proved proven
-    provider_error queued reason received recoverable refresh_every_days refusal_code replaced_by_hash
+    next_refresh_timestamp node node_ids nodes_to_upgrade nonce not_erased notes objections of online outcome
+    owner_id owner_name pagination participants path policy policy_hash position possible project_id proved
+    proven provider_error queued reason received recoverable refresh_every_days refusal_code replaced_by_hash
     replacement_tss_node_id replaces request_id rescan resembles retired retry retryable root_pubkey
     root_pubkeys round same_ceremony senders session_id settled_by shares shares_ahead shares_behind
     shares_being_replaced shares_without_backup side signer signing_group_id software

@@ -80,6 +80,7 @@ _RULES: dict[str, Schema] = {
     "export_approvals": _APPROVALS,
     "erase_grace": {"type": "integer", "minimum": 0, "maximum": MAX_GRACE_MS},
     "erase_after_backup": BOOLEAN,
+    "requester_votes": BOOLEAN,
     "shared_nodes": BOOLEAN,
     "book": strict_object(
         {}, {"payees": array(_RECIPIENT), "tokens": array(_TOKEN), "contracts": array(_CONTRACT)}

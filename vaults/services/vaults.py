@@ -15,6 +15,7 @@ from vaults.errors import ErrorCode, ServiceError, duplicate, invalid, wrong_sta
 from vaults.models import Organisation, Project, RootKey, Vault, VaultType
 from vaults.text_validation import validate_name
 from wire.holders.manifest import MAX_PARTICIPANTS
+from wire.policy.vault_policy import OPTIONS
 
 _MAX_PROJECT_NAME = 100
 _MAX_VAULT_NAME = 30
@@ -152,8 +153,8 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
             "To change its policy, create a PolicyChange request for the Main group to approve."
         )
     policy = policies.apply_changes(policies.current_policy(vault), changes, predecessor=b"", path="")
-    if policy.erase_after_backup:
-        upgrades.require_finished(policies.ERASE_AFTER_BACKUP_SINCE, "Waiting for backups")
+    for name in (name for name in OPTIONS if getattr(policy, name)):
+        upgrades.require_finished(policies.OPTIONS_SINCE, f"The option `{name}`")
     with transaction.atomic():
         vault.policy = policy.encode().decode()
         vault.save(update_fields=["policy"])

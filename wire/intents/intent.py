@@ -56,6 +56,8 @@ KEY_CREATION_TYPES = (KEY_GEN, IMPORT)
 GOVERNANCE_TYPES = (ROLE_CHANGE, POLICY_CHANGE)
 REQUEST_TYPES = (*SHARING_TYPES, SIGN, EXPORT, *GOVERNANCE_TYPES, ERASE)
 CURVES = CURVE_NAMES
+# These requests can end the share or the role of a holder who has no vote, and who can object (R17).
+NOTIFYING_TYPES = (RECOVERY, RESHARE, ROLE_CHANGE, ERASE)
 REQUESTER_KINDS = ("member", "robot")
 # The possible fates of the old Main group when another group is promoted (R16).
 RETIRED, CONVERTED = "retired", "signing"

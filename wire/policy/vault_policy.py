@@ -25,6 +25,8 @@ CREATORS = ("admin", "operator", "approver", "robot")
 MIN_APPROVALS = 2
 MAX_GRACE_MS = 90 * 24 * 3600 * 1000
 MAX_SPENDING_TIERS, MAX_CALLS = 16, 64
+# The encoded policy omits these fields while they are off.
+OPTIONS = ("erase_after_backup", "requester_votes")
 _TAG = "quorate/policy/v1"
 
 
@@ -85,6 +87,7 @@ class VaultPolicy(Record):
     * `erase_grace` is how long a retired share is retained after its successor's certificate, in milliseconds
       (R26). With `erase_after_backup`, it also stays until t people of the new set have saved their shares.
     * `shared_nodes` tells whether one node may hold shares in several groups of the vault.
+    * `requester_votes` lets the requester's own approval count. Only the coordinator can enforce it (R14).
     * `book` is the address book, and `spending` requires more approvals for larger payments (R35). An address
       book that nodes of release 0.2.0 can read is part of the encoded policy. Any other is an attachment
       (`wire/policy/attachments.py`), which a parsed policy can read only after `with_attachments`.
@@ -111,6 +114,7 @@ class VaultPolicy(Record):
     ] = ()
     calls: Annotated[tuple[AllowedCall, ...], replace(list_of(AllowedCall, MAX_CALLS), sparse=True)] = ()
     erase_after_backup: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
+    requester_votes: Annotated[bool, Codec(FieldReader.boolean, sparse=True)] = False
 
     @property
     def request_types(self) -> tuple[str, ...]:

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from wire.intents.intent import (
+    CONVERTED,
     ERASE,
     EXPORT,
     IMPORT,
@@ -74,6 +75,8 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
         yield ChangeRow("Holders needed to use the key", before, after, is_lower)
     elif intent.type in KEY_CREATION_TYPES:
         yield ChangeRow("Holders needed to use the key", "no key yet", after)
+        if documents.policy.requester_votes:
+            yield ChangeRow("The requester's own approval counts", "no key yet", "yes")
         if not documents.policy.creators.get(POLICY_CHANGE):
             yield ChangeRow("The vault policy can be changed later", "yes", "never", alarm=True)
     elif _replaces_main(documents):
@@ -202,7 +205,8 @@ def member_changes(documents: ParsedDocuments) -> tuple[MemberChange, ...]:
     else:
         old = set()
     services = {card.node_id for card in manifest.holders if card.kind == "service"}
-    gone = [node_id for node_id in sorted(old) if node_id not in manifest.node_ids]
+    former = documents.context.old_main_holders if intent.original_main != CONVERTED else ()
+    gone = [node_id for node_id in sorted({*old, *former}) if node_id not in manifest.node_ids]
     fates = {node_id: STAYS if node_id in old else JOINS for node_id in manifest.node_ids}
     return tuple(
         MemberChange(node_id, node_id in services, fate)

@@ -58,6 +58,7 @@ class VaultContext:
     vault_name: str = ""
     recovery: tuple[GroupQuorum, ...] = ()
     earlier_policy: VaultPolicy | None = None
+    old_main_holders: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

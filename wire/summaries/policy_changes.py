@@ -10,7 +10,7 @@ from wire.codec.canonical_json import Json
 from wire.intents.intent import POLICY_CHANGE
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK, AddressBook, NamedRecipient
 from wire.policy.recipient_names import name_appearances
-from wire.policy.vault_policy import SpendingTier, VaultPolicy
+from wire.policy.vault_policy import OPTIONS, SpendingTier, VaultPolicy
 from wire.summaries.documents import ChangeRow, ParsedDocuments
 
 # This text marks a recipient whose address resembles a known address.
@@ -37,7 +37,7 @@ def policy_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
 def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iterable[ChangeRow]:
     old, new = policy.to_json(), new_policy.to_json()
     for name in (*old, *(name for name in new if name not in old)):
-        default = False if name == "erase_after_backup" else None
+        default = False if name in OPTIONS else None
         before, after = old.get(name, default), new.get(name, default)
         if name not in ("predecessor", "v", "creators", "book", "spending", "calls") and before != after:
             yield ChangeRow(
@@ -208,6 +208,7 @@ _SETTING_LABELS = {
     "export_approvals": "Minimum approvals for a key export",
     "erase_grace": "Grace period before retired shares are erased (milliseconds)",
     "erase_after_backup": "Retired shares stay until the new shares are backed up",
+    "requester_votes": "The requester's own approval counts",
     "shared_nodes": "A node may be in several groups",
 }
 
@@ -231,5 +232,7 @@ def _is_looser(name: str, before: Json, after: Json) -> bool:
         return True
     if name in ("required_approvals", "export_approvals"):
         return after < before
-    # Approvals and retired shares stay usable for longer, or one node may count in several groups.
-    return name not in ("request_lifetime", "erase_grace", "shared_nodes") or after > before
+    # Approvals and retired shares stay usable for longer, or a node counts where it did not.
+    return (
+        name not in ("request_lifetime", "erase_grace", "shared_nodes", "requester_votes") or after > before
+    )

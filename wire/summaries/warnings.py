@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from mpc.session import MAX_PAIRED
 from wire.intents.intent import ERASE, EXPORT, IMPORT, KEY_CREATION_TYPES, POLICY_CHANGE, SIGN, Intent
 from wire.summaries import transaction_expiry
 from wire.summaries.changes import erases_last_recovery
@@ -39,6 +40,20 @@ def loss_warnings(documents: ParsedDocuments) -> list[str]:
     return effect_warnings(effects, documents.book) if effects else []
 
 
+def warn_of_large_group(intent: Intent) -> Iterable[str]:
+    """Yield a warning if the request gives shares, or the Main role, to a group that cannot sign ECDSA."""
+    group = intent.target
+    if (
+        (intent.makes_shares or intent.original_main)
+        and group.role != "recovery"
+        and group.participants > MAX_PAIRED
+    ):
+        yield (
+            f"A group of more than {MAX_PAIRED} holders cannot sign ECDSA, which Ethereum and most other"
+            " networks use. Only a smaller Signing group could pay there."
+        )
+
+
 def request_warnings(documents: ParsedDocuments) -> Iterable[str]:
     """Yield the warnings that approvers should consider before they approve the request."""
     intent, manifest = documents.intent, documents.manifest
@@ -62,6 +77,7 @@ def request_warnings(documents: ParsedDocuments) -> Iterable[str]:
             " change that."
         )
     yield from loss_warnings(documents)
+    yield from warn_of_large_group(intent)
     if intent.gas_for:
         yield (
             "These payments are marked as gas for the vault's own addresses. A customer could be credited for"

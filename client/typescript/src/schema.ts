@@ -1,5 +1,12 @@
 // Generated from the OpenAPI document by `python -m tests.interface.typescript_types --update`. Do not edit.
 
+export type Abilities = {
+  /** The nodes that receive the request, while it is open */
+  holders: Array<HolderAbilities>;
+  members: Array<MemberAbilities>;
+  tss_request_id: string;
+};
+
 export type AccountBalances = {
   address: string;
   assets: Array<AssetBalance>;
@@ -587,7 +594,7 @@ export type Explanation = {
   evidence: number;
   /** Unix milliseconds */
   expires_timestamp: number;
-  /** Warnings about approvers or a requester whose permissions have since been removed */
+  /** Warnings about consequences, and about people who have lost their permissions */
   flags: Array<Notice>;
   /** What to do next */
   next: string;
@@ -675,6 +682,12 @@ export type GroupPromotion = {
   vault_id: string;
 };
 
+export type HolderAbilities = {
+  can: Array<"submit" | "vote" | "object" | "watch">;
+  name: string;
+  tss_node_id: string;
+};
+
 export type HolderBackup = {
   backup_timestamp: number | null;
   drill_overdue: boolean;
@@ -695,6 +708,14 @@ export type HolderDecision = {
   received_timestamp: number;
   /** A signed document of the node protocol */
   signed: Record<string, unknown>;
+  tss_node_id: string;
+};
+
+export type HolderObjection = {
+  /** Unix milliseconds */
+  created_timestamp: number;
+  name: string;
+  reason: string;
   tss_node_id: string;
 };
 
@@ -793,6 +814,13 @@ export type MadeKeyShareHolderGroup = {
   warnings: Array<string>;
 };
 
+export type MemberAbilities = {
+  /** `submit` means that the member could get such a request approved */
+  can: Array<"submit" | "vote" | "object" | "watch">;
+  member_id: string;
+  name: string;
+};
+
 export type NewAddress = {
   /** Your id. It gets one address in a vault */
   external_id: string;
@@ -860,6 +888,7 @@ export type NewRequest = {
     export_approvals?: number | null;
     erase_grace?: number | null;
     erase_after_backup?: boolean | null;
+    requester_votes?: boolean | null;
     shared_nodes?: boolean | null;
     book?: {
       payees?: Array<{
@@ -1017,6 +1046,7 @@ export type NewWebhookEndpoint = {
     | "quorate.tss_request.failed"
     | "quorate.approval.approved"
     | "quorate.approval.rejected"
+    | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
@@ -1603,6 +1633,7 @@ export type Queries = {
       | "quorate.tss_request.failed"
       | "quorate.approval.approved"
       | "quorate.approval.rejected"
+      | "quorate.approval.objected"
       | "quorate.approval.withdrawn"
       | "quorate.vault.policy_changed"
       | "quorate.vault.frozen"
@@ -1660,6 +1691,7 @@ export type Queries = {
       | "quorate.tss_request.failed"
       | "quorate.approval.approved"
       | "quorate.approval.rejected"
+      | "quorate.approval.objected"
       | "quorate.approval.withdrawn"
       | "quorate.vault.policy_changed"
       | "quorate.vault.frozen"
@@ -1884,6 +1916,8 @@ export type TSSRequest = {
   history?: VaultHistory;
   /** Only for a Sign request that is created or fetched by id */
   notes?: Array<string>;
+  /** Only for a request fetched by id that has any */
+  objections?: Array<HolderObjection>;
   /** The payment that this request speeds up or cancels */
   replaces: string | null;
   retryable: boolean;
@@ -1927,7 +1961,7 @@ export type TSSRequest = {
   /** The request's page in the web console */
   url: string;
   vault_id: string;
-  /** Only for a new request: why a key is unproved, or tokens whose decimals cannot be checked */
+  /** Only for a new request: what its requester should read before the vote */
   warnings?: Array<string>;
 };
 
@@ -2231,6 +2265,7 @@ export type WebhookDefinition = {
     | "quorate.tss_request.failed"
     | "quorate.approval.approved"
     | "quorate.approval.rejected"
+    | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
@@ -2295,6 +2330,7 @@ export type WebhookEndpoint = {
     | "quorate.tss_request.failed"
     | "quorate.approval.approved"
     | "quorate.approval.rejected"
+    | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
@@ -2352,6 +2388,7 @@ export type WebhookEndpointChange = {
     | "quorate.tss_request.failed"
     | "quorate.approval.approved"
     | "quorate.approval.rejected"
+    | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
@@ -2420,6 +2457,7 @@ export type WebhookEvent = {
     | "quorate.tss_request.failed"
     | "quorate.approval.approved"
     | "quorate.approval.rejected"
+    | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
@@ -2488,6 +2526,7 @@ export type WebhookPayload = {
     | "quorate.tss_request.failed"
     | "quorate.approval.approved"
     | "quorate.approval.rejected"
+    | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"
@@ -2562,6 +2601,7 @@ export type WebhookTest = {
     | "quorate.tss_request.failed"
     | "quorate.approval.approved"
     | "quorate.approval.rejected"
+    | "quorate.approval.objected"
     | "quorate.approval.withdrawn"
     | "quorate.vault.policy_changed"
     | "quorate.vault.frozen"

@@ -18,8 +18,8 @@ from quorate.dashboard.address_book.row_notes import RowNotes
 from quorate.dashboard.address_book.tables import RECIPIENTS, TABLES, TIERS, Row, Table
 from quorate.dashboard.exports.csv_writer import csv_response
 from quorate.dashboard.forms.base import MemberContext, form_view
-from quorate.dashboard.requests.request_actions import CREATE_REQUEST_SCOPE
 from quorate.dashboard.vaults.vault_forms import require_vault_member
+from tss.abilities import CREATE_REQUEST_SCOPE
 from tss.models import OPEN_STATES, RequestType
 from vaults import policies
 from vaults.models import Vault

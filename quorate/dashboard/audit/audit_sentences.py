@@ -104,6 +104,7 @@ _VAULTS = {
 _REQUESTS = {
     "tss_request.created": "{actor} requested {subject}",
     "tss_request.approved": "{actor} approved {subject}",
+    "tss_request.objected": "{actor} objected to {subject}",
     "tss_request.withdrawn": "{actor} withdrew the approval of {subject}",
     "tss_request.awaitingapproval": "{subject} awaits approval again because of {actor}",
     "tss_request.rejected": "{actor} rejected {subject}",

@@ -14,7 +14,7 @@ from quorate.dashboard.forms.typed_fields import AmountField
 from quorate.dashboard.payments.transfer_details import coin_symbol, first_senders
 from quorate.dashboard.requests.sign_forms import PaymentForm
 from quorate.dashboard.templatetags.quorate import neutral
-from quorate.dashboard.vaults.vault_forms import require_vault_member
+from quorate.dashboard.vaults.vault_forms import refuse_signing_form, require_vault_member
 from quorate.deposits.models import AddressBalance
 from quorate.deposits.selectors import followed_chains
 from quorate.deposits.sweep_senders import find_senders, load_holdings, select_holdings, sort_holdings
@@ -111,6 +111,8 @@ def _label(row: AddressBalance, asset: NamedToken, has_gas: bool) -> str:
 def sweep(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Let the user choose an asset and the terms, review the addresses, and start the sweep."""
     ctx, vault = require_vault_member(request, vault_id)
+    if refusal := refuse_signing_form(ctx, vault, needs_ecdsa=True):
+        return refusal
     book, action = policies.current_policy(vault).book, request.POST.get("act")
     assets = {
         f"{id}-{each.contract}": (id, each) for id in followed_chains() for each in list_assets(book, id)

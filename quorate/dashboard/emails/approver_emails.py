@@ -2,13 +2,14 @@
 
 A periodic sweep over the open requests queues the e-mails as `Letter` rows, and workers send these rows. A
 dead worker therefore loses nothing, and a mail server outage only causes a delay. An e-mail describes the
-request and links to its page. Opening a page never approves anything. The e-mails of `offline_emails` use the
-same queue.
+request and links to its page. Opening a page never approves anything. The e-mails of `offline_emails` and
+`alert_emails` use the same queue.
 """
 
 import logging
 import secrets
 from datetime import timedelta
+from typing import Any
 from uuid import UUID
 
 from django.core.mail import EmailMessage
@@ -19,8 +20,8 @@ from foundation.app_settings import app_settings
 from foundation.runtime.leases import Lease, unleased
 from quorate.dashboard.display.labels import request_title
 from quorate.dashboard.display.untrusted_text import reveal
-from quorate.dashboard.emails import offline_emails
-from quorate.dashboard.models import Letter, LetterKind
+from quorate.dashboard.emails import alert_emails, offline_emails
+from quorate.dashboard.models import FreezeLetter, Letter, LetterKind
 from quorate.dashboard.onboarding.node_setup import node_page_url
 from quorate.dashboard.requests.summaries import summary_sentence
 from quorate.dashboard.selectors import open_votes
@@ -28,6 +29,7 @@ from quorate.webhooks import smtp_errors
 from tss.models import Refusal, State, Voter
 from tss.representation import request_url
 from tss.requests.replaced_nodes import REFRESH_NEEDED
+from vaults import upgrades
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 
@@ -62,7 +64,24 @@ def queue_due_emails() -> int:
         _queue_emails(LetterKind.WAITING, _list_owners(unnotified))
         + _queue_emails(LetterKind.REMINDER, _list_owners(expiring))
         + _queue_emails(LetterKind.OFFLINE, offline_emails.list_due())
+        + _queue_alerts()
     )
+
+
+def _queue_alerts() -> int:
+    emails = list(alert_emails.list_due_for_freezes())
+    for email in emails:
+        email.message_id = _new_message_id()
+    count = len(FreezeLetter.objects.bulk_create(emails, ignore_conflicts=True))
+    for kind in (LetterKind.NOTICE, LetterKind.OBJECTED):
+        # A worker of 0.5.0 would take these kinds for a call to vote.
+        if (due := alert_emails.list_due(kind)) and upgrades.is_finished("0.6.0"):
+            count += _queue_emails(kind, due)
+    return count
+
+
+def _new_message_id() -> str:
+    return f"{secrets.token_hex(16)}@quorate"
 
 
 def _wanted_votes() -> "QuerySet[Voter]":
@@ -89,25 +108,29 @@ def _list_owners(voters: "QuerySet[Voter]") -> set[tuple[str, UUID]]:
 
 def _queue_emails(kind: LetterKind, recipients: set[tuple[str, UUID]]) -> int:
     emails = [
-        Letter(request_id=request, member_id=member, kind=kind, message_id=f"{secrets.token_hex(16)}@quorate")
+        Letter(request_id=request, member_id=member, kind=kind, message_id=_new_message_id())
         for request, member in sorted(recipients, key=str)
     ]
     return len(Letter.objects.bulk_create(emails, ignore_conflicts=True))
 
 
-def due_email_ids() -> list[int]:
+def due_email_ids(model: type[Letter | FreezeLetter] = Letter) -> list[int]:
     """Return the ids of the e-mails that should be sent now, oldest first."""
-    rows = Letter.objects.filter(unleased(), sent_at=None, due_at__lte=timezone.now()).order_by("due_at")
+    rows = model.objects.filter(unleased(), sent_at=None, due_at__lte=timezone.now()).order_by("due_at")
     return list(rows.values_list("pk", flat=True)[:_BATCH])
 
 
-def send_email(email_id: int) -> bool:
+def send_freeze_email(email_id: int) -> bool:
+    return send_email(email_id, FreezeLetter)
+
+
+def send_email(email_id: int, model: type[Letter | FreezeLetter] = Letter) -> bool:
     """Send one queued e-mail, and return whether it was sent.
 
     Nothing is sent if another worker holds the lease or the e-mail is no longer needed. If a worker
     dies while sending, the e-mail is sent again with the same Message-ID after the lease expires.
     """
-    lease = _claim(email_id)
+    lease = _claim(email_id, model)
     if lease is None:
         return False
     email, leased_row = lease.row, lease.fenced_row()
@@ -132,9 +155,9 @@ def send_email(email_id: int) -> bool:
     return True
 
 
-def _claim(email_id: int) -> Lease[Letter] | None:
+def _claim(email_id: int, model: type[Letter | FreezeLetter] = Letter) -> Lease[Any] | None:
     """Lease an e-mail that is due and count the attempt. Return None if it cannot be leased."""
-    rows = Letter.objects.filter(pk=email_id, sent_at=None, due_at__lte=timezone.now())
+    rows = model.objects.filter(pk=email_id, sent_at=None, due_at__lte=timezone.now())
     return Lease.claim(rows, seconds=_LEASE_S, attempts=F("attempts") + 1)
 
 
@@ -145,9 +168,13 @@ def _vote_is_open(email: Letter) -> bool:
     return _wanted_votes().filter(request=email.request, node__owner=email.member).exists()
 
 
-def _build_message(email: Letter) -> EmailMessage | None:
+def _build_message(email: Letter | FreezeLetter) -> EmailMessage | None:
     """Build the message, or return None if its recipient no longer needs it."""
-    if email.kind == LetterKind.OFFLINE:
+    if isinstance(email, FreezeLetter):
+        text = alert_emails.compose_for_freeze(email)
+    elif email.kind in (LetterKind.NOTICE, LetterKind.OBJECTED):
+        text = alert_emails.compose(email)
+    elif email.kind == LetterKind.OFFLINE:
         text = offline_emails.compose(email.request, email.member)
     else:
         text = _compose_call_to_vote(email) if _vote_is_open(email) else None

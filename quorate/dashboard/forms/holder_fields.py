@@ -18,8 +18,12 @@ from tss.builders.first_history import (
     UNPROVED,
     UNPROVED_RISK,
     list_obstacles,
+    list_old_nodes,
 )
-from vaults.models import Group, Node, NodeKind, Role, Vault
+from tss.builders.node_versions import REQUESTER_VOTES
+from vaults import upgrades
+from vaults.models import Group, Node, NodeKind, Organisation, Role, Vault
+from vaults.policies import OPTIONS_SINCE
 from vaults.recovery_overlap import describe_overlap
 from vaults.representation import is_online
 from vaults.selectors import usable_nodes
@@ -144,6 +148,22 @@ class HoldersForm(forms.Form):
     def holder_choices(values: dict[str, Any]) -> list[HolderChoice]:
         """Return the selected holders in the form that the services expect."""
         return [HolderChoice(tss_node_id=node_id) for node_id in values["key_share_holders"]]
+
+
+class RequesterVotesField(forms.BooleanField):
+    """The policy option `requester_votes`. For a new vault, it is ticked unless that shuts out a node."""
+
+    def __init__(self, organisation: Organisation | None = None) -> None:
+        super().__init__(
+            label="Count a holder's approval of their own request",
+            help_text="Another person must always approve too. Without this option, a holder who requests a "
+            "payment from a 2-of-3 vault needs both others. Once the vault has a key, only a vote changes "
+            f"it. Nodes older than {OPTIONS_SINCE} can never hold shares of a vault that has had it.",
+            required=False,
+            initial=organisation is not None
+            and upgrades.is_finished(OPTIONS_SINCE)
+            and not list_old_nodes(organisation, None, REQUESTER_VOTES),
+        )
 
 
 class FirstKeyForm(HoldersForm):

@@ -25,6 +25,7 @@ from quorate.dashboard.forms.base import (
     form_view,
     require_member,
 )
+from quorate.dashboard.forms.holder_fields import RequesterVotesField
 from quorate.dashboard.models import KeyPlan
 from quorate.dashboard.onboarding import key_plans
 from quorate.dashboard.organisation.member_fields import require_exclusive_user
@@ -33,7 +34,7 @@ from quorate.payments import provider
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import policies, services
 from vaults.errors import ServiceError, invalid
-from vaults.models import Member, Role, Vault, VaultType
+from vaults.models import Member, Organisation, Role, Vault, VaultType
 from wire.holders.manifest import MAX_PARTICIPANTS
 
 _SIGN_ONLY_NETWORKS = ("Bitcoin", "Solana", "Tron", "Cosmos")
@@ -65,9 +66,8 @@ class InvitedHoldersForm(forms.Form):
     )
     threshold = forms.IntegerField(
         label="Threshold",
-        help_text="The number of holders who must approve a payment. The approval of the person who requests "
-        "it does not count. With 2 of 3, one holder can be away or lose their computer, but if a holder "
-        "requests a payment, both others must approve.",
+        help_text="The number of holders who must approve a payment. With 2 of 3, one holder can be away or "
+        "lose their computer.",
         min_value=2,
         initial=2,
     )
@@ -95,17 +95,24 @@ class VaultSetupForm(InvitedHoldersForm):
         "other networks too. Balances and broadcasting need an RPC provider, which the operator sets.",
         choices=_list_networks,
     )
-    field_order: tuple[str, ...] = ("name", "holders", "threshold", "network")
+    field_order: tuple[str, ...] = ("name", "holders", "threshold", "requester_votes", "network")
+
+    def __init__(self, data: Any, organisation: Organisation) -> None:
+        super().__init__(data)
+        self.fields["requester_votes"] = RequesterVotesField(organisation)
+        self.order_fields(self.field_order)
 
 
 @form_view
 def set_up_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
     """Create a vault, the missing members and their invitations, all or nothing."""
     ctx = require_member(request, organisation_id)
-    form = VaultSetupForm(ctx.post_data)
+    form = VaultSetupForm(ctx.post_data, ctx.organisation)
     if form.is_valid() and check_recent_login(request, form):
         values = form.cleaned_data
         changes, warning = _check_preset_tokens(values["network"])
+        if values["requester_votes"]:
+            changes["requester_votes"] = True
         try:
             with transaction.atomic():
                 vault = services.create_vault(

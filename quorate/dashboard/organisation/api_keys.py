@@ -46,7 +46,7 @@ class NewApiKeyForm(forms.Form):
     member = forms.ChoiceField(
         label="Owner",
         required=False,
-        help_text="A member's key is limited by the member's role. The member's own approval does not count "
+        help_text="A member's key is limited by the member's role. The member's own approval may not count "
         "for requests that the key creates.",
     )
     scopes = forms.ChoiceField(

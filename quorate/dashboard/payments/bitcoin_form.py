@@ -14,7 +14,7 @@ from chains.decoders.effects import DecodeError
 from quorate.dashboard.forms.base import form_view
 from quorate.dashboard.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.dashboard.requests.sign_forms import PaymentForm, create_sign_request
-from quorate.dashboard.vaults.vault_forms import require_vault_member
+from quorate.dashboard.vaults.vault_forms import refuse_signing_form, require_vault_member
 from quorate.dashboard.views import get_request_or_404
 from tss.ceremonies.signatures import find_incomplete_psbt
 from tss.models import TssRequest
@@ -78,6 +78,8 @@ def pay_bitcoin(request: HttpRequest, vault_id: str) -> HttpResponse:
     The `of` query parameter names an earlier request whose PSBT needs more of the vault's signatures.
     """
     ctx, vault = require_vault_member(request, vault_id)
+    if refusal := refuse_signing_form(ctx, vault):
+        return refusal
     earlier_id = request.GET.get("of", "")
     form = PsbtForm(
         ctx.post_data,

@@ -20,7 +20,7 @@ from quorate.dashboard.forms.typed_fields import AmountField, GasPriceField, Rec
 from quorate.dashboard.payments.transfer_details import first_senders
 from quorate.dashboard.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.dashboard.requests.sign_forms import PaymentForm
-from quorate.dashboard.vaults.vault_forms import require_vault_member
+from quorate.dashboard.vaults.vault_forms import refuse_signing_form, require_vault_member
 from quorate.payments import accounts, queue, services
 from quorate.payments.models import Transfer
 from quorate.payments.preparation import (
@@ -285,6 +285,8 @@ def read_from_index(request: HttpRequest) -> int | None:
 def pay(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a transfer of a coin or a token on an EVM chain."""
     ctx, vault = require_vault_member(request, vault_id)
+    if refusal := refuse_signing_form(ctx, vault, needs_ecdsa=True):
+        return refusal
     form = EvmPaymentForm(ctx.post_data, vault, read_from_index(request))
     if "all_networks" not in request.GET:
         form.show_chains_in_use(f"?{urlencode({**request.GET.dict(), 'all_networks': 1})}")

@@ -14,7 +14,7 @@ from quorate.dashboard.payments.pay_form import (
     preview_or_transfer,
     read_from_index,
 )
-from quorate.dashboard.vaults.vault_forms import require_vault_member
+from quorate.dashboard.vaults.vault_forms import refuse_signing_form, require_vault_member
 from quorate.payments.csv_reader import CsvFileError, decode_csv
 from quorate.payments.errors import RowError
 from quorate.payments.models import Transfer
@@ -117,6 +117,8 @@ class PayoutForm(TransferForm):
 def pay_batch(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create one transfer for each row of a CSV file, and one Sign request for all of them."""
     ctx, vault = require_vault_member(request, vault_id)
+    if refusal := refuse_signing_form(ctx, vault, needs_ecdsa=True):
+        return refusal
     return preview_or_transfer(
         ctx,
         PayoutForm(ctx.post_data, request.FILES, vault, read_from_index(request)),

@@ -100,7 +100,7 @@ def _find_problems(
 
 
 def _explain_refusal(request: TssRequest, refusal: Refusal) -> Iterator[tuple[str, HolderTask]]:
-    nodes = [voter.node for voter in request.voters.all()]
+    nodes = [voter.node for voter in request.voters.all() if voter.source or voter.target]
     compare = pairing_links(*nodes)[0]
     if refusal.code in (_NO_ANCHOR, _UNPINNED) and all(map(can_pair, nodes)):
         text = "Meet the other holders in one call, and compare the code that the nodes' pages show."

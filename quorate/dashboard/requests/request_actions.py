@@ -26,14 +26,11 @@ from quorate.dashboard.requests import request_page, summaries
 from quorate.dashboard.vaults.signing_groups import explain_new_signing_group
 from quorate.dashboard.views import get_request_or_404
 from tss import services
-from tss.builders.first_history import (
-    explain_unproved,
-)
+from tss.abilities import CREATE_REQUEST_SCOPE
 from tss.models import RequestType, TssRequest
+from tss.reports.review_flags import describe_consequences
 from tss.services.resubmit import check_resubmitted_tokens
 from vaults.errors import ServiceError
-
-CREATE_REQUEST_SCOPE = "mpc_key_group.create"
 
 
 class RequestForm(forms.Form):
@@ -95,7 +92,7 @@ def _preview_context(ctx: MemberContext, new_request: TssRequest) -> dict[str, A
         **(_sign_context(request, is_batch=is_batch) if request.type == RequestType.SIGN else {}),
         "asked": request,
         "signing_changes": list(explain_new_signing_group(request)),
-        "unproved_warning": explain_unproved(request),
+        "consequences": [each for each in describe_consequences(request) if each not in summary.cautions],
         "heading": labels.request_title(request),
         "meaning": summary,
         "members": request_page.named_members(request, summary),

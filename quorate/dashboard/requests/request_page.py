@@ -137,6 +137,8 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
         "progress": progress,
         "request_progress": request_progress,
         "timeline": [_timeline_entry(entry, names | actor_names) for entry in entries],
+        "objections": [each for each in entries if each["kind"] == "objected"],
+        "may_be_objected": is_open and any(not (x.source or x.target) for x in request.voters.all()),
         "evidence": serialize_evidence(request)["evidence"],
     }
 

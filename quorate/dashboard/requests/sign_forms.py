@@ -13,7 +13,12 @@ from chains.wallet_chains import personal_sign_message
 from quorate.dashboard.forms.base import MemberContext, form_view
 from quorate.dashboard.forms.typed_fields import VerbatimTextField
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
-from quorate.dashboard.vaults.vault_forms import GroupField, groups_with_shares, require_vault_member
+from quorate.dashboard.vaults.vault_forms import (
+    GroupField,
+    groups_with_shares,
+    refuse_signing_form,
+    require_vault_member,
+)
 from tss.models import RequestType, TssRequest
 from vaults.models import GroupType, Vault
 from wire.intents.sign_batch import BatchItem, SignBatch
@@ -76,6 +81,8 @@ class SignMessageForm(SignRequestForm):
 def sign_message(request: HttpRequest, vault_id: str) -> HttpResponse:
     """Create a Sign request for a text message, signed by the vault's first EVM or Solana address."""
     ctx, vault = require_vault_member(request, vault_id)
+    if refusal := refuse_signing_form(ctx, vault):
+        return refusal
     form = SignMessageForm(ctx.post_data)
     form.add_group_field(vault)
 

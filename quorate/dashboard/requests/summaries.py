@@ -81,6 +81,9 @@ def _summary_context(request: TssRequest, documents: ParsedDocuments) -> VaultCo
         active = freezes.list_active_freezes(request.vault_id)
         return VaultContext(lifts_freeze=any(freeze.is_lifted_by(intent) for freeze in active))
     if intent.source is None or intent.source.role != "recovery":
+        main = documents.source if intent.type == RequestType.ROLE_CHANGE else None
+        return VaultContext(old_main_holders=main.node_ids if main else ())
+    if intent.type not in (RequestType.RECOVERY, RequestType.ROLE_CHANGE):
         return VaultContext()
     sets = ShareSet.objects.filter(group__vault=request.vault_id, created_at__lte=request.created_at)
     if intent.retires:
@@ -89,7 +92,9 @@ def _summary_context(request: TssRequest, documents: ParsedDocuments) -> VaultCo
         sets = sets.filter(group__type=GroupType.MAIN).exclude(group=request.target_group_id)
     text = sets.order_by("-pk").values_list("manifest", flat=True).first()
     roster = parse_manifest(text) if text else None
-    return VaultContext(old_main=GroupQuorum.of(roster) if roster else None)
+    return (
+        VaultContext(GroupQuorum.of(roster), old_main_holders=roster.node_ids) if roster else VaultContext()
+    )
 
 
 def load_documents(request: TssRequest) -> ParsedDocuments:

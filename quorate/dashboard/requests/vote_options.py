@@ -10,6 +10,7 @@ from quorate.dashboard.account_urls import PasskeyVoteUrls
 from quorate.dashboard.actions import ActionLink, joining_link, pairing_links
 from quorate.dashboard.onboarding.node_setup import card_passkey_ids, current_report, node_page_url
 from quorate.dashboard.permissions import Viewer
+from tss.abilities import Ability, find_holder_ability
 from tss.documents import get_holder_cards
 from tss.models import Refusal, SignedBy, State, TssRequest, Voter
 from tss.requests.replaced_nodes import REFRESH_NEEDED
@@ -96,13 +97,16 @@ def _explain_no_vote(viewer: Viewer, request: TssRequest) -> VoteObstacle | None
     if own and {voter.node_id for voter in own} <= set(request.excluded_nodes.split()):
         return VoteObstacle("Your approval does not count, because your node is replaced or cannot sign.")
     if request.organisation_id not in viewer.organisations or any(
-        voter.target or voter.counts_as_source for voter in own
+        find_holder_ability(voter) == Ability.VOTE for voter in own
     ):
         return None
     if any(voter.source for voter in own):
         return VoteObstacle(
             "You cannot approve this request, because you made it. Other holders must approve it."
         )
+    if own:
+        link = ActionLink("Object on my node", node_page_url(f"/request/{request.digest}"))
+        return VoteObstacle("You have no vote on this request, but you can object to it.", link)
     members = Member.objects.filter(user=viewer.user, organisation=request.organisation_id)
     role, node_count = members.annotate(node_count=Count("nodes")).values_list("role", "node_count")[0]
     if role not in VOTING_ROLES:
@@ -124,7 +128,7 @@ def _find_setup_obstacle(
     rows = Node.objects.filter(pk__in=[voter.node_id for voter in voters]).select_related("setup")
     nodes = list(rows.annotate(refusal=Subquery(refusals.values("code"))))
     targets = {voter.node_id for voter in request.voters.all() if voter.target}
-    voting_nodes = [voter.node for voter in request.voters.all()]
+    voting_nodes = [voter.node for voter in request.voters.all() if voter.source or voter.target]
     if all(node.refusal == REFRESH_NEEDED for node in nodes):
         return VoteObstacle(
             "Your node cannot sign this request, because it was restored from a backup. Other holders must "

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from math import comb
 
-from tss.builders.source_holders import cap_approvals
+from tss.abilities import cap_approvals
 from tss.documents import parse_manifest, parse_policy
 from vaults.models import Group, GroupType, Node, NodeKind
 from vaults.selectors import signing_groups, signing_type

@@ -11,6 +11,7 @@ from django.urls import reverse
 from quorate.dashboard.address_book.edits import content_id
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import as_form_errors, form_view
+from quorate.dashboard.forms.holder_fields import RequesterVotesField
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.vaults.policy_overview import CREATOR_LABELS
 from quorate.dashboard.vaults.vault_forms import require_vault_member
@@ -18,7 +19,7 @@ from tss.models import RequestType, TssRequest
 from tss.services.guarded_group_changes import set_first_policy
 from vaults import policies
 from wire.intents.intent import EXPORT, REQUEST_TYPES
-from wire.policy.vault_policy import CREATORS, VaultPolicy
+from wire.policy.vault_policy import CREATORS, OPTIONS, VaultPolicy
 
 _HOUR_MS = 3600 * 1000
 _CREATORS_FIELD_PREFIX = "may_"
@@ -27,7 +28,7 @@ _SETTINGS = (
     "export_approvals",
     "request_lifetime",
     "erase_grace",
-    "erase_after_backup",
+    *OPTIONS,
     "shared_nodes",
 )
 
@@ -41,6 +42,7 @@ class VaultPolicyForm(RequestForm):
         "applies.",
         min_value=2,
     )
+    requester_votes = RequesterVotesField()
     export_approvals = forms.IntegerField(
         label="Approvals required to export the private key",
         help_text="This applies only if a role may request an export.",
@@ -53,7 +55,7 @@ class VaultPolicyForm(RequestForm):
     )
     erase_after_backup = forms.BooleanField(
         label="Keep old shares until enough holders have saved their new shares",
-        help_text=f"This needs a proved history. Nodes older than {policies.ERASE_AFTER_BACKUP_SINCE} can "
+        help_text=f"This needs a proved history. Nodes older than {policies.OPTIONS_SINCE} can "
         "then never hold shares of this vault.",
         required=False,
     )
@@ -71,7 +73,7 @@ class VaultPolicyForm(RequestForm):
                 },
                 "request_lifetime": policy.request_lifetime // _HOUR_MS,
                 "erase_grace": policy.erase_grace // _HOUR_MS,
-                "erase_after_backup": policy.erase_after_backup,
+                **{name: getattr(policy, name) for name in OPTIONS},
                 "version": _settings_version(policy),
             },
         )
@@ -98,7 +100,7 @@ class VaultPolicyForm(RequestForm):
             "export_approvals": values["export_approvals"] if EXPORT in creators else None,
             "request_lifetime": values["request_lifetime"] * _HOUR_MS,
             "erase_grace": values["erase_grace"] * _HOUR_MS,
-            "erase_after_backup": values["erase_after_backup"],
+            **{name: values[name] for name in OPTIONS},
             "shared_nodes": values["shared_nodes"],
         }
         # The form rounds durations to whole hours. Skip unedited fields, so that they keep their exact

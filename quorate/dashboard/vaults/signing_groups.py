@@ -19,9 +19,9 @@ def explain_new_signing_group(request: TssRequest) -> Iterator[str]:
         return
     needed, most = count_payment_approvals(group.threshold, group.participants, parse_policy(request.policy))
     spare = group.participants - needed
-    outcome = (
-        "it can sign nothing" if spare < 0 else f"{spare or 'none'} of them can be absent or be the requester"
-    )
+    outcome = "it can sign nothing" if spare < 0 else f"{spare or 'none'} of them can be absent"
+    if spare > 0 and not parse_policy(request.policy).requester_votes:
+        outcome += " or be the requester"
     name = "This group" if group.type == GroupType.SIGNING else "The current Main group becomes one. It"
     text = (
         f"{SIGNS_INSTEAD} {name} has {group.participants} holders and a payment needs {needed}, so {outcome}."

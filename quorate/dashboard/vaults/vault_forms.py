@@ -16,12 +16,13 @@ from quorate.dashboard.forms.holder_fields import (
     FirstKeyForm,
     NodeOffer,
     OverlapCheckedForm,
+    RequesterVotesField,
     create_chosen_group,
     group_label,
     offer_nodes,
 )
 from quorate.dashboard.permissions import get_viewer
-from quorate.dashboard.requests.request_actions import CREATE_REQUEST_SCOPE, RequestForm
+from quorate.dashboard.requests.request_actions import RequestForm
 from quorate.dashboard.vaults.group_page import find_group
 from quorate.dashboard.vaults.signing_groups import SIGNS_INSTEAD
 from quorate.dashboard.vaults.vault_state import (
@@ -31,12 +32,12 @@ from quorate.dashboard.vaults.vault_state import (
     load_vault_state,
 )
 from quorate.dashboard.views import get_vault_or_404
-from tss.builders.source_holders import is_own_node
+from tss.abilities import CREATE_REQUEST_SCOPE, is_other_person
 from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
 from tss.services import guarded_group_changes, request_first_key
 from vaults import selectors, services
-from vaults.models import Group, GroupStatus, GroupType, NodeKind, Organisation, Vault
+from vaults.models import Group, GroupStatus, GroupType, Organisation, Vault
 from wire.typed_input import normalize_text
 
 _KEYGEN_GUIDE = Guide(
@@ -62,6 +63,17 @@ def require_vault_member(
     viewer = get_viewer(request)
     vault = get_vault_or_404(viewer, vault_id)  # type: ignore[arg-type]
     return require_member(request, vault.organisation_id, scope), vault
+
+
+def refuse_signing_form(
+    ctx: MemberContext, vault: Vault, *, needs_ecdsa: bool = False
+) -> HttpResponse | None:
+    """Return the page that replaces an empty form if the member cannot get anything signed, or else None."""
+    if ctx.post_data is not None:
+        return None
+    obstacle = load_vault_state(ctx, vault).find_signing_obstacle(needs_ecdsa=needs_ecdsa)
+    title, back = f"You cannot request a signature from {vault.name}", reverse("admin:vault", args=[vault.id])
+    return render_obstacle(ctx, obstacle, title=title, back=back) if obstacle else None
 
 
 def groups_with_shares(vault: Vault, *types: GroupType) -> list[Group]:
@@ -93,6 +105,7 @@ class NewVaultForm(FirstKeyForm):
     def __init__(self, data: Any, offer: NodeOffer, organisation: Organisation) -> None:
         super().__init__(data, offer, None)
         self._organisation = organisation
+        self.fields["requester_votes"] = RequesterVotesField(organisation)
 
     def clean_name(self) -> str:
         # `request_first_key` would continue with the existing vault, which the user does not expect here.
@@ -128,7 +141,7 @@ def _find_too_few_holders(offer: NodeOffer, required_approvals: int) -> Obstacle
     """Return the obstacle if the offered nodes cannot form a Main group."""
     if obstacle := offer.find_obstacle(minimum=max(2, required_approvals)):
         return obstacle
-    if all(node.kind == NodeKind.SERVICE or is_own_node(node, offer.ctx.actor) for node in offer.nodes):
+    if not any(is_other_person(node, offer.ctx.member) for node in offer.nodes):
         return offer.enrol_advice("Another person must approve the new key, but no other person has a node.")
     return None
 
@@ -198,6 +211,7 @@ def _keygen_request_factory(
             history=values["history"],
             # Somebody may have chosen the policy of an existing vault.
             prefer_backups=not vault_name,
+            requester_votes=values.get("requester_votes", False),
         )
 
     return create
@@ -229,7 +243,7 @@ class NewGroupForm(RequestForm, OverlapCheckedForm):
     def __init__(self, data: Any, offer: NodeOffer, state: VaultState, main: Group, type: str) -> None:
         super().__init__(data, offer, initial={"key_share_holder_group_type": type})
         self._main = main
-        nodes = [node for node in state.remaining_nodes(main) if not is_own_node(node, state.ctx.actor)]
+        nodes = state.propose(main, RequestType.KEY_GEN_FROM_KEY_GROUP).list_counting(state.ctx.member)
         # A request can name only a threshold of holders, which is too few for some policies.
         can_name = state.approvals_needed(main, RequestType.KEY_GEN_FROM_KEY_GROUP) == main.threshold
         self.fields["source_node_ids"] = forms.MultipleChoiceField(

@@ -7,11 +7,16 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
+from mpc.session import MAX_PAIRED
+from tss.abilities import may_request
 from tss.nodes import backup_status
+from tss.reports.lockouts import Roster, Team, build_team
 from tss.reports.readiness import GroupReadiness, load_readiness
-from vaults.models import GroupType, Holder, Vault
+from vaults.models import ApiKey, GroupType, Holder, Member, Vault
 from vaults.policies import find_vaults_without_book
-from vaults.representation import exported_at
+from vaults.representation import exported_at, is_online
+from vaults.scopes import READ_SCOPES
+from wire.intents.intent import POLICY_CHANGE, SIGN
 
 
 @dataclass(frozen=True)
@@ -76,6 +81,31 @@ UNTESTED = Health(
     "The vault can sign, but too few backups were tested recently.",
     *_RECOVERY_TAB,
 )
+NO_ECDSA = Health(
+    "warn",
+    "Cannot sign ECDSA",
+    f"Payments on Ethereum and most other networks need a Signing group of at most {MAX_PAIRED} holders.",
+    *_HOLDERS_TAB,
+)
+_POLICY_TAB = ("admin:vault_policy", "See the policy")
+NO_REQUESTER = Health(
+    "warn",
+    "Members cannot pay now",
+    "No member may request a payment, or too few holders can approve besides the requester.",
+    *_POLICY_TAB,
+)
+NO_LARGE_REQUESTER = Health(
+    "warn",
+    "Large payments blocked",
+    "For the highest spending tier, too few holders can approve besides the requester.",
+    *_POLICY_TAB,
+)
+NO_UNFREEZE = Health(
+    "warn",
+    "Policy cannot be changed",
+    "The vault can sign, but no member could get a freeze lifted or the vault policy changed.",
+    *_POLICY_TAB,
+)
 READY = Health("good", "Ready", "Enough key holders are online to sign, and enough backups are tested.")
 
 
@@ -93,13 +123,19 @@ class HolderBackup:
 
 
 def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
-    """Return the health of each vault by its id, in at most three queries. Prefetch `root_keys`."""
+    """Return the health of each vault by its id, in at most five queries. Prefetch `root_keys`."""
     without_book = find_vaults_without_book(vaults)
     signing = load_readiness(vaults)
     groups: defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]] = defaultdict(lambda: defaultdict(list))
     holders = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
-    for holder in holders.select_related("group").defer("group__manifest"):
+    for holder in holders.select_related("group", "node").defer("group__manifest", "node__holder_card"):
         groups[holder.group.vault_id][holder.group_id].append(holder)
+    organisations = {vault.organisation_id for vault in vaults}
+    members: defaultdict[uuid.UUID, list[Member]] = defaultdict(list)
+    for member in Member.objects.filter(organisation__in=organisations, user__is_active=True):
+        members[member.organisation_id].append(member)
+    # This query runs only for a vault whose policy lets no member make some request.
+    service_keys = ApiKey.objects.filter(organisation__in=organisations, member=None, revoked_at=None)
 
     def assess_one(vault: Vault) -> Health:
         if any(group.is_frozen for group in signing.get(vault.pk, ())):
@@ -113,10 +149,36 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
         if exported_at(vault):
             return EXPORTED
         signers = signing.get(vault.pk, ())
-        health = _assess_signing(signers) or _assess_protection(list(groups[vault.pk].values()))
-        return _assess_tiers(signers) if health == READY else health
+        if (health := _assess_signing(signers)) and health.level == "bad":
+            return health
+        in_use = list(groups[vault.pk].values())
+        team = build_team(vault, (Roster.of(x[0].group, x) for x in in_use), members[vault.organisation_id])
+
+        def team_for(type: str) -> Team:
+            """Return the team, which is a service account if the policy leaves this type to programs."""
+            if any(may_request(member, team.policy, type) for member in team.members):
+                return team
+            keys = (key for key in service_keys if key.organisation_id == vault.organisation_id)
+            return replace(team, members=[None for key in keys if {*key.scopes} - {*READ_SCOPES}][:1])
+
+        payers = replace(team_for(SIGN), rosters=[Roster.of(x[0].group, x, _list_absent(x)) for x in in_use])
+        if not team.can_sign_ecdsa():
+            return NO_ECDSA
+        if not payers.can_pay():
+            return NO_REQUESTER
+        if (health := health or _assess_protection(in_use)) != READY or (
+            health := _assess_tiers(signers)
+        ) != READY:
+            return health
+        if not payers.can_pay(any_amount=True):
+            return NO_LARGE_REQUESTER
+        return READY if team_for(POLICY_CHANGE).can_unfreeze() else NO_UNFREEZE
 
     return {vault.pk: assess_one(vault) for vault in vaults}
+
+
+def _list_absent(holders: Sequence[Holder]) -> set[str]:
+    return {each.node_id for each in holders if each.needs_refresh or not is_online(each.node)}
 
 
 def _assess_signing(groups: Sequence[GroupReadiness]) -> Health | None:

@@ -21,6 +21,7 @@ from quorate.dashboard.views import TemplateAndContext, get_vault_or_404, live_u
 from quorate.payments import balance_cache
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.nodes import backup_status
+from tss.reports.lockouts import Roster, build_team
 from vaults import policies
 from vaults.models import Group, GroupStatus, GroupType, Vault
 from vaults.representation import exported_at
@@ -172,6 +173,7 @@ def recovery(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
     gone = frozenset(request.GET.getlist("gone")).intersection(seats)
     now = loss_tolerance.simulate_loss(in_use, ()).groups
     recovery_groups = [each for each in now if each.group.type == GroupType.RECOVERY]
+    team = build_team(vault, (Roster.of(each, list(each.holders.all())) for each in in_use)).without(gone)
     return "dashboard/vault_recovery.html", {
         **_tab_context(viewer, vault, "recovery"),
         "addresses": deposit_addresses.context(vault, request.GET) if _asks_for_addresses(request) else None,
@@ -182,6 +184,7 @@ def recovery(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
         "has_recovery_group": bool(recovery_groups),
         "holders": [(holder, node_id in gone) for node_id, holder in seats.items()],
         "gone": gone,
+        "team": team,
         "outlook": loss_tolerance.simulate_loss(in_use, gone),
         "topology": diagrams.topology(loss_tolerance.simulate_loss(groups, gone), gone),
         "survival": loss_tolerance.loss_table(in_use),

@@ -11,23 +11,21 @@ from django.db.models import Prefetch
 from django.urls import reverse
 
 from foundation.app_settings import app_settings
+from mpc.session import MAX_PAIRED
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.forms.base import MemberContext
 from quorate.dashboard.forms.guided_flow import Obstacle
-from quorate.dashboard.requests.request_actions import CREATE_REQUEST_SCOPE
 from tss import freezes
+from tss.abilities import Proposal, list_submitters, may_request
 from tss.builders.node_versions import FEATURE_VERSIONS, find_newest_feature
-from tss.builders.source_holders import cap_approvals, is_own_node
-from tss.documents import parse_intent, parse_manifest, parse_policy
+from tss.documents import parse_intent, parse_policy
 from tss.models import OPEN_STATES, Ceremony, CeremonyState, RequestType, State, TssRequest
 from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import find_revoked
 from vaults.models import Group, GroupType, Holder, Member, Node, Role, Vault
 from vaults.representation import is_online
-from vaults.scopes import role_allows
-from vaults.selectors import groups_in_use
-from wire.policy.required_approvals import source_approvals_needed
+from vaults.selectors import groups_in_use, signing_groups
 from wire.policy.vault_policy import VaultPolicy
 from wire.software_version import parse_version
 from wire.votes.freeze import FROZEN_TYPES
@@ -70,7 +68,7 @@ class VaultState:
 
     def find_policy_obstacle(self, type: str) -> Obstacle | None:
         """Return the obstacle if the vault's policy or a freeze forbids the member to request `type`."""
-        if self.ctx.member.role not in self.policy.creators.get(type, ()):
+        if not may_request(self.ctx.member, self.policy, type):
             text = (
                 f"The vault policy does not allow your role ({Role(self.ctx.member.role).label}) to request "
                 f"“{label_for(type)}”. Change the policy first."
@@ -100,10 +98,26 @@ class VaultState:
                 return Obstacle(f"{subject} new shares from an unfinished request. Retry it first.", links)
         return None
 
+    def propose(self, source: Group, type: str, lost: Collection[str] = ()) -> Proposal:
+        return Proposal.for_group(type, self.policy, source, lost)
+
     def approvals_needed(self, source: Group, type: str) -> int:
-        needed = source_approvals_needed(type, source.threshold, source.participants, self.policy, ())
-        roster, is_proved = parse_manifest(source.manifest), bool(self.vault.history_tip)
-        return cap_approvals(needed, type, roster, source.holders.all(), is_proved=is_proved)
+        return self.propose(source, type).needed
+
+    def find_signing_obstacle(self, *, needs_ecdsa: bool) -> Obstacle | None:
+        """Return the obstacle if no group could sign even the smallest payment of this member."""
+        too_large = Obstacle(
+            f"This payment needs ECDSA, which only a group of at most {MAX_PAIRED} holders can sign.",
+            (self.link("Add a Signing group", "desk:new_group"),),
+        )
+        obstacles = [
+            too_large
+            if needs_ecdsa and x.participants > MAX_PAIRED
+            else self.find_quorum_obstacle(x, RequestType.SIGN)
+            for x in signing_groups(self.groups)
+        ]
+        of_quorum = obstacles[0] if obstacles and all(obstacles) else None
+        return self.find_policy_obstacle(RequestType.SIGN) or of_quorum
 
     def remaining_nodes(self, group: Group, lost: Collection[str] = ()) -> list[Node]:
         """Return the group's nodes whose approvals count, except those in `lost`."""
@@ -116,14 +130,15 @@ class VaultState:
 
     def find_quorum_obstacle(self, source: Group, type: str, lost: Collection[str] = ()) -> Obstacle | None:
         """Return the obstacle if too few holders of `source` could approve a request of this member (R14)."""
-        remaining, needed = self.remaining_nodes(source, lost), self.approvals_needed(source, type)
+        proposal = self.propose(source, type, lost)
+        remaining, needed = proposal.nodes, proposal.needed
         text = f"The {label_for(source.type)} must approve with {needed} holders"
         if len(remaining) < needed:
             links = (self.link("Recover Main group", "desk:recover"),) if source == self.main else ()
             return Obstacle(f"{text}, but it has only {len(remaining)} left.", links)
-        if len(self._without_own(remaining)) < needed:
+        if len(proposal.list_counting(self.ctx.member)) < needed:
             text += ", and your own node does not count in a request that you submit."
-            if names := self._find_other_requesters(remaining, needed, type):
+            if names := [each.name for each in list_submitters(self.members, proposal)][:3]:
                 return Obstacle(
                     f"{text} Ask {' or '.join(names)} to submit it. That needs only their login, and no node."
                 )
@@ -135,27 +150,15 @@ class VaultState:
             )
         return None
 
-    def _find_other_requesters(self, voters: list[Node], needed: int, type: str) -> list[str]:
-        """Return the names of up to three members whose request of `type` could get `needed` approvals."""
-        return [
-            member.name
-            for member in self.members
-            if member.role in self.policy.creators.get(type, ())
-            and role_allows(member.role, CREATE_REQUEST_SCOPE)
-            and sum(node.owner_id != member.pk for node in voters) >= needed
-        ][:3]
-
     def describe_quorum(self, source: Group, type: str, lost: Collection[str] = ()) -> str:
         """Return a phrase such as "2 holders of the Main group (Ann, Bob, Carol)"."""
-        remaining = self.remaining_nodes(source, lost)
-        counting, needed = self._without_own(remaining), self.approvals_needed(source, type)
+        proposal = self.propose(source, type, lost)
+        remaining, needed = list(proposal.nodes), proposal.needed
+        counting = proposal.list_counting(self.ctx.member)
         if len(counting) < needed:
             counting = remaining  # Another member must submit the request.
         own = "; your own node does not count" if counting != remaining else ""
         return f"{needed} holders of the {label_for(source.type)} ({join_node_names(counting)}{own})"
-
-    def _without_own(self, nodes: Iterable[Node]) -> list[Node]:
-        return [node for node in nodes if not is_own_node(node, self.ctx.actor)]
 
     # Nodes
 

@@ -297,13 +297,17 @@ class AnchorStore(Table):
 
     def holders(self, vault_id: str, data_key: DataKey) -> set[str]:
         """Return the node ids of the holders of each group's newest known share set, except retired sets."""
+        return set(self.holder_keys(vault_id, data_key))
+
+    def holder_keys(self, vault_id: str, data_key: DataKey) -> dict[str, bytes]:
+        """Return the certified signing key of each of the `holders`."""
         newest = [(group_id, self.newest(group_id)) for group_id in self.groups(vault_id)]
         sets = (
             self.certificate(share_set.certificate_hash, data_key)
             for group_id, share_set in newest
             if share_set and not self.is_retired(vault_id, group_id, share_set.epoch)
         )
-        return {node_id for certificate in sets if certificate for node_id in holders_of(certificate)}
+        return {node_id: key for each in sets if each for node_id, key in holders_of(each).items()}
 
     def _load_certificate_row(
         self, certificate_hash: bytes, data_key: DataKey

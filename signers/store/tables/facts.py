@@ -15,6 +15,7 @@ class Fact:
     """What the request with this hex `digest` has established about `subject`.
 
     `subject` starts with the kind of fact, which defines `value`. The times are in Unix milliseconds.
+    An objection has its request in `subject`, and its holder in `digest`.
     """
 
     subject: str

@@ -9,11 +9,11 @@ from signers.store.engine.rows import Table, insert, select
 from wire.intents.intent import MAX_LIFETIME_MS
 
 # The kinds of notice, by their cause: something that holders signed, a valid request that replaces holders, a
-# payment that a rule approved twice, and a request that this node refuses.
-EVENT, TAKEOVER, DUPLICATE, REFUSED = "event", "takeover", "duplicate", "refused"
+# payment that a rule approved twice, a request that this node refuses, and an objection.
+EVENT, TAKEOVER, DUPLICATE, REFUSED, OBJECTED = "event", "takeover", "duplicate", "refused", "objected"
 # The coordinator can cause all kinds but the first at will. Each kind has its own hourly budget and queue, so
 # that a flood of one kind delays no other. The most urgent kind comes first.
-_PER_HOUR = {EVENT: 20, TAKEOVER: 10, DUPLICATE: 2, REFUSED: 2}
+_PER_HOUR = {EVENT: 20, TAKEOVER: 10, OBJECTED: 10, DUPLICATE: 2, REFUSED: 2}
 _MAX_KEPT = 200
 _HOUR_MS = 3600 * 1000
 

@@ -11,6 +11,7 @@ from functools import cache
 
 from signers.store.engine.database import NodeDatabase, Row
 from signers.store.engine.rows import Table
+from signers.store.tables.declined_decisions import DECLINED
 from signers.store.tables.requests import IS_OPEN, OPEN, PEER, REFUSED
 from signers.store.tables.sessions import CLOSED
 from wire.votes.approval import APPROVE
@@ -141,6 +142,7 @@ class UndeliveredItems(Table):
             APPROVE,
             REFUSED,
         )
+        self._execute("DELETE FROM settings WHERE name = ?", DECLINED)
         sql = "UPDATE requests SET refusal_sent = 0 WHERE state = ? AND verdict = ? AND attempt = 0"
         self._execute(sql, OPEN, REFUSED)
 

@@ -10,7 +10,7 @@ from signers.checks.payments import double_payments
 from signers.checks.verdict import DELAYED
 from signers.errors import format_utc
 from signers.store.store import NodeStore
-from signers.store.tables.notice_queue import DUPLICATE, EVENT, REFUSED, TAKEOVER, HolderNotice
+from signers.store.tables.notice_queue import DUPLICATE, EVENT, OBJECTED, REFUSED, TAKEOVER, HolderNotice
 from signers.store.tables.pending_changes import PendingChange
 from signers.store.tables.requests import NOTICE, RequestRecord
 from signers.workflow.notifications.approval_notification import MAX_NOTIFICATION_BYTES, truncate
@@ -30,8 +30,8 @@ def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
     """Tell the holder at once about a request that replaces holders or the Main group (R17)."""
     if record.verdict == NOTICE:
         advice = (
-            "You have no vote on this request. If you did not expect it, contact the other holders"
-            " immediately."
+            "You have no vote on this request. If you did not expect it, press Object on your node's page or"
+            f" run `reject {record.digest[:16]}` on your node, and contact the other holders immediately."
         )
     else:
         later = (
@@ -49,6 +49,12 @@ def notify_takeover(store: NodeStore, record: RequestRecord) -> None:
     # A request that was first shown with wrong documents gets a second notice when it turns out to be valid.
     kind = TAKEOVER if record.code in ("", DELAYED, UNPINNED) else REFUSED
     store.notices.add(HolderNotice(f"{kind} {record.digest}", text, store.now()))
+
+
+def notify_objection(store: NodeStore, record: RequestRecord, node_id: str, warning: str) -> None:
+    """Tell the holder of an objection, which may arrive after their approval or their rule's (R17)."""
+    text = f"{warning}\n\nAny voter can reject request {record.request_id} until it runs."
+    store.notices.add(HolderNotice(f"{OBJECTED} {record.digest} {node_id}", text, store.latest_time()))
 
 
 def notify_double_payment(store: NodeStore, request: CheckedRequest) -> None:

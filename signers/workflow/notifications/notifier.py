@@ -142,7 +142,9 @@ class HolderNotifier(NodePart):
         """
         checked, description = self._check_and_describe(record, policy)
         coordinator_url, request_id = self._store.setting("coordinator"), checked.intent.request_id
-        if node_only_reason := self._node_only_reason(checked):
+        if request_status.is_own_request(self._store, record):
+            advice = f"{request_status.OWN_REQUEST.capitalize()}."
+        elif node_only_reason := self._node_only_reason(checked):
             advice = (
                 f"You must decide on your node, because {node_only_reason}. Press Approve or Reject on its"
                 f" page, or run `approve {request_id}` there."

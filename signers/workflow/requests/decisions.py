@@ -1,11 +1,11 @@
 """The node's verdict on each request, and the decisions of its rules or its holder (R11, R13)."""
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from signers.checks import CheckedRequest, decision_facts
-from signers.checks.governance import acceptances
+from signers.checks.governance import acceptances, objections
 from signers.checks.governance.vote_counting import parse_decisions_leniently
 from signers.checks.holders.roster import UNPINNED
 from signers.checks.intent_checks import MISSING_ATTACHMENT, parse_intent
@@ -59,6 +59,7 @@ class RequestDecisions(NodePart):
         self._runner = runner
         self._introductions = introductions
         self._last_inputs: object = None
+        self._objections: Sequence[NodeApproval] = ()
         self.capacity = RequestCapacity(node.store)
 
     # The holder's decisions
@@ -115,7 +116,7 @@ class RequestDecisions(NodePart):
 
         A rejection ends the request in whatever state it is, and binds this node at once and for ever (R13).
         """
-        decision = self._sign_objection(digest, REJECT, reason)
+        decision = self._sign_veto(digest, REJECT, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
             decision_facts.record_veto(self._store, digest)
@@ -135,7 +136,7 @@ class RequestDecisions(NodePart):
                 "nothing_to_withdraw",
                 "this node has not approved this request, so there is no approval to withdraw",
             )
-        decision = self._sign_objection(record.digest, WITHDRAW, reason)
+        decision = self._sign_veto(record.digest, WITHDRAW, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
             decision_facts.record_veto(self._store, record.digest)
@@ -144,7 +145,7 @@ class RequestDecisions(NodePart):
             self._runner.withdraw(record.digest)
         return decision
 
-    def _sign_objection(self, digest: str, decision: str, reason: str) -> NodeApproval:
+    def _sign_veto(self, digest: str, decision: str, reason: str) -> NodeApproval:
         """Return a signed rejection or withdrawal of the request."""
         return NodeApproval(
             digest=bytes.fromhex(digest),
@@ -179,6 +180,21 @@ class RequestDecisions(NodePart):
         if checked is not None and on_approved is not None:
             on_approved(checked)
         return True
+
+    def receive_objections(self, shown: Sequence[NodeApproval]) -> None:
+        """Store the valid objections to known requests, and notify the holder of each new one (R17)."""
+        # A node that is joining the vault can verify them only later, so each new verdict tries them again.
+        self._objections = shown
+        for digest in {each.digest.hex() for each in shown}:
+            self._store_objections(digest)
+
+    def _store_objections(self, digest: str) -> None:
+        store = self._store
+        for objection in (each for each in self._objections if each.digest.hex() == digest):
+            if record := store.requests.get(digest):
+                with store.database.transaction():
+                    if warning := objections.verify_and_store(store, self._data_key, record, objection):
+                        event_notices.notify_objection(store, record, objection.node_id, warning)
 
     def _reopen(self, record: RequestRecord) -> None:
         """Reopen a closed request that the coordinator presents as open, as after a restore from an old dump.
@@ -300,7 +316,7 @@ class RequestDecisions(NodePart):
                 self._store.log(
                     f"{intent.type.lower()}_notice",
                     f"request {digest}: this node has no vote on this {intent.type} request in vault"
-                    f" {intent.vault_id}; if you disagree with it, contact the other holders immediately",
+                    f" {intent.vault_id}; if you disagree with it, object and call the other holders",
                 )
         log.info(
             "event=request request=%s type=%s digest=%s verdict=%s",
@@ -415,6 +431,7 @@ class RequestDecisions(NodePart):
                 retain_from=expires,
             )
         )
+        self._store_objections(digest)
 
 
 def _log_refusal(digest: str, refusal: RefusalError) -> None:

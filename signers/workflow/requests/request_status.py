@@ -1,5 +1,6 @@
 """The status and description of a stored request, which the command line and the node's page both show."""
 
+from contextlib import suppress
 from dataclasses import replace
 
 from signers.checks.description_context import load_context, parse_documents
@@ -13,13 +14,22 @@ from signers.workflow.history import governance_status
 from signers.workflow.notifications.approval_notification import build_notification
 from signers.workflow.requests.request_description import ShownRequest, describe_request
 from wire.intents.intent import Intent
+from wire.policy.required_approvals import all_voters, required_votes
 from wire.summaries.descriptor_previews import add_previews
-from wire.summaries.documents import ChangeRow
+from wire.summaries.documents import ChangeRow, VaultContext
 from wire.summaries.effects import summarize_effects
 from wire.summaries.policy_changes import address_book_changes
 from wire.summaries.titles import intent_title
+from wire.votes.approval import APPROVE
 
 _UNREADABLE = "This request cannot be displayed"
+NO_VETO = (
+    "You have no vote, so your objection does not stop the request. The voters see it on their own nodes. A"
+    " compromised coordinator can withhold it, and nodes before 0.6.0 do not show it, so call them too."
+)
+OWN_REQUEST = (
+    "this request was made in your name, so your approval does not count; if it is not yours, reject it"
+)
 DETAILS_DELETED = "this node no longer stores its details"
 
 
@@ -96,10 +106,34 @@ def request_title(store: NodeStore, record: RequestRecord) -> str:
 def waits_for_holder(store: NodeStore, record: RequestRecord) -> bool:
     """Return whether the request waits for the decision of this node's holder."""
     # A request that a rule approved returns to the holder if that rule no longer matches (R35).
-    return record.verdict == ASK and store.requests.decision_origin(record.digest, store.card().node_id) in (
-        "",
-        RULE,
+    if record.verdict != ASK or is_own_request(store, record):
+        return False
+    return store.requests.decision_origin(record.digest, store.card().node_id) in ("", RULE)
+
+
+def is_own_request(store: NodeStore, record: RequestRecord) -> bool:
+    """Return whether the coordinator says that the holder made the request, and so has no vote (R14)."""
+    return record.verdict == ASK and store.declined.get(record.digest, APPROVE) == OWN_REQUEST
+
+
+def explain_declined(store: NodeStore, digest: str) -> str:
+    """Return a sentence if the coordinator has permanently refused this node's decision, or ""."""
+    own = store.requests.own_decision(digest, store.card().node_id)
+    reason = store.declined.get(digest, own.decision) if own else ""
+    return (
+        reason
+        and f"The coordinator has refused your decision, and your node has stopped sending it: {reason}."
     )
+
+
+def has_vote(store: NodeStore, record: RequestRecord) -> bool:
+    """Return whether the request names this node as a voter, whatever the node's verdict is."""
+    with suppress(RefusalError), refuse_on_error():
+        parsed = parse_documents(record, VaultContext(), store.attachments.loader)
+        return store.card().node_id in all_voters(
+            required_votes(parsed.intent, parsed.manifest, parsed.policy)
+        )
+    return True
 
 
 def status_text(store: NodeStore, record: RequestRecord) -> str:
@@ -109,6 +143,10 @@ def status_text(store: NodeStore, record: RequestRecord) -> str:
     if record.result:
         return record.result
     decision = store.requests.own_decision(record.digest, store.card().node_id)
+    if declined := explain_declined(store, record.digest):
+        return declined
+    if is_own_request(store, record):
+        return OWN_REQUEST
     if record.verdict == REFUSED:
         return f"refused: {record.code}: {record.message}"
     if record.verdict == NOTICE:

@@ -13,6 +13,7 @@ from signers.store import backup_records
 from signers.store.store import NodeStore, clock
 from signers.store.tables.evidence import SEEN
 from signers.store.tables.notification_log import WRONG_CODE
+from signers.store.tables.request_ids import MAY_REOPEN
 from signers.store.tables.undelivered import (
     AUDIT_STATEMENT,
     CODE_FEEDBACK,
@@ -36,6 +37,7 @@ from wire.node_api.node_api_limits import (
     MAX_WITNESS_STATEMENTS,
     rotating_window,
 )
+from wire.votes.approval import APPROVE
 
 log = logging.getLogger("quorate.node")
 
@@ -55,6 +57,8 @@ _LISTS = {
 }
 # Other nodes wait for the items in these lists.
 _URGENT = ("decisions", "messages")
+# Sending an item again cannot change these errors.
+_PERMANENT = ("no_vote", "own_request", "already_decided", "bad_share_proof", "no_evidence", "no_share")
 
 
 @dataclass(frozen=True)
@@ -163,11 +167,11 @@ class SyncOutbox:
         }
 
     def mark_delivered(self, store: NodeStore, response: NodeSyncResponse) -> bool:
-        """Mark the items that the coordinator accepted. The others are sent again while they are relevant.
+        """Mark the items that the coordinator has accepted or permanently refused.
 
         Return whether something was sent and everything was accepted.
         """
-        failed = {error.item for error in response.errors}
+        failed = {error.item: error for error in response.errors}
         for error in response.errors:
             log.warning(
                 "event=item_not_taken item=%s code=%s detail=%s",
@@ -175,14 +179,20 @@ class SyncOutbox:
                 sanitize(error.code),
                 sanitize(error.message),
             )
-        accepted = [
-            item
-            for name, items in self.lists.items()
-            for position, item in enumerate(items)
-            # Statements about the audit log concern the coordinator itself. If it refuses them, they are not
-            # sent again.
-            if item.kind is AUDIT_STATEMENT or f"{name}[{position}]" not in failed
-        ]
+        accepted, ended = [], {each.digest for each in response.closed if each.state not in MAY_REOPEN}
+        for name, items in self.lists.items():
+            for position, item in enumerate(items):
+                failure = failed.get(f"{name}[{position}]")
+                # Statements about the audit log concern the coordinator itself, so they are sent only once.
+                if failure and item.kind is not AUDIT_STATEMENT:
+                    # A running request accepts a veto again after its attempt has failed.
+                    if failure.code not in _PERMANENT and not (
+                        failure.code == "closed" and item.key[0] in ended
+                    ):
+                        continue
+                    if item.kind is DECISION and (failure.code, item.key[2]) != ("closed", APPROVE):
+                        store.declined.add(item.key[0], item.key[2], failure.message or failure.code)
+                accepted.append(item)
         store.unsent.mark_delivered(self.signing.mark_delivered(accepted) if self.signing else accepted)
         if self.cards and "cards[0]" not in failed:
             store.set_setting(CARD_DELIVERED, str(self.cards[0].version))

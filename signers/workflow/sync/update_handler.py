@@ -21,11 +21,13 @@ from signers.workflow.notifications import event_notices
 from signers.workflow.notifications.notifier import HolderNotifier
 from signers.workflow.requests.decisions import RequestDecisions
 from signers.workflow.requests.passkey_handler import PasskeyVoteHandler
+from signers.workflow.requests.request_status import OWN_REQUEST
 from signers.workflow.shares.group_erasure import EraseHandler
 from signers.workflow.sync.attachment_fetch import AttachmentFetcher
 from wire.audit_checkpoint import MAX_LINKS
 from wire.intents.intent import Intent
 from wire.node_api.node_api_limits import MAX_PRESENTED_REQUESTS
+from wire.votes.approval import APPROVE
 from wire.votes.freeze import SignedFreeze
 
 log = logging.getLogger("quorate.node")
@@ -78,6 +80,8 @@ class UpdateHandler(NodePart):
 
     def handle_sync_response(self, response: NodeSyncResponse, policy: LocalPolicy) -> bool:
         """Handle all parts of a sync response, in a fixed order. Return whether there was progress."""
+        # Objections come before the certificate that ends their holders' shares, and before any approval.
+        self._decisions.receive_objections(response.objections)
         # An Erase is verified against the policy and Main group of its time, so it comes before later
         # updates.
         progressed = self._erase_handler.handle(response.erasures)
@@ -182,6 +186,8 @@ class UpdateHandler(NodePart):
                 log.info("event=ceremony_ended session=%s state=%s", session, state)
                 progressed = True
         for presented in update.requests:
+            if presented.own_request:
+                self._store.declined.add(presented.documents.digest, APPROVE, OWN_REQUEST)
             if from_sync or self._store.requests.get(presented.documents.digest) is None:
                 on_approved = self._signing.prepare if self._has_stream else None
                 if self._decisions.handle_presented(

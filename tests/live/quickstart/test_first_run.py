@@ -141,7 +141,10 @@ def test_the_tutorial_leads_to_a_confirmed_payment_and_a_recovery(first_run):
         expect_status("Recovery", "Success")
         at.keep_all("tour-end")
         with at.context.expect_page() as opened:
-            page.get_by_role("link", name="Request a payment from Treasury").click()
+            page.get_by_role("link", name="Request a payment yourself").click()
         request_payment(opened.value, "0.5")
+        page.get_by_role("link", name="Open your node's inbox").click()
+        page.get_by_role("link", name="Pay 0.5 ETH").click(timeout=120_000)
+        page.get_by_role("button", name="Approve").click()
         wait_for(lambda: chain.balance(transfers.RECIPIENT.address) - balance_before == 175 * 10**16)
     assert clicked == re.findall(r"\*\*(.+?)\*\*", TUTORIAL)

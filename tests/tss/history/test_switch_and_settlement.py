@@ -199,6 +199,7 @@ def test_a_node_that_is_being_replaced_cannot_reject_a_settlement_but_the_others
     replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=new.node_id)
     request = keyed.request(type="PolicyChange", policy={})
     assert decision_refusal(stolen, stolen.decision(request, "reject")) == "no_vote"
+    assert request.objections.count() == 1
     assert not request.approvals.exists()
     honest.decide(request, "reject")
     assert reload_request(request).state == "Rejected"

@@ -60,13 +60,15 @@ def test_repeating_the_last_approval_leaves_the_request_approved(coordinator: Si
     assert reload_request(request).state == "Approved"
 
 
-def test_second_different_decision_is_refused(coordinator: SimulatedCoordinator) -> None:
+def test_a_second_decision_is_refused_unless_it_is_stronger(coordinator: SimulatedCoordinator) -> None:
     request = coordinator.request()
     alice = coordinator.signers[0]
     alice.decide(request)
-    assert decision_refusal(alice, alice.decision(request, "reject")) == "already_decided"
     later = alice.decision(request, time=milliseconds(request.created_at) + 2)
     assert decision_refusal(alice, later) == "already_decided"
+    alice.decide(request, "reject")
+    assert reload_request(request).state == "Rejected"
+    assert decision_refusal(alice, alice.decision(request, "withdraw")) == "already_decided"
 
 
 def test_an_approval_and_its_withdrawal_in_one_submission_leave_only_the_withdrawal(

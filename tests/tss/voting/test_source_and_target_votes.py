@@ -119,13 +119,12 @@ def test_approval_of_another_request_is_refused_with_an_alarm(
     assert not Approval.objects.filter(request__in=[request_, other]).exists()
 
 
-def test_second_decision_of_a_holder_is_refused(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
+def test_second_approval_of_a_holder_is_refused(keyed: SimulatedCoordinator, request_: TssRequest) -> None:
     a = keyed.signers[0]
     a.decide(request_)
     assert (
         decision_refusal(a, a.decision(request_, time=a.decision(request_)["time"] + 1)) == "already_decided"
     )
-    assert decision_refusal(a, a.decision(request_, "reject")) == "already_decided"
     assert serialize_request(reload_request(request_))["approvals"]["received"] == 1
 
 

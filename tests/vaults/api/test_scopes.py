@@ -66,6 +66,7 @@ CALLS = {
         "GET /requests/{tss_request_id}",
         "GET /requests/{tss_request_id}/approvals",
         "GET /requests/{tss_request_id}/evidence",
+        "GET /requests/{tss_request_id}/abilities",
         "GET /requests/{tss_request_id}/explain",
         "GET /requests/{tss_request_id}/export",
         "GET /requests/{tss_request_id}/intent",

@@ -10,9 +10,9 @@ from foundation.app_settings import app_settings
 from tss import services
 from tss.builders.first_history import (
     HISTORY_KINDS,
-    explain_unproved,
 )
 from tss.models import OPEN_STATES, State, TssRequest
+from tss.reports.review_flags import describe_consequences
 from vaults.management.command_helpers import as_command_errors, print_json, resolve_organisation, shell_actor
 from vaults.models import EnrolmentCode, Holder, Node, NodeKind, Organisation
 from vaults.selectors import retired_nodes
@@ -47,6 +47,11 @@ class Command(BaseCommand):
             choices=HISTORY_KINDS,
             help="The kind of the vault's history. By default, it is proved unless a node is too old.",
         )
+        parser.add_argument(
+            "--requester-votes",
+            action="store_true",
+            help="Count a holder's approval of their own request. Another person must still approve.",
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         organisation = resolve_organisation(options["organisation"])
@@ -59,6 +64,7 @@ class Command(BaseCommand):
                 nodes=nodes,
                 threshold=options["threshold"],
                 history=options["history"] or "",
+                requester_votes=options["requester_votes"],
             )
         print_json(
             self.stdout,
@@ -70,7 +76,7 @@ class Command(BaseCommand):
         )
         # These hints go to stderr, because scripts parse stdout. They are not errors, so they are not
         # coloured.
-        if not request.vault.history_tip and (warning := explain_unproved(request)):
+        for warning in () if request.vault.history_tip else describe_consequences(request):
             self.stderr.write(warning)
         for line in _next_steps(request):
             self.stderr.write(line, str)

@@ -1,6 +1,7 @@
 """The worker's delivery of e-mails, run in the test's process."""
 
 from quorate.dashboard.emails import approver_emails
+from quorate.dashboard.models import FreezeLetter
 
 
 def send_due_emails() -> None:
@@ -8,3 +9,5 @@ def send_due_emails() -> None:
     approver_emails.queue_due_emails()
     for email_id in approver_emails.due_email_ids():
         approver_emails.send_email(email_id)
+    for email_id in approver_emails.due_email_ids(FreezeLetter):
+        approver_emails.send_freeze_email(email_id)

@@ -19,10 +19,13 @@ from tests.tss.real_vaults import PAYMENT
 from tests.tss.request_helpers import create_member, go_offline
 from tests.tss.restore.helpers import add_nodes, deal_group, only
 from tests.tss.simulation import SYSTEM
+from tests.vaults.client import Client
 from tss.models import OPEN_STATES, Participant
 from tss.services import guarded_group_changes
-from vaults.models import Group
+from vaults.models import Group, Node
+from vaults.scopes import ALL_SCOPES
 from vaults.selectors import groups_in_use
+from vaults.services import generate_api_key, set_email
 
 
 @pytest.fixture
@@ -43,6 +46,19 @@ class Team:
 
     def id(self, name):
         return self.real.nodes[name].identity.node_id
+
+    def add_owner(self, name, role):
+        """Give a node an owner of the same name, who has an e-mail address."""
+        member = create_member(self.real, name, role)
+        set_email(actor=SYSTEM, user=member.user, email=f"{name.lower()}@example.com")
+        Node.objects.filter(pk=self.id(name)).update(owner=member)
+        return member
+
+    def api(self):
+        key = generate_api_key(
+            actor=SYSTEM, organisation=self.real.organisation, name="api", scopes=list(ALL_SCOPES)
+        )
+        return Client(key.secret)
 
     def groups(self, *types):
         rows = groups_in_use().order_by("created_at")
@@ -74,8 +90,8 @@ class Team:
                     break
         return request.state
 
-    def ask_payment(self, group=None):
-        return self.real.ask("Sign", group, batch=PAYMENT)
+    def ask_payment(self, group=None, **fields):
+        return self.real.ask("Sign", group, batch=PAYMENT, **fields)
 
     def signers(self, request):
         rows = Participant.objects.filter(ceremony=request.ceremonies.latest("attempt"))

@@ -1,28 +1,42 @@
-"""Random changes of groups, outages, replacements, restores and backups, each followed by trials.
+"""Random changes of members, tiers, groups, outages, replacements and backups, each followed by trials.
 
-The expectations come from experiments: a payment in every group, and the recovery script on the saved kits.
+The expectations come from experiments: a payment in every group, each member's requests, and the recovery
+script on the saved kits.
 """
 
 from contextlib import suppress
+from itertools import product
 from random import Random
 
 import pytest
+from django.db import transaction
 from django.urls import reverse
 
+from quorate.dashboard.selectors import open_votes
+from tests.chains import evm_builders
 from tests.quorate.dashboard.browsing import submit_form
 from tests.quorate.dashboard.vaults.team import team
 from tests.signers.backup_files import PASSWORD
+from tests.tss.real_vaults import PAYMENT
 from tests.tss.simulation import SYSTEM
+from tests.wire.batch_builders import evm_batch
 from tss.models import OPEN_STATES, ShareSet
+from tss.reports.participants import report_abilities
+from tss.reports.review_flags import list_review_flags
 from tss.services import cancel_request
 from tss.vote_tally import tally_votes
+from vaults.actors import Actor
 from vaults.errors import ServiceError
+from vaults.models import Member, Node, Vault
+from vaults.policies import current_policy
 from vaults.services import HolderChoice
 from verifier import quorate_recover
 
 __all__ = ["team"]
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
+
+LARGE_PAYMENT = evm_batch(evm_builders.transaction(evm_builders.PAYEE, value=10 * evm_builders.ETH))
 
 
 class Month:
@@ -83,6 +97,24 @@ class Month:
     def change_approvals(self):
         self._try("PolicyChange", None, policy={"required_approvals": self.random.choice((2, 3))})
 
+    def change_members(self):
+        """Give the administrator one or two of the nodes, and each other node to its own member."""
+        ada, names = Member.objects.get(name="ada"), self.holders()
+        hers = self.random.sample(names, self.random.choice((1, 1, 1, 2)))
+        for name in names:
+            member = Member.objects.filter(name=name).first() or self.team.add_owner(name, "approver")
+            member.role = self.random.choice(("approver", "approver", "approver", "operator"))
+            member.save()
+            Node.objects.filter(name=name).update(owner=ada if name in hers else member)
+
+    def change_tiers(self):
+        tier = {"above": {"ETH": "5"}, "approvals": self.random.choice((3, 3, 4))}
+        self._try("PolicyChange", None, policy={"spending": self.random.choice(([tier], [tier], []))})
+
+    def change_own_vote(self):
+        is_on = current_policy(Vault.objects.get()).requester_votes
+        self._try("PolicyChange", None, policy={"requester_votes": not is_on})
+
     def _deal(self, type, names):
         main = str(self.team.groups("MainGroup")[0].id)
         self._try("KeyGenFromKeyGroup", self.team.real.group(*names, type=type), source_group_id=main)
@@ -91,16 +123,73 @@ class Month:
         """Let all holders meet and approve a change, which the vault's state may well forbid."""
         team, self.team.offline = self.team, set()
         team.sync()
+        requester = self.random.choice([SYSTEM, *list_requesters()])
         try:
-            request = team.real.ask(type, group, **fields)
+            request = team.real.ask(type, group, actor=requester, **fields)
         except ServiceError:
             return
+        is_flagged = "cannot_pay" in [each["code"] for each in list_review_flags(request)]
+        could_pay = list_accepted_payments(team)
         team.sync()
         for node in team.real.nodes.values():
             record = node.store.requests.get(request.digest)
             if record and (record.verdict, record.state) == ("ask", "open"):
                 node.approve(record)
-        print("   ", type, finish(team, request))
+        print("   ", type, state := finish(team, request))
+        if state == "Succeeded":
+            # During a replacement, the flag also considers the complete group.
+            has_locked = bool(could_pay - list_accepted_payments(team))
+            assert is_flagged == has_locked or (is_flagged and self.replaced)
+
+
+def list_requesters():
+    return [Actor.of_member(each) for each in Member.objects.exclude(role="approver").order_by("name")]
+
+
+def is_accepted(team, actor, type, group=None, **fields):
+    """Return whether the coordinator would create the request."""
+    with suppress(ServiceError), transaction.atomic():
+        team.real.ask(type, group, actor=actor, **fields)
+        transaction.set_rollback(True)
+        return True
+    return False
+
+
+def list_accepted_payments(team):
+    trials = product(list_requesters(), team.groups(), (PAYMENT, LARGE_PAYMENT))
+    return {batch for actor, group, batch in trials if is_accepted(team, actor, "Sign", group, batch=batch)}
+
+
+def a_member_can_pay(team, batch):
+    """Let the members try in turn, and compare each request with what the API says that people can do."""
+    for actor, group in product(list_requesters(), team.groups()):
+        if not is_accepted(team, actor, "Sign", group, batch=batch):
+            continue
+        request = team.real.ask("Sign", group, actor=actor, batch=batch)
+        abilities = report_abilities(request)
+        for member, shown in zip(Member.objects.order_by("name"), abilities["members"], strict=True):
+            assert ("submit" in shown["can"]) == is_accepted(
+                team, Actor.of_member(member), "Sign", group, batch=batch
+            )
+            assert ("vote" in shown["can"]) == open_votes().filter(
+                request=request, node__owner=member
+            ).exists()
+        if finish(team, request) == "Succeeded":
+            assert request.approvals.exclude(node__owner=actor.member).exists()
+            return True
+    return False
+
+
+def check_members(team, label):
+    ada = Actor.of_member(Member.objects.get(name="ada"))
+    has_form = "obstacle" not in team.admin.get(reverse("desk:pay", args=[team.real.vault.pk])).context
+    assert has_form == any(is_accepted(team, ada, "Sign", each, batch=PAYMENT) for each in team.groups())
+    if label != "Cannot sign now":
+        assert a_member_can_pay(team, PAYMENT) == (label != "Members cannot pay now")
+    if label in ("Ready", "Large payments blocked"):
+        assert a_member_can_pay(team, LARGE_PAYMENT) == (label == "Ready")
+    if label == "Ready":
+        assert any(is_accepted(team, x, "PolicyChange", policy={"erase_grace": 1}) for x in list_requesters())
 
 
 def finish(team, request):
@@ -127,7 +216,8 @@ def check_payments(team, replaced, tile):
             paid.add(group)
     print("   ", label)
     assert (label != "Cannot sign now") == bool(paid) == bool(tile)
-    assert (label == "A group cannot sign") == (set() < paid < set(approvals))
+    if label != "Members cannot pay now":
+        assert (label == "A group cannot sign") == (set() < paid < set(approvals))
     return label
 
 
@@ -160,6 +250,7 @@ def live_through(month, steps):
         month.team.sync()
         tiles = month.team.admin.get(reverse("admin:index")).context["health"]
         label = check_payments(month.team, month.replaced, tiles.can_sign)
+        check_members(month.team, label)
         check_backups(month.team, label, tiles.recoverable)
 
 
@@ -173,15 +264,27 @@ STEPS = (
         Month.renew_shares,
     ),
     *(Month.keep_on_laptops, Month.delete_group, Month.add_recovery_group, Month.change_approvals),
+    *(Month.change_members, Month.change_tiers, Month.change_own_vote),
 )
+_WEIGHTS = (4, 2, 2, 3, 1, 3, 1, 1, 1, 1, 2, 2, 2)
 
 
 def test_the_console_keeps_its_promises_in_one_short_month(team):
-    live_through(Month(team, 0), (Month.save_kits, Month.restore, Month.outage, Month.replace))
+    live_through(
+        Month(team, 0),
+        (
+            Month.save_kits,
+            Month.change_members,
+            Month.change_tiers,
+            Month.restore,
+            Month.outage,
+            Month.replace,
+        ),
+    )
 
 
 @pytest.mark.campaign
 @pytest.mark.parametrize("seed", range(20))
 def test_the_console_keeps_its_promises_in_generated_months(team, seed):
     month = Month(team, seed)
-    live_through(month, month.random.choices(STEPS, (3, 2, 2, 3, 1, 3, 1, 1, 1, 1), k=14))
+    live_through(month, [Month.change_members] * (seed % 2) + month.random.choices(STEPS, _WEIGHTS, k=14))

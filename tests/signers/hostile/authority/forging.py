@@ -15,6 +15,7 @@ from tests.signers.hostile.scene import back
 from tests.signers.hostile.steps.choices import one_of, rarely, recent, step
 from tests.signers.world import VAULT, now_ms
 from wire.intents.intent import HistoryLink
+from wire.votes.approval import REJECT, NodeApproval
 from wire.votes.freeze import SignedFreeze
 
 
@@ -133,6 +134,7 @@ def _show(scene: Scene, name: str, forger: Forger, way: str, certificates: list[
     if way == "requests":
         coordinator.certificates, coordinator.decrees = certificates, entries[:-1]
         coordinator.present(name, forger.requests[-1])
+        _show_objections(scene, name, forger.requests[-1].intent.digest())
     elif way == "freeze":
         stranger = scene.world.nodes[STRANGERS[0]]
         freeze = SignedFreeze(VAULT, stranger.store.card(), now_ms(), "").signed_by(stranger.identity.sign)
@@ -144,3 +146,12 @@ def _show(scene: Scene, name: str, forger: Forger, way: str, certificates: list[
     else:
         shown = {"decrees": entries, "downloads": forger.entries, "rosters": forger.sets}[way]
         coordinator.offer(name, certificates=certificates, **{way: shown})
+
+
+def _show_objections(scene: Scene, name: str, digest: bytes) -> None:
+    """Show objections that a stranger has signed, in their own name and in the name of each honest holder."""
+    sign = scene.world.nodes[STRANGERS[0]].identity.sign
+    claimed = map(scene.world.node_id, (STRANGERS[0], *HONEST))
+    forged = [NodeApproval(digest, REJECT, each, now_ms(), "forged").signed_by(sign) for each in claimed]
+    scene.oracle.record_forgery("forged")
+    scene.coordinator.deliver(name, objections=[each.to_json() for each in forged])

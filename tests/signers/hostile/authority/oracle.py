@@ -69,6 +69,7 @@ class Observation:
     entries: frozenset[str]
     held: frozenset[str]
     freezes: frozenset[str]
+    objections: frozenset[str]
 
 
 class Oracle:
@@ -120,6 +121,7 @@ class Oracle:
     def check_node(self, name: str, node: Observation) -> None:
         """Check that everything which an honest node has accepted or erased was decided by the holders."""
         accepted = {node.policy, node.tip, *node.conflict, *node.sets.values(), *node.stored, *node.freezes}
+        accepted |= node.objections
         if accepted & self._forged or node.main not in {each.main for each in self.states}:
             self.violated("forgery", f"node {name} has accepted {accepted & self._forged or node.main}")
         before, self._seen[name] = self._seen.get(name, node), node

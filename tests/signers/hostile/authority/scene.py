@@ -117,6 +117,7 @@ class Scene:
             frozenset(digests[each] for each in store.history.entries(VAULT)),
             frozenset(self._hash_of(each) for each in store.shares.of_vault(VAULT) if each.sealed),
             frozenset(each.digest().hex() for each in store.freezes.active(VAULT)),
+            frozenset(each.value for each in store.facts.of_kind("objection")),
         )
 
     def _hash_of(self, share) -> str:

@@ -1,0 +1,98 @@
+"""E-mails that ask for no vote: about a freeze, an objection, and a request to which a holder can object.
+
+They quote no reason, because a thief may have written it, and a mail program would turn it into a link.
+"""
+
+import hashlib
+from collections.abc import Iterator
+from uuid import UUID
+
+from django.db.models import Exists, OuterRef, Q
+from django.urls import reverse
+
+from foundation.app_settings import app_settings
+from quorate.dashboard.display.labels import request_title
+from quorate.dashboard.emails.offline_emails import plain_name
+from quorate.dashboard.models import FreezeLetter, Letter, LetterKind
+from quorate.dashboard.onboarding.node_setup import node_page_url
+from tss.abilities import Ability, find_holder_ability
+from tss.models import OPEN_STATES, Freeze, Objection, State, Voter
+from tss.representation import request_url
+from vaults.models import Holder, Member, Role
+from wire.intents.intent import NOTIFYING_TYPES
+
+_CAUTION = "Decide by what your own node shows, because this e-mail could be forged.\n"
+
+
+def list_due(kind: LetterKind) -> set[tuple[str, UUID]]:
+    """Return the request id and the member id of the e-mails of kind `NOTICE` or `OBJECTED` to queue."""
+    sent = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"), kind=kind)
+    rows = Voter.objects.filter(
+        ~Exists(sent),
+        request__state__in=OPEN_STATES,
+        node__owner__user__is_active=True,
+        node__owner__user__email__gt="",
+    )
+    if kind == LetterKind.OBJECTED:
+        rows, ability = rows.filter(request__in=Objection.objects.values("request")), Ability.VOTE
+    else:
+        rows, ability = (
+            rows.filter(
+                request__type__in=NOTIFYING_TYPES, source=False, request__state=State.AWAITING_APPROVAL
+            ),
+            Ability.OBJECT,
+        )
+    return {
+        (each.request_id, each.node.owner_id)
+        for each in rows.select_related("request", "node")
+        if each.node.owner_id and find_holder_ability(each) == ability
+    }
+
+
+def compose(email: Letter) -> tuple[str, str]:
+    """Return the subject and the body. Both kinds still matter after the request has ended."""
+    request = email.request
+    if email.kind == LetterKind.OBJECTED:
+        subject = "a holder objects"
+        text = "A holder without a vote objects, which does not stop the request. Read the reason"
+    else:
+        subject = "you can object"
+        text = "The request changes your group, and you have no vote. While it is open, you can object"
+    return f"{request_title(request)}: {subject}", (
+        f"This is about request {request.id}:\n{request_url(request)}\n\n"
+        f"{text} on the computer that runs your node:\n"
+        f"{node_page_url(f'/request/{request.digest}')}\n\n{_CAUTION}"
+    )
+
+
+def list_due_for_freezes() -> Iterator[FreezeLetter]:
+    """Yield an unsaved e-mail for each administrator, operator and holder who was not told of a freeze."""
+    for freeze in Freeze.objects.filter(lifted_at=None).select_related("vault"):
+        policy = hashlib.sha256(freeze.vault.policy.encode()).hexdigest()
+        seats = Holder.objects.filter(group__vault=freeze.vault, group__retired_at=None)
+        told = FreezeLetter.objects.filter(vault=freeze.vault, node=freeze.node_id, policy=policy)
+        members = Member.objects.filter(
+            Q(role__in=(Role.ADMIN, Role.OPERATOR)) | Q(pk__in=seats.values("node__owner")),
+            organisation=freeze.vault.organisation_id,
+            user__is_active=True,
+            user__email__gt="",
+        )
+        for member in members.exclude(pk__in=told.values("member")):
+            yield FreezeLetter(vault=freeze.vault, node_id=freeze.node_id, policy=policy, member=member)
+
+
+def compose_for_freeze(email: FreezeLetter) -> tuple[str, str] | None:
+    """Return the subject and the body, or None if the freeze has been lifted."""
+    freeze = Freeze.objects.filter(vault=email.vault, node=email.node, lifted_at=None).first()
+    if freeze is None:
+        return None
+    vault, holder = (
+        plain_name(email.vault.name) or email.vault_id,
+        plain_name(email.node.name) or email.node_id,
+    )
+    return f"Vault {vault} is frozen", (
+        f"The holder {holder} froze the vault {vault} at {freeze.time:%Y-%m-%d %H:%M} UTC.\n"
+        "Nothing can be signed until the Main group lifts the freeze. Call that holder.\n\n"
+        "The vault's page shows the reason:\n"
+        f"{app_settings.SITE_URL}{reverse('admin:vault', args=[email.vault_id])}\n\n{_CAUTION}"
+    )

@@ -1,0 +1,150 @@
+"""Whether a vault's actual members can pay, lift a freeze and replace a holder, now or after a request."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from django.db.models import Prefetch
+
+from mpc.session import MAX_PAIRED
+from tss.abilities import Ability, Proposal, list_abilities, may_request
+from tss.documents import parse_intent, parse_manifest, parse_policy
+from tss.models import TssRequest
+from vaults.models import Group, GroupType, Holder, Member, Node, NodeKind, Vault
+from vaults.selectors import groups_in_use, signing_type
+from wire.intents.intent import CONVERTED, ERASE, EXPORT, POLICY_CHANGE, RECOVERY, REFRESH, RESHARE, SIGN
+from wire.policy.required_approvals import is_capped, source_approvals_needed
+from wire.policy.vault_policy import VaultPolicy
+
+
+@dataclass(frozen=True)
+class Roster:
+    """A group as it is or would be. `size`, `nodes` and `absent` are as in `Proposal`."""
+
+    type: str
+    threshold: int
+    size: int
+    nodes: Sequence[Node]
+    absent: Collection[str] = ()
+    # These nodes are being replaced.
+    leaving: Sequence[Node] = ()
+
+    @classmethod
+    def of(cls, group: Group, holders: Collection[Holder], absent: Collection[str] = ()) -> "Roster":
+        valid, leaving = ([x.node for x in holders if x.can_approve == wanted] for wanted in (True, False))
+        return cls(group.type, group.threshold, group.participants, valid, absent, leaving)
+
+    def without(self, node_ids: Collection[str]) -> "Roster":
+        return replace(self, nodes=[node for node in self.nodes if node.pk not in node_ids])
+
+
+@dataclass(frozen=True)
+class Team:
+    """A vault's groups and policy, and its possible requesters. The member None is a service account."""
+
+    policy: VaultPolicy
+    rosters: Sequence[Roster]
+    members: Sequence[Member | None]
+    is_proved: bool
+
+    def without(self, node_ids: Collection[str]) -> "Team":
+        return replace(self, rosters=[roster.without(node_ids) for roster in self.rosters])
+
+    def can_pay(self, *, any_amount: bool = False) -> bool:
+        """Return whether a payment can be requested and approved by the holders who are not absent."""
+        tier = max((each.approvals for each in self.policy.spending if any_amount), default=0)
+        return self._can_request(SIGN, signing_type({each.type for each in self.rosters}), tier)
+
+    def can_sign_ecdsa(self) -> bool:
+        signing = signing_type({each.type for each in self.rosters})
+        return any(each.type == signing and each.size <= MAX_PAIRED for each in self.rosters)
+
+    def can_unfreeze(self) -> bool:
+        return self._can_request(POLICY_CHANGE, GroupType.MAIN)
+
+    def can_replace_holders(self) -> bool:
+        return self._can_request(RESHARE, GroupType.MAIN) or self._can_request(RECOVERY, GroupType.RECOVERY)
+
+    def list_irreplaceable(self) -> list[Node]:
+        """Return the Main holders whom the others could not replace. Main can replace any other group."""
+        main = (node for each in self.rosters if each.type == GroupType.MAIN for node in each.nodes)
+        return [node for node in main if not self.without({node.pk}).can_replace_holders()]
+
+    def _can_request(self, type: str, group_type: str, at_least: int = 0) -> bool:
+        for roster in (each for each in self.rosters if each.type == group_type):
+            needed = source_approvals_needed(type, roster.threshold, roster.size, self.policy, ())
+            role = "recovery" if group_type == GroupType.RECOVERY else "main"
+            if is_capped(type, role, is_proved=self.is_proved):
+                services = sum(self.is_proved and node.kind == NodeKind.SERVICE for node in roster.leaving)
+                needed = min(needed, max(roster.size - services, roster.threshold))
+            proposal = Proposal(
+                type, self.policy, max(needed, at_least), roster.size, roster.nodes, roster.absent
+            )
+            if any(Ability.SUBMIT in list_abilities(member, proposal) for member in self.members):
+                return True
+        return False
+
+
+def build_team(vault: Vault, rosters: Iterable[Roster], members: Sequence[Member] | None = None) -> Team:
+    """Return the vault's team. `members` are the active members, if the caller has loaded them."""
+    if members is None:
+        members = list(Member.objects.filter(organisation=vault.organisation_id, user__is_active=True))
+    # An organisation without members is run through the API.
+    return Team(parse_policy(vault.policy), list(rosters), members or [None], bool(vault.history_tip))
+
+
+def find_new_lockouts(request: TssRequest) -> dict[str, str]:
+    """Return a text, by code, for each thing that could no longer be done once the request has succeeded."""
+    if request.type in (SIGN, EXPORT, REFRESH):
+        return {}
+    holders = Prefetch("holders", Holder.objects.select_related("node"))
+    groups = groups_in_use().filter(vault=request.vault_id).prefetch_related(holders)
+    current = {str(group.pk): Roster.of(group, list(group.holders.all())) for group in groups}
+    # What a replacement prevents only for a while must not become impossible unnoticed.
+    whole = {key: replace(x, nodes=[*x.nodes, *x.leaving], leaving=()) for key, x in current.items()}
+    team, policy = build_team(request.vault, ()), parse_policy(request.new_policy or request.policy)
+    found: dict[str, str] = {}
+    for rosters in (current, whole) if any(each.leaving for each in current.values()) else (current,):
+        before = replace(team, rosters=list(rosters.values()))
+        found.update(_compare(before, replace(team, policy=policy, rosters=_apply(request, rosters))))
+    return found
+
+
+def _compare(before: Team, after: Team) -> Iterator[tuple[str, str]]:
+    start, is_first = "after this request, no member could get", not before.rosters
+    if not after.can_unfreeze() and (is_first or before.can_unfreeze()):
+        yield "cannot_unfreeze", f"{start} a freeze lifted, or the vault policy changed again"
+    if stuck := sorted(node.name for node in {*after.list_irreplaceable()} - {*before.list_irreplaceable()}):
+        names = ", ".join(stuck)
+        yield "cannot_replace_holder", f"{start} any of these holders replaced if their node is lost: {names}"
+    if before.can_sign_ecdsa() and not after.can_sign_ecdsa():
+        yield (
+            "no_ecdsa",
+            f"after this request, only groups above {MAX_PAIRED} holders sign, which rules out ECDSA",
+        )
+    if not any(may_request(member, before.policy, SIGN) for member in before.members):
+        # The policy leaves payments to programs.
+        before, after = (replace(each, members=[*each.members, None]) for each in (before, after))
+        start = "after this request, nobody could get"
+    if not after.can_pay() and (is_first or before.can_pay()):
+        yield "cannot_pay", f"{start} a payment approved"
+    elif not after.can_pay(any_amount=True) and (is_first or before.can_pay(any_amount=True)):
+        yield "cannot_pay", f"{start} a payment in the highest spending tier approved"
+
+
+def _apply(request: TssRequest, current: dict[str, Roster]) -> list[Roster]:
+    """Return the groups after the request. `current` has the groups in use by id."""
+    intent, manifest = parse_intent(request.intent), parse_manifest(request.manifest)
+    rosters = dict(current)
+    target = rosters.pop(manifest.group_id, None)
+    if intent.makes_shares:
+        nodes = list(Node.objects.filter(pk__in=manifest.node_ids))
+        target = Roster(request.target_group.type, manifest.threshold, manifest.participants, nodes)
+    if target is None or intent.type == ERASE:
+        return list(rosters.values())
+    if intent.original_main or target.type == GroupType.MAIN:
+        target = replace(target, type=GroupType.MAIN)
+        for key in [key for key, each in rosters.items() if each.type == GroupType.MAIN]:
+            former = rosters.pop(key)
+            if intent.original_main == CONVERTED:
+                rosters[key] = replace(former, type=GroupType.SIGNING)
+    return [target, *rosters.values()]
