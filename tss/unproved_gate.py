@@ -74,7 +74,7 @@ class UnprovedPast(ABC):
 def open_unproved_past(vault: Vault, intent: Intent | None = None) -> UnprovedPast | None:
     """Return the rules for a vault whose first key is unproved, or else None.
 
-    Pass the `intent` at hand, if any. It saves a query, and decides for a vault that has no key yet.
+    Pass the current `intent`, if any. It saves a query, and decides for a vault that has no key yet.
     """
     if intent is None or intent.history is not None or vault.history_tip:
         entries = HistoryEntry.objects.filter(vault=vault, extends_chain=True)

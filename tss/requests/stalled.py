@@ -58,7 +58,7 @@ class Stall:
         return is_deleted or any(map(self._is_lost, self.awaited))
 
     def _is_repeated_by(self, request: TssRequest) -> bool:
-        """Return whether the request stands in for a retry, which newer source shares have ruled out."""
+        """Return whether the request replaces a retry, which newer source shares have ruled out."""
         old, new = self.intent, parse_intent(request.intent)
         return old.type == new.type == RequestType.KEY_GEN_FROM_KEY_GROUP and old.source != new.source
 
