@@ -20,6 +20,8 @@ _access_log_enabled = _access_log.hasHandlers()
 # This must run before any import that reads settings.
 django.setup(set_prefix=False)
 _access_log.propagate = _access_log_enabled
+# The embedded worker repeats the logging setup, which resets `propagate` but keeps filters.
+_access_log.addFilter(lambda _: _access_log_enabled)
 
 from django.apps import apps  # noqa: E402
 from django.urls import get_resolver  # noqa: E402

@@ -66,7 +66,7 @@ def _web_arguments(host: str, port: int, options: dict[str, Any]) -> list[str]:
     arguments = ["--host", host, "--port", str(port), "--workers", "1", "--no-proxy-headers"]
     arguments += ["--timeout-graceful-shutdown", "3"]
     if options["use_reloader"]:
-        arguments += ["--reload", "--reload-delay", "1"]
+        arguments += ["--reload", "--reload-delay", "2"]
         arguments += [f"--reload-dir={product.ROOT / folder}" for folder in _SOURCE_FOLDERS]
     flags = {
         "--access-log": options["verbosity"] > 1,
