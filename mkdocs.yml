@@ -90,6 +90,7 @@ nav:
       - holders/import-export.md
       - holders/troubleshooting.md
   - Using the API:
+      - api/key-requests.md
       - api/python-client.md
       - api/typescript-client.md
       - api/deposits-guide.md
@@ -129,6 +130,7 @@ nav:
       - reference/protocol.md
       - reference/glossary.md
   - Development:
+      - development/runserver.md
       - development/architecture.md
       - development/payments.md
       - development/deposits.md

@@ -11,6 +11,7 @@ from config.settings.base import QUORATE
 from quorate.payments.lifecycle import TRANSITIONS
 from signers.store.engine.schema import STEPS
 from tests.campaigns.releases import RELEASES, TODAY, documented_downgrade_steps
+from tss.responses import COMPATIBLE_STATUS
 from wire.node_api import node_api_limits
 from wire.software_version import parse_version
 
@@ -111,6 +112,13 @@ def test_the_diagram_of_transfer_states_shows_every_transition() -> None:
 @pytest.mark.parametrize("version", RELEASES)
 def test_the_changelog_begins_each_release_with_its_commit(version: str) -> None:
     assert f"## {version}\n\nCommit `{RELEASES[version][:7]}" in (ROOT / "CHANGELOG.md").read_text()
+
+
+def test_the_table_of_statuses_has_every_state_of_a_request() -> None:
+    rows = re.findall(r"^\| `([A-Z]\w+)` \| (.+?) \|", (DOCS / "api/key-requests.md").read_text(), re.M)
+    assert {
+        state: status for status, states in rows for state in re.findall(r"\w+", states)
+    } == COMPATIBLE_STATUS
 
 
 def test_the_readme_explains_every_top_level_package() -> None:
