@@ -170,3 +170,29 @@ def test_after_a_recovery_the_holder_can_release_a_share_whose_successor_is_lost
     shown = retired_shares.list_retired(world.store("b"))
     retired_shares.release(world.store("b"), VAULT, [each for each in shown if each.can_be_released])
     assert held_epochs(world, "b") == []
+
+
+@pytest.mark.parametrize("end", ["RoleChange", "Recovery"])
+def test_a_former_main_group_still_waits_for_the_newcomer_of_its_last_reshare(world, end):
+    """Nodes that lack the later entry still take that group for Main, and could erase their own shares."""
+    world.names = list("abx")
+    world.approve(world.ask.reshare("ax"))
+    withhold(world, 3, "x")
+    world.sync(*"abx" * 10)
+    announce(world, "fgst")
+    world.names = list("fgst")
+    if end == "Recovery":
+        world.run(world.ask.recovery_into(NEW, "st", SPARE))
+    else:
+        complete(world, world.ask.role_change(SIGNING, source=SPARE), "fgst")
+    announce(world, "stb")
+    assert world.nodes["b"].anchor(VAULT).main_group_id != GROUP
+    assert reasons(world, "b") == [Reason.UNCONFIRMED]
+
+
+def test_a_signing_groups_reshare_waits_for_its_newcomer_because_a_promotion_may_be_withheld(world):
+    world.names = list("stx")
+    world.approve(world.ask.reshare("sx", group_id=SIGNING))
+    withhold(world, 3, "x")
+    world.sync(*"stx" * 10)
+    assert reasons(world, "t") == [Reason.UNCONFIRMED]

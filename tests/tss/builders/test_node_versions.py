@@ -346,3 +346,10 @@ def test_the_old_ecdsa_protocol_is_avoided_once_a_voter_has_refused_it(keyed: Si
     # The holder can still allow the old protocol, and nothing else could work here.
     set_versions(keyed, "0.4.0", "0.1.0", "0.1.0")
     assert intent(keyed.request(**params)).protocol == "sign-ecdsa/1"
+
+
+def test_a_feature_is_not_blamed_for_the_version_that_the_operator_demands(keyed, settings):
+    settings.QUORATE = settings.QUORATE | {"MIN_SOFTWARE": "0.6.0"}
+    set_versions(keyed, "0.6.0", "0.5.0", "0.6.0")
+    overwrite_policy(keyed, spending=[{"above": {"ETH": "1"}, "approvals": 3}])
+    assert request_error(keyed, type="Refresh").message.endswith("holders: Holder B (0.5.0).")
