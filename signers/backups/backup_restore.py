@@ -16,6 +16,7 @@ from mpc.keyshare import KeyShare
 from signers.backups import file_format, tables
 from signers.backups.contents import BackupContents, BackupPart, SavedShare
 from signers.backups.file_format import BackupFile, BackupLabel, BackupSet
+from signers.backups.retention import LOST_PERIOD
 from signers.backups.saved_copy import SavedCopy
 from signers.backups.snapshot import take_snapshot
 from signers.checks.rules.local_policy import POLICY_FILE
@@ -177,6 +178,7 @@ def restore_node(
         store.set_setting(HIGH_WATER, str(contents.made_at))
         # Until then, the coordinator can show requests again that were paid or rejected after the backup.
         store.set_setting(RESTORED_UNTIL, str(max(clock(), contents.made_at) + MAX_LIFETIME_MS))
+        store.set_setting(LOST_PERIOD, f"{contents.made_at} {clock()}")
         _restore_trust(contents, store, data_key)
         vault_shares: list[SavedShare] = []
         for part in contents.parts():

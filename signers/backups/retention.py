@@ -15,6 +15,9 @@ from signers.store.tables.anchors import parse_certificate
 from signers.store.tables.share_set_rules import is_superseded, of_session
 from signers.store.tables.shares import ERASED, FINAL
 
+# This setting has the time of the backup from which the node was restored, and the time of the restore.
+LOST_PERIOD = "lost_period"
+
 
 def find_needed_shares(
     store: NodeStore, folder: Path, shares: Iterable[BackupSet], now: int, cutoff: int
@@ -54,6 +57,12 @@ def _find_end(store: NodeStore, share: BackupSet, now: int) -> int:
     # The node was restored from a backup without this share, so only a later share shows that it has ended.
     later = [replace(x, erase_at=now) for x in held if x.epoch > share.epoch and x.state in (FINAL, ERASED)]
     return now if any(not each.reasons for each in examine(store, later[-1:], now)) else 0
+
+
+def is_from_lost_period(store: NodeStore, made_at: int) -> bool:
+    """Return whether a backup of this time can have shares that the restored node has never seen."""
+    start, end = map(int, (store.setting(LOST_PERIOD) or "0 0").split())
+    return start < made_at <= end
 
 
 def has_lost_activated_share(store: NodeStore, parts: Iterable[BackupPart]) -> bool:

@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Collection, Iterable, Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -12,7 +11,12 @@ from pathlib import Path
 from signers.backups import backup_restore, file_format, tables
 from signers.backups.contents import BackupPart
 from signers.backups.file_format import BackupFile
-from signers.backups.retention import find_needed_shares, has_conflict, has_lost_activated_share
+from signers.backups.retention import (
+    find_needed_shares,
+    has_conflict,
+    has_lost_activated_share,
+    is_from_lost_period,
+)
 from signers.backups.snapshot import take_snapshot, vault_sets
 from signers.errors import NodeError
 from signers.store.engine.encryption import UnlockSecret
@@ -58,9 +62,14 @@ def rotate_backups(node: SignerNode, folder: Path, secret: UnlockSecret, days: i
         backups.append(newest)
     expired = _list_expired(node, folder, [backup for _, backup in backups], days)
     for path, backup in (each for each in backups if each[0] in expired):
-        with suppress(NodeError):  # The file may have an earlier password.
-            if has_lost_activated_share(node.store, backup_restore.open_backup(backup, secret).parts()):
-                expired.remove(path)
+        try:
+            is_needed = has_lost_activated_share(
+                node.store, backup_restore.open_backup(backup, secret).parts()
+            )
+        except NodeError:  # The file may have an earlier password.
+            is_needed = is_from_lost_period(node.store, backup.label.made_at)
+        if is_needed:
+            expired.remove(path)
     for path in expired:
         path.unlink(missing_ok=True)
     return RotationResult(newest[0], created, tuple(expired), tuple(unreadable))

@@ -1,5 +1,7 @@
 """A backup from the last round of a ceremony restores the new share."""
 
+from dataclasses import replace
+
 import pytest
 
 from signers.backups import backup_restore, rotation
@@ -37,12 +39,13 @@ def test_the_restored_share_retires_the_old_one(both_kinds, keyed):
 
 
 @pytest.mark.parametrize("is_lost", [False, True])
-def test_rotation_keeps_the_only_backup_of_an_activated_share(keyed, is_lost):
+@pytest.mark.parametrize("password", [PASSWORD, replace(PASSWORD, value=b"a later password of the backups")])
+def test_rotation_keeps_the_only_backup_of_an_activated_share(keyed, is_lost, password):
     earlier, name = save_backup(keyed, "a"), keyed.node_id("a")[:13]
     all_activated(keyed)
     backup_restore.create_backup(keyed.nodes["a"], path := keyed.folder / f"{name}-1.quorate", PASSWORD)
     if is_lost:
         lose_and_restore(keyed, "a", earlier)
-    backup_restore.create_backup(keyed.nodes["a"], keyed.folder / f"{name}-2.quorate", PASSWORD)
-    rotation.rotate_backups(keyed.nodes["a"], keyed.folder, PASSWORD, 0)
+    backup_restore.create_backup(keyed.nodes["a"], keyed.folder / f"{name}-2.quorate", password)
+    rotation.rotate_backups(keyed.nodes["a"], keyed.folder, password, 0)
     assert path.exists() == is_lost
