@@ -102,6 +102,7 @@ nav:
       - api/solana.md
       - api/bitcoin.md
       - api/webhooks.md
+      - api/dashboards.md
       - api/wallets.md
       - api/browser-wallet.md
   - Reference:

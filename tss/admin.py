@@ -8,6 +8,7 @@ from django.contrib import admin
 from foundation.audit.read_only_admin import ReadOnlyAdmin
 from tss.models import (
     Approval,
+    Ban,
     Ceremony,
     CompactionProgress,
     Erasure,
@@ -109,6 +110,12 @@ class EvidenceAdmin(ReadOnlyAdmin):
 class ShareSetAdmin(ReadOnlyAdmin):
     organisation_path = "group__vault__organisation"
     list_display = ("group", "epoch", "active", "certificate_hash", "created_at", "superseded_at")
+
+
+@admin.register(Ban)
+class BanAdmin(ReadOnlyAdmin):
+    organisation_path = "holder__group__vault__organisation"
+    list_display = ("holder", "peer")
 
 
 @admin.register(ShareBackup)

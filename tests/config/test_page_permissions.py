@@ -150,7 +150,7 @@ ORGANISATION = {
     "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"
     " nodereport nodesetup notfrozenmessage pairingslot participant"
     " objection policystatement provedset refusal reportedset requestevent setstatement sharebackup shareset"
-    " signingresult tssrequest unconfirmedupload voter",
+    " ban signingresult tssrequest unconfirmedupload voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"
     " policyattachment project readtoken rootkey vault",
     "payments": "account addresscounter attempt balancesnapshot sweep sweepsender transfer watchedaddress",

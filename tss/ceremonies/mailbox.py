@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from foundation.audit import throttle
 from tss import job_queue
-from tss.ceremonies import blame, envelope_checks, evidence, rounds, supervisor
+from tss.ceremonies import bans, blame, envelope_checks, evidence, rounds, supervisor
 from tss.ceremonies.rounds import Mailbox
 from tss.documents import get_ceremony_context, load_participant_names
 from tss.errors import ITEM_ERRORS, ItemRefused
@@ -68,6 +68,8 @@ def _fail_blamed_ceremonies(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -
             continue
         check = blame.check_abort if envelope.type == ABORT else blame.check_complaint
         try:
+            if envelope.type == ABORT:
+                bans.record_abort(node, ceremony, envelope.body)
             if (verdict := check(ceremony, envelope)) is not None:
                 supervisor.fail_with_verdict(ceremony, verdict, actor=Actor.of_node(node))
         except ITEM_ERRORS as error:

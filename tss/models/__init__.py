@@ -31,7 +31,7 @@ from tss.models.requests import (
     State,
     TssRequest,
 )
-from tss.models.share_sets import Erasure, HistoryEntry, SetStatement, ShareBackup, ShareSet
+from tss.models.share_sets import Ban, Erasure, HistoryEntry, SetStatement, ShareBackup, ShareSet
 from tss.models.shared_texts import SharedText
 from tss.models.votes import Approval, Decision, Introduction, Objection, Proofs, Refusal, SignedBy, Voter
 
@@ -39,6 +39,7 @@ __all__ = [
     "COMPATIBLE_TYPES",
     "OPEN_STATES",
     "Approval",
+    "Ban",
     "Ceremony",
     "CeremonyState",
     "CompactionProgress",

@@ -10,7 +10,7 @@ from tss.models.ceremonies import (
     Ceremony,
 )
 from tss.models.requests import TssRequest
-from vaults.models import Group, Node, Vault
+from vaults.models import Group, Holder, Node, Vault
 
 
 class ShareSet(models.Model):
@@ -63,6 +63,23 @@ class ShareBackup(models.Model):
 
     def __str__(self) -> str:
         return f"backup of {self.node_id}"
+
+
+class Ban(models.Model):
+    """A node's report that it makes no more ECDSA signatures with another holder of its group (R31).
+
+    A new share set replaces the group's holder rows, and thereby ends the ban. Older releases delete those
+    rows too, so the database has no constraint on them.
+    """
+
+    holder = models.ForeignKey(Holder, on_delete=models.CASCADE, related_name="+", db_constraint=False)
+    peer = models.ForeignKey(Holder, on_delete=models.CASCADE, related_name="+", db_constraint=False)
+
+    class Meta:
+        constraints: ClassVar = [models.UniqueConstraint(fields=["holder", "peer"], name="one_ban_per_pair")]
+
+    def __str__(self) -> str:
+        return f"ban {self.pk}"
 
 
 class SetStatement(models.Model):

@@ -1,5 +1,6 @@
 """The endpoint that stores a node's report of its setup state (`wire.node_api.setup_report`)."""
 
+from tss.ceremonies.bans import record_bans
 from tss.models import NodeSetup
 from tss.nodes.handlers import NodeRequest, authenticate, parse_body
 from vaults.errors import invalid
@@ -17,9 +18,9 @@ def handle_setup(request: NodeRequest) -> dict[str, Json]:
         report = SetupReport.from_json(parse_body(request))
     except WireError as error:
         raise invalid(error.field.removeprefix("body."), error.message) from None
-    values = report.to_json()
-    values.pop("cannot_sign", None)
+    values = {"software": report.software, "trusted": report.trusted, "notifications": report.notifications}
     NodeSetup.objects.update_or_create(node=node, defaults=values)
+    record_bans(node, report.bans)
     # An older node never lists a group. Its refusal sets the flag, and its next share clears it.
     if reads_history(node):
         groups = [*filter(None, map(parse_id, report.cannot_sign))]

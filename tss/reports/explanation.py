@@ -12,6 +12,7 @@ from tss.ceremonies import attempts, presence, rounds, startup
 from tss.documents import load_participant_names, parse_intent
 from tss.models import (
     Approval,
+    Ban,
     Ceremony,
     CeremonyState,
     Decision,
@@ -23,7 +24,6 @@ from tss.models import (
     TssRequest,
 )
 from tss.reports.erasure_progress import SAVE_OTHER_SHARES, list_erasure_progress, list_other_memberships
-from tss.reports.readiness import BANNED_PEER
 from tss.reports.review_flags import list_review_flags
 from tss.reports.verification_documents import get_voter_names
 from tss.representation import milliseconds, tallies_or_empty
@@ -291,7 +291,9 @@ def _explain_running(request: TssRequest) -> _StateExplanation:
 def _explain_failed(request: TssRequest) -> _StateExplanation:
     reason = _build_reason("failed", request.state_reason, request.failed_node_ids)
     summary = f"The request failed: {request.state_reason}."
-    if BANNED_PEER in request.state_reason:
+    accusers = request.ceremonies.filter(attempt=request.attempt, changes_shares=False)
+    bans = Ban.objects.filter(peer__group=request.target_group_id, peer__node__in=request.failed_node_ids)
+    if bans.filter(holder__node__in=accusers.values("accuser_node_id")).exists():
         advice = (
             "One node has banned another, which may be compromised. Find out why, and then replace that node "
             "or rotate the group's key shares. Until then, other holders must sign."

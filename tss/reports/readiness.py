@@ -19,21 +19,17 @@ from django.db.models import (
     Value,
     When,
 )
-from django.db.models.functions import Coalesce
 from django.utils import timezone
 
 from tss.ceremonies.presence import online_window
 from tss.documents import parse_policy
-from tss.models import ReportedSet, ShareSet, State, TssRequest
+from tss.models import Ban, ReportedSet
 from tss.vault_state import select_active_freezes, select_epochs_ahead
 from vaults.models import Holder
 from vaults.selectors import groups_in_use, signing_type
 from wire.intents.intent import SIGN
 from wire.policy.required_approvals import source_approvals_needed
 from wire.policy.vault_policy import VaultPolicy
-
-# The reason of a failed request quotes the code with which a node has aborted.
-BANNED_PEER = "(banned_peer)"
 
 
 @dataclass(frozen=True)
@@ -42,8 +38,8 @@ class GroupReadiness:
 
     `voters` counts the holders whose approvals count, `able` those of them whose nodes can sign, and `online`
     those of these that are online. `is_behind` is true if a holder has newer shares than the database.
-    `needed_at_most` is the number for the highest spending tier. `has_ban` is true if the vault's latest
-    failure was that one of these holders has banned another (R31), which nodes report in no other way.
+    `needed_at_most` is the number for the highest spending tier. `has_ban` is true if one of the `able`
+    holders has banned another (R31).
     """
 
     type: str
@@ -75,10 +71,11 @@ def count_payment_approvals(threshold: int, holders: int, policy: VaultPolicy) -
 
 def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
     """Return the groups that sign by vault id, in one query. `vaults` is a list or a query set."""
-    seats = Holder.objects.filter(group=OuterRef("pk"))
     reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node"))
-    voters = seats.filter(Holder.CAN_APPROVE)
-    able = voters.filter(~Exists(reported.filter(epoch__lt=F("group__epoch"))), needs_refresh=False)
+    all_voters = Holder.objects.filter(Holder.CAN_APPROVE)
+    all_able = all_voters.filter(~Exists(reported.filter(epoch__lt=F("group__epoch"))), needs_refresh=False)
+    voters, able = (rows.filter(group=OuterRef("pk")) for rows in (all_voters, all_able))
+    banned = Ban.objects.filter(holder=OuterRef("pk"), peer__in=all_able.filter(pk=OuterRef("peer")))
     # No threshold is below two, so most policies need not be loaded, which matters with many vaults.
     is_plain = Q(vault__policy__contains='"required_approvals":2,') & ~Q(
         vault__policy__contains='"spending":[{'
@@ -95,7 +92,7 @@ def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
             online=_count(able.filter(node__last_seen_at__gte=timezone.now() - online_window())),
             is_frozen=Exists(select_active_freezes(OuterRef("vault"))),
             is_behind=Exists(select_epochs_ahead(OuterRef("vault"))),
-            has_ban=_select_has_ban(),
+            has_ban=Exists(able.filter(Exists(banned))),
         )
     )
     counts = ("voters", "able", "online", "is_frozen", "is_behind", "has_ban")
@@ -111,18 +108,6 @@ def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
         vault_id: [group for group in in_use if group.type == signing_type({each.type for each in in_use})]
         for vault_id, in_use in groups.items()
     }
-
-
-def _select_has_ban() -> Coalesce:
-    """Select `GroupReadiness.has_ban` as a column of groups. It reads one request, however many failed."""
-    failed = TssRequest.objects.filter(vault=OuterRef("vault"), state=State.FAILED)
-    same_shares = ShareSet.objects.filter(
-        group=OuterRef("target_group"), active=True, created_at__lte=OuterRef("created_at")
-    )
-    is_ban = When(
-        Exists(same_shares), target_group=OuterRef("pk"), state_reason__contains=BANNED_PEER, then=True
-    )
-    return Coalesce(Subquery(failed.order_by("-created_at", "-id").values(is_ban=Case(is_ban))[:1]), False)
 
 
 def _count(holders: "QuerySet[Holder]") -> Subquery:

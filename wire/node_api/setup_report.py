@@ -10,7 +10,7 @@ from mpc.encoding import tagged_hash
 from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
 
-MAX_TRUSTED = 2000
+MAX_TRUSTED, MAX_BANS = 2000, 500
 _TAG_SIZE = 16
 
 
@@ -29,12 +29,14 @@ class SetupReport:
     `trusted` has the `trust_tag` of each pin and each trust anchor. `notifications` is true if the holder has
     confirmed that a test notification arrived, and has not turned notifications off since. `cannot_sign` has
     the ids of the groups in which the node needs a new share. It is omitted if empty, as before 0.5.0.
+    So is `bans`, which has the certificate hash of a share set and the index of each banned peer (R31).
     """
 
     software: str
     trusted: tuple[str, ...]
     notifications: bool
     cannot_sign: tuple[str, ...] = ()
+    bans: tuple[tuple[bytes, int], ...] = ()
 
     def to_json(self) -> dict[str, Json]:
         return {
@@ -42,17 +44,21 @@ class SetupReport:
             "trusted": list(self.trusted),
             "notifications": self.notifications,
             **({"cannot_sign": list(self.cannot_sign)} if self.cannot_sign else {}),
+            **({"bans": [{"set": x.hex(), "peer": peer} for x, peer in self.bans]} if self.bans else {}),
         }
 
     @classmethod
     def from_json(cls, value: Json) -> Self:
         """Parse the body of a `setup` request. Raises WireError."""
         fields = FieldReader(value, "body")
+        bans = fields.objects("bans", max_length=MAX_BANS) if fields.has("bans") else []
         report = cls(
             fields.text("software", max_length=32),
             tuple(tag.hex() for tag in fields.hex_list("trusted", _TAG_SIZE, max_length=MAX_TRUSTED)),
             fields.boolean("notifications"),
             fields.texts("cannot_sign", max_length=MAX_TRUSTED) if fields.has("cannot_sign") else (),
+            tuple((each.hex("set", 32), each.integer("peer", low=1)) for each in bans),
         )
-        fields.end()
+        for each in (fields, *bans):
+            each.end()
         return report

@@ -1084,6 +1084,13 @@ export type NewWebhookEndpoint = {
   description?: string | null;
 };
 
+/** A node's report that it refuses ECDSA signing with another holder, until the group has new shares. */
+export type NodeBan = {
+  banned_node_id: string;
+  key_share_holder_group_id: string;
+  tss_node_id: string;
+};
+
 export type NodeMembership = {
   advice: string;
   key_share_holder_group_id: string;
@@ -2183,7 +2190,8 @@ export type VaultStatus = {
   /** The number of requests that await approval */
   awaiting_approval: number;
   backups: VaultBackups;
-  /** Whether a payment below all spending tiers could be signed now */
+  bans: Array<NodeBan>;
+  /** Whether the nodes could sign now. `health` also covers requesters and ECDSA */
   can_sign: boolean;
   /** Unix milliseconds */
   created_timestamp: number;

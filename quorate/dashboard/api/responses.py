@@ -20,10 +20,21 @@ class VaultFreeze(TypedDict):
     created_timestamp: Timestamp
 
 
+class NodeBan(TypedDict):
+    """A node's report that it refuses ECDSA signing with another holder, until the group has new shares."""
+
+    key_share_holder_group_id: Uuid
+    tss_node_id: NodeId
+    banned_node_id: NodeId
+
+
 class VaultStatus(Vault):
     health: VaultHealth
-    can_sign: Annotated[bool, doc("Whether a payment below all spending tiers could be signed now")]
+    can_sign: Annotated[
+        bool, doc("Whether the nodes could sign now. `health` also covers requesters and ECDSA")
+    ]
     freezes: Annotated[list[VaultFreeze], doc("The freezes in force, oldest first")]
+    bans: list[NodeBan]
     backups: VaultBackups
     awaiting_approval: Annotated[Count, doc("The number of requests that await approval")]
 

@@ -8,7 +8,7 @@ from quorate.dashboard import selectors
 from quorate.dashboard.api import responses
 from quorate.dashboard.vaults import vault_health
 from tss.freezes import list_active_freezes
-from tss.models import OPEN_STATES, State, Voter
+from tss.models import OPEN_STATES, Ban, State, Voter
 from tss.nodes.backup_status import serialize_backup_status
 from tss.representation import milliseconds, serialize_request
 from tss.responses import RequestPage
@@ -69,6 +69,8 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
     prefetch_related_objects(vaults, "root_keys", "freezes", "groups")
     health, waiting = vault_health.assess(vaults), selectors.count_awaiting_approval(vaults)
     ready = selectors.find_ready_to_sign(Vault.objects.filter(pk__in=health))
+    rows = Ban.objects.filter(holder__group__vault__in=vaults, holder__group__retired_at=None).order_by("pk")
+    bans = rows.values_list("holder__group__vault", "holder__group", "holder__node", "peer__node")
     return [
         {
             **vault_with_signing_group(vault),
@@ -78,10 +80,15 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
                 {"tss_node_id": each.card.node_id, "reason": each.reason, "created_timestamp": each.time}
                 for each in list_active_freezes(vault.pk)
             ],
+            "bans": [
+                {"key_share_holder_group_id": str(group), "tss_node_id": node, "banned_node_id": peer}
+                for vault_id, group, node, peer in bans
+                if vault_id == vault.pk
+            ],
             "backups": serialize_backup_status(vault),
             "awaiting_approval": waiting.get(vault.pk, 0),
         }
-        for vault, state in zip(vaults, health.values(), strict=True)
+        for vault, state in ((each, health[each.pk]) for each in vaults)
     ]
 
 

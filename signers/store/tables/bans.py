@@ -37,6 +37,11 @@ class Bans(Table):
         unwritten = {peer for banned_in, peer in self._file.all() if banned_in == certificate_hash}
         return frozenset(unwritten.union(peer for (peer,) in rows))
 
+    def all(self) -> frozenset[tuple[bytes, int]]:
+        """Return the certificate hash and the peer of each ban."""
+        rows = self._rows("SELECT certificate_hash, peer FROM bans")
+        return self._file.all().union((bytes(banned_in), peer) for banned_in, peer in rows)
+
     def check(self, context: SigningContext) -> None:
         """Raise ProtocolAbort "banned_peer" if one of the other ECDSA signers is banned.
 

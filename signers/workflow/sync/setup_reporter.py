@@ -2,14 +2,16 @@
 
 import logging
 import time
+from dataclasses import replace
 
 from signers import __version__
 from signers.checks.signing_ability import list_groups_to_refresh
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
 from signers.store.store import NodeStore
+from signers.store.tables.anchors import parse_certificate
 from signers.workflow.notifications.event_notices import CHANNEL_SETTING
-from wire.node_api.setup_report import MAX_TRUSTED, SetupReport, trust_tag
+from wire.node_api.setup_report import MAX_BANS, MAX_TRUSTED, SetupReport, trust_tag
 
 log = logging.getLogger("quorate.node")
 
@@ -45,12 +47,18 @@ class SetupReporter:
         sources = (
             [x.revision() for x in (store.anchors, store.pins, store.shares)],
             bool(store.setting(CHANNEL_SETTING)),
+            store.bans.all(),
         )
         if sources == self._sources and now < self._repeat_at:
             return
         report = self._build_report()
         try:
-            transport.report_setup(report)
+            try:
+                transport.report_setup(report)
+            except TransportError as error:
+                if not (report.bans and error.status == 400):  # Coordinators before 0.6.0 refuse the field.
+                    raise
+                transport.report_setup(replace(report, bans=()))
         except TransportError as error:
             if may_fail and not error.status:
                 raise
@@ -69,4 +77,11 @@ class SetupReporter:
         # Anchors and pins are ordered by age, so the newest remain if there are too many.
         tags = sorted({trust_tag(self._node_id, trusted_id) for trusted_id in trusted_ids[-MAX_TRUSTED:]})
         cannot_sign = tuple(list_groups_to_refresh(store)[:MAX_TRUSTED])
-        return SetupReport(__version__, tuple(tags), bool(store.setting(CHANNEL_SETTING)), cannot_sign)
+        bans = store.bans.all()
+        active = (
+            {parse_certificate(each.certificate).hash() for each in store.shares.active()} if bans else ()
+        )
+        current = tuple(sorted(ban for ban in bans if ban[0] in active)[:MAX_BANS])
+        return SetupReport(
+            __version__, tuple(tags), bool(store.setting(CHANNEL_SETTING)), cannot_sign, current
+        )

@@ -25,7 +25,7 @@ from vaults.models import ReadToken, Vault
 # This list is independent of the product's.
 OPEN = re.compile(
     r"/v2/((deposits|transfers|requests|nodes|vaults)(/\*)?|sweeps/\*|nodes/\*/requests"
-    r"|requests/\*/(explain|timeline)"
+    r"|requests/\*/(abilities|explain|timeline)"
     r"|vaults/\*/(addresses/allocated|backups|balances(/total|/addresses)?|deposits|policy|requests|transfers)"
     r"|wallets/mpc/vaults(/\*(/(key_share_holder_groups|key_share_holders|tss_requests)(/\*)?)?)?)"
 )
@@ -58,20 +58,20 @@ def test_every_api_route_with_a_valid_an_expired_and_a_foreign_token(tenant, oth
     readers = Reader(own), Reader(own).expire(), Reader(other_tenant.organisation)
     for route, operations in ROUTES.items():
         path, query = fill(route, ids)
-        for method in ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"):
-            if (method, route) == ("HEAD", "/v2/events/stream"):
-                continue  # The test client would compare this 405 with the responses of GET.
+        # A method that a route lacks is refused before authentication.
+        assert send_bearer(readers[0].secret, "DELETE", path).status == 405
+        for method in operations:
             valid, expired, foreign = (send_bearer(each.secret, method, path, query) for each in readers)
             if route == "/v2/events/stream":
-                expected = (401 if method == "GET" else 405,) * 3
-            elif method.replace("HEAD", "GET") not in operations:
-                expected = 405, 405, 405
-            elif method in ("GET", "HEAD") and route in OPEN_ROUTES:
+                expected = 401, 401, 401
+            elif method == "GET" and route in OPEN_ROUTES:
                 expected = 200, 401, 404 if "{" in route else 200
             else:
                 expected = 403, 401, 403
             assert (valid.status, expired.status, foreign.status) == expected, (method, route)
-            if method == "GET" and valid.status == 200:
+            if method == "GET" and valid.status != 401:
+                assert send_bearer(readers[0].secret, "HEAD", path, query).status == valid.status
+            if valid.status == 200:
                 assert not [each for each in ids.values() if each.encode() in foreign.body], route
                 # Nothing is signed here, so there is nothing to withhold.
                 assert valid.json == tenant.client.get(path.removeprefix("/v2"), query).json, route

@@ -2,6 +2,8 @@
 
 import secrets
 
+from django.conf import settings
+
 from tests.vaults.client import SignedApiRequest, send
 from tests.vaults.conftest import ACTOR
 from vaults import services
@@ -32,5 +34,8 @@ class Reader:
         return self
 
 
-def send_bearer(secret, method, path, query=""):
-    return send(SignedApiRequest(method, path, query, b"", {"Authorization": f"Bearer {secret}"}))
+def send_bearer(secret, method, path, query="", body=b""):
+    # With a matching cookie and header, a POST to a page gets past the CSRF check.
+    headers = {"Cookie": f"{settings.CSRF_COOKIE_NAME}={'a' * 32}", "X-CSRFToken": "a" * 32}
+    headers |= {"Authorization": f"Bearer {secret}", "Content-Type": "application/json"}
+    return send(SignedApiRequest(method, path, query, body, headers))

@@ -22,10 +22,8 @@ from vaults.services import create_read_token
 from wire.signing.transfer_request import EvmCall, FeeChoice
 
 
-def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dict[str, str]:
-    """Return the URL of every form by name, with the ids of existing objects. `request` is a finished
-    request.
-    """
+def ids_of_objects(coordinator, request):
+    """Create an object for each parameter of the forms' URLs, and return the ids."""
     endpoint = WebhookEndpoint.objects.create(
         organisation_id=coordinator.organisation.id,
         url="https://a.example/",
@@ -39,7 +37,7 @@ def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dic
     )
     received = deposit(address.checksummed, token="")
     ann = Member.objects.get(name="ann")
-    things = {
+    return {
         "token_id": create_read_token(actor=coordinator.actor, member=ann, name="wall").token.pk,
         "deposit_id": received.pk,
         "balance_id": AddressBalance.objects.get(Holding.of(received).select()).pk,
@@ -55,6 +53,13 @@ def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dic
         "endpoint_id": endpoint.id,
         "tool_id": create_key(actor=coordinator.actor, vault=coordinator.vault, name="cast").key.id,
     }
+
+
+def urls_of_forms(coordinator: SimulatedCoordinator, request: TssRequest) -> dict[str, str]:
+    """Return the URL of every form by name, with the ids of existing objects. `request` is a finished
+    request.
+    """
+    things = ids_of_objects(coordinator, request)
     paths = [each for each in form_urls.urlpatterns if isinstance(each, URLPattern)]
     return {
         str(each.name): reverse(

@@ -17,7 +17,7 @@ from tests.tss.real_nodes import NAMES
 from tests.tss.request_helpers import apply_change, create_member
 from tests.tss.restore.helpers import succeed_with_consent, sync
 from tests.tss.simulation import SYSTEM, reload_request
-from tss.models import TssRequest
+from tss.models import Ban, TssRequest
 from tss.restore import proved, rebuild
 from tss.restore.verification import parse_upload
 from tss.services.guarded_group_changes import replace_holder
@@ -126,13 +126,33 @@ def test_a_ban_that_has_failed_a_payment_is_shown_until_the_rotation(team, holde
     team.real.nodes["Alice"].store.bans.add(
         bytes.fromhex(share_set.certificate_hash), bob.index, "gamma_check"
     )
+    # Without `team.sync`, the node sends no setup report, and only aborts like a node of 0.5.0.
     request, team.offline = team.ask_payment(), {"Carol"}
     assert team.run(request) == "Failed"
     assert f"{label} One node has banned another" in team.read()
     assert "back online" not in team.read("request", request.id)
+    # The database of 0.5.0 has only the failed request.
+    copy_bans = import_module("tss.migrations.0038_bans").copy_bans
+    Ban.objects.all().delete()
+    copy_bans(apps, None)
+    assert (Ban.objects.get().holder.node_id, Ban.objects.get().peer) == (team.id("Alice"), bob)
     team.offline = set()
     succeed_with_consent(team.real, "Refresh", group)
+    copy_bans(apps, None)
+    team.sync()
     assert "banned" not in team.read()
+
+
+def test_a_node_reports_a_ban_before_any_payment_fails(team):
+    [group] = team.groups()
+    team.sync()
+    bob, certificate_hash = group.holders.get(node=team.id("Bob")), group.share_sets.get().certificate_hash
+    team.real.nodes["Alice"].store.bans.add(bytes.fromhex(certificate_hash), bob.index, "gamma_check")
+    team.sync()
+    assert "Rotation needed. One node has banned another" in team.read()
+    # Alice and Carol can still sign.
+    team.replace("Bob")
+    assert "Holder being replaced." in team.read()
 
 
 def test_a_group_shows_the_approvals_that_the_policy_requires(keyed, ann):
