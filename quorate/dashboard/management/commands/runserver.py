@@ -29,6 +29,8 @@ class Command(runserver.Command):
         connections.close_all()
         if options["verbosity"]:
             self.stdout.write(f"Starting Quorate at http://localhost:{port}/. Press Ctrl-C to stop it.")
+            if str(port) != self.default_port:
+                self.stdout.write(f"In a link from createsuperuser, change the port to {port}.")
             self.stdout.flush()
         paths = (options["pythonpath"], str(product.ROOT), os.environ.get("PYTHONPATH"))
         environment = os.environ | {
