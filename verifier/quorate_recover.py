@@ -347,6 +347,9 @@ def open_backup(path: Path | bytes | int, name: str) -> Iterator[IO[bytes]]:
             # Encrypted data hardly shrinks, unlike a zip bomb.
             is_usable = len({(x.CRC, x.file_size) for x in found}) == 1 and found[0].file_size < 10 * size
             require(is_usable, name, f"does not directly contain exactly one backup: {UNPACK}")
+            # zipfile does not limit what the other methods unpack.
+            if found[0].compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
+                raise NotImplementedError
             with kit.open(found[0]) as backup:
                 yield backup
         except RuntimeError:

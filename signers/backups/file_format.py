@@ -309,6 +309,9 @@ def _unpack(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
         # Encrypted data hardly shrinks, unlike a zip bomb.
         if len({(each.CRC, each.file_size) for each in found}) != 1 or found[0].file_size >= 10 * size:
             raise NodeError("not_a_backup", f"{name} does not directly contain exactly one backup: {_UNPACK}")
+        # zipfile does not limit what the other methods unpack.
+        if found[0].compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
+            raise NotImplementedError
         with kit.open(found[0]) as backup:
             yield backup
     except RuntimeError:

@@ -41,7 +41,9 @@ def backup() -> None:
 
 
 @backup.command()
-@_file_argument
+@click.argument(
+    "path", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path), help="The backup file."
+)
 @_password_option
 @pass_context
 def make(context: CliContext, path: Path, backup_password_file: Path | None) -> None:

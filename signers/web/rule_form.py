@@ -70,7 +70,7 @@ def read_rule(form: Mapping[str, str], book: AddressBook) -> RuleTable:
         raise NodeError("bad_rule", "fees count too, so set a limit for the coin that pays them")
     if rule["fees_per_day"] and not (rule["fill_gaps"] and coins <= rule["fees_per_day"].keys()):
         raise NodeError(
-            "bad_rule", "daily gap fees need the box for gap fillers, and an amount for every coin"
+            "bad_rule", "tick the box for gap fillers and enter daily gap fees for every coin, or clear them"
         )
     return {name: value for name, value in rule.items() if value}
 

@@ -179,7 +179,10 @@ def _draft_rule(file: RuleFile, form: Mapping[str, str], book: AddressBook) -> t
     rules, vault_id, replaces = file.policy.rules, form["vault"], bool(form.get("rule"))
     by_hand = [at for at, each in enumerate(rules) if _signs_in(each, vault_id) and not _can_change(file, at)]
     general = [at for at in by_hand if not rules[at].names_of_set_limits]
-    if by_hand and not (general or replaces):
+    is_edited = any(
+        _signs_in(x, vault_id) and file.tables[at].keys() - rule_form.ENTRIES for at, x in enumerate(rules)
+    )
+    if (by_hand or is_edited) and not (general or replaces):
         raise NodeError(
             "bad_rule",
             "your hand-written rules refuse every payment outside their limits, which a new rule would undo:"

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import sys
 from hashlib import sha256
-from zipfile import ZIP_DEFLATED, ZipFile
+from zipfile import ZIP_BZIP2, ZIP_DEFLATED, ZipFile
 
 import pytest
 from embit.ec import PrivateKey
@@ -154,8 +154,8 @@ def test_the_offline_mode_combines_kits_and_then_never_becomes_a_node(keyed):
 def test_a_kit_may_be_packed_again_but_must_have_one_whole_backup(keyed, tmp_path, read):
     backup, path = back_up(keyed).read_bytes(), tmp_path / "kit.zip"
 
-    def pack(files):
-        with ZipFile(path, "w", ZIP_DEFLATED) as kit:
+    def pack(files, method=ZIP_DEFLATED):
+        with ZipFile(path, "w", method) as kit:
             for name, data in files.items():
                 kit.writestr(name, data)
         return path.read_bytes()
@@ -180,6 +180,7 @@ def test_a_kit_may_be_packed_again_but_must_have_one_whole_backup(keyed, tmp_pat
         (pack({"other.txt": backup}), "exactly one"),
         (pack({"a.quorate": backup, "b.quorate": backup[::-1]}), "exactly one"),
         (pack({"kit.zip": whole}), "unpack it"),
+        (pack({"a.quorate": backup}, ZIP_BZIP2), "unknown format: unpack it"),
         (locked, "ZIP password.*unpack it"),
         (path.with_suffix(".tar").read_bytes(), "not a ZIP file: unpack it"),
         (gzip.compress(whole), "not a ZIP file: unpack it"),

@@ -330,3 +330,10 @@ def test_a_holder_of_two_vaults_chooses_the_vault_before_its_assets(keyed, holde
     assert buttons(holder.get("/rules/form")[1]) == ["Continue"]
     page = holder.post("/rules/form", token=holder.token, vault=LIMIT["vault"])[1]
     assert hidden_fields(page, "review")["vault"] == LIMIT["vault"]
+
+
+def test_a_new_rule_cannot_undo_a_restriction_that_an_editor_added_to_the_pages_rule(holder, file):
+    file.write_text("version = 6\n")
+    assert save(holder, review(holder)) == 303
+    file.write_text(file.read_text().replace("action =", "delay = 60\naction ="))
+    assert "which a new rule would undo" in review(holder, most_0="3")
