@@ -75,7 +75,7 @@ _local = _LocalBuckets()
 _skip_redis_until = 0.0
 
 
-def consume(name: str, *, per_second: int, burst: int) -> int:
+def consume(name: str, *, per_second: float, burst: int) -> int:
     """Count one request in the bucket `name`, and return the seconds to wait, or 0 if the request is allowed.
 
     `per_second` is the sustained rate, where 0 means no limit. `burst` is the number of requests allowed at
@@ -83,7 +83,7 @@ def consume(name: str, *, per_second: int, burst: int) -> int:
     """
     if per_second == 0:
         return 0
-    cost = 1_000_000 // per_second
+    cost = int(1_000_000 / per_second)
     return math.ceil(_consume_shared_or_local(name, _Rate(cost, cost * burst)) / 1_000_000)
 
 

@@ -68,7 +68,7 @@ def test_djangos_commands_lead_to_a_key_and_the_api_example_recovers_it(tmp_path
     port, server_log, nodes_log = free_port(), tmp_path / "server.log", tmp_path / "nodes.log"
     start, *steps = blocks(SERVER_PAGE, "sh", port)
     create_token, curl = steps.pop().splitlines()
-    # On a busy machine, the KeyGen can take longer than the coordinator lets curl wait.
+    # The page says to repeat this line.
     steps += [
         create_token,
         f"""while {curl} | tee curl.json | grep -E '"(MPCProcessing|KeyGenerating)"'; do sleep 1; done""",

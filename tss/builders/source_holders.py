@@ -1,4 +1,4 @@
-"""The source of a request: the holders of a share set that may vote and deal (R21)."""
+"""The source of a request: the holders of a share set that may vote and deal (R14, R21)."""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -39,7 +39,7 @@ class GroupReadiness:
     `voters` counts the holders whose approvals count, `able` those of them whose nodes can sign, and `online`
     those of these that are online. `is_behind` is true if a holder has newer shares than the database.
     `needed_at_most` is the number for the highest spending tier. `has_ban` is true if one of the `able`
-    holders has banned another (R31).
+    holders has banned another (R31), and `has_online_ban` if both are online.
     """
 
     type: str
@@ -52,6 +52,7 @@ class GroupReadiness:
     is_frozen: bool
     is_behind: bool
     has_ban: bool
+    has_online_ban: bool
 
     @property
     def can_sign(self) -> bool:
@@ -60,7 +61,7 @@ class GroupReadiness:
     @property
     def is_stopped_by_ban(self) -> bool:
         """Return whether no other holder could sign in the place of the banned one."""
-        return self.has_ban and self.able <= self.threshold
+        return self.has_ban and (self.online if self.has_online_ban else self.able) <= self.threshold
 
 
 def count_payment_approvals(threshold: int, holders: int, policy: VaultPolicy) -> tuple[int, int]:
@@ -76,6 +77,8 @@ def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
     all_able = all_voters.filter(~Exists(reported.filter(epoch__lt=F("group__epoch"))), needs_refresh=False)
     voters, able = (rows.filter(group=OuterRef("pk")) for rows in (all_voters, all_able))
     banned = Ban.objects.filter(holder=OuterRef("pk"), peer__in=all_able.filter(pk=OuterRef("peer")))
+    since = timezone.now() - online_window()
+    online = able.filter(node__last_seen_at__gte=since)
     # No threshold is below two, so most policies need not be loaded, which matters with many vaults.
     is_plain = Q(vault__policy__contains='"required_approvals":2,') & ~Q(
         vault__policy__contains='"spending":[{'
@@ -89,13 +92,14 @@ def load_readiness(vaults: Any) -> dict[uuid.UUID, list[GroupReadiness]]:
             ),
             voters=_count(voters),
             able=_count(able),
-            online=_count(able.filter(node__last_seen_at__gte=timezone.now() - online_window())),
+            online=_count(online),
             is_frozen=Exists(select_active_freezes(OuterRef("vault"))),
             is_behind=Exists(select_epochs_ahead(OuterRef("vault"))),
             has_ban=Exists(able.filter(Exists(banned))),
+            has_online_ban=Exists(online.filter(Exists(banned.filter(peer__node__last_seen_at__gte=since)))),
         )
     )
-    counts = ("voters", "able", "online", "is_frozen", "is_behind", "has_ban")
+    counts = ("voters", "able", "online", "is_frozen", "is_behind", "has_ban", "has_online_ban")
     groups = defaultdict(list)
     for vault_id, type, threshold, size, policy, *values in rows.values_list(
         "vault", "type", "threshold", "participants", "strict_policy", *counts

@@ -12,6 +12,8 @@ from vaults.models import ReadToken
 from vaults.services.read_tokens import hash_secret
 
 RATE, BURST = 10, 200
+# Live balances use the quota of the RPC providers, which payments need.
+_BALANCE_RATE, _BALANCE_BURST = 0.1, 10
 # The view of each route must apply `ApiRequest.vault_ids`.
 _ROUTES = """
     deposits deposits/* nodes nodes/* nodes/*/requests sweeps/* transfers transfers/*
@@ -74,6 +76,12 @@ def authenticate(request: ASGIRequest, secret: str) -> ReadToken:
         error = ServiceError(ErrorCode.KEY_UNKNOWN, "The member who owns the token is disabled.")
     elif seconds := rate_limiter.consume(str(token.pk), per_second=RATE, burst=BURST):
         raise RateLimitError(f"A token may make {RATE} requests per second. Retry in {seconds} s.", seconds)
+    elif request.path.rstrip("/").endswith("/balances") and (
+        seconds := rate_limiter.consume(
+            f"balances {token.pk}", per_second=_BALANCE_RATE, burst=_BALANCE_BURST
+        )
+    ):
+        raise RateLimitError(f"Retry in {seconds} s, or read the stored `balances/total`.", seconds)
     elif request.resolver_match and is_open_to_tokens(request.method or "", request.resolver_match.route):
         return token
     else:

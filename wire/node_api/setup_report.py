@@ -29,7 +29,8 @@ class SetupReport:
     `trusted` has the `trust_tag` of each pin and each trust anchor. `notifications` is true if the holder has
     confirmed that a test notification arrived, and has not turned notifications off since. `cannot_sign` has
     the ids of the groups in which the node needs a new share. It is omitted if empty, as before 0.5.0.
-    So is `bans`, which has the certificate hash of a share set and the index of each banned peer (R31).
+    `bans` is also omitted if it is empty. It has the certificate hash of a share set and the index of each
+    banned peer (R31).
     """
 
     software: str

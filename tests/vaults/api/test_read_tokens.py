@@ -188,3 +188,10 @@ def test_an_unusable_token_is_not_created(tenant, other_tenant):
     services.set_enabled(actor=ACTOR, user=member.user, enabled=False)
     refuse("is disabled")
     assert ReadToken.objects.count() == 1
+
+
+def test_live_balances_have_a_lower_rate_limit(tenant, monkeypatch):
+    monkeypatch.setattr("vaults.api.read_tokens._BALANCE_RATE", 0.0001)
+    monkeypatch.setattr("vaults.api.read_tokens._BALANCE_BURST", 1)
+    reader, path = Reader(tenant.organisation), f"/vaults/{ids_of(tenant)['vault_id']}"
+    assert [reader.get(path + each).status for each in ("/balances", "/balances", "")] == [200, 429, 200]

@@ -24,7 +24,8 @@ class Command(createsuperuser.Command):
         super().add_arguments(parser)
         parser.add_argument(
             "--organisation",
-            help="The name or id of an organisation that the user administers. The first one is created.",
+            help="The name or id of an organisation that the user administers. It is created if no "
+            "organisation exists.",
         )
 
     def handle(self, *args: Any, **options: Any) -> None:

@@ -139,9 +139,9 @@ def test_the_replace_page_offers_a_new_group_if_too_few_holders_are_left(keyed, 
     assert f"{url('new_group', keyed.vault.id)}?type=SigningGroup" in page
 
 
-def test_a_requester_whose_approval_is_needed_is_told_who_can_submit(keyed, olga, ada):
+def test_a_requester_who_owns_all_remaining_nodes_is_told_who_can_submit(keyed, olga, ada):
     (dora,), lost = keyed.join("Dora"), keyed.signers[1]
-    assign_nodes(Member.objects.get(name="olga"), keyed.signers[2])
+    assign_nodes(Member.objects.get(name="olga"), keyed.signers[0], keyed.signers[2])
     replace_holder(keyed, lost, dora)
     reshare = ("reshare", keyed.vault.id, keyed.group.id)
     for page in (read(olga, "replace", lost.node_id), read(olga, *reshare)):

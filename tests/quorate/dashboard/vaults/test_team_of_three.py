@@ -16,12 +16,13 @@ from tests.tss.real_vaults import PAYMENT, SIGN
 from tests.tss.restore.helpers import run_with_consent
 from tests.tss.simulation import SYSTEM
 from tss.abilities import Proposal
+from tss.models import Ban
 from tss.reports.review_flags import list_review_flags
 from tss.services import cancel_request, resubmit_request
 from vaults import policies
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from vaults.models import Member, Node, NodeKind
+from vaults.models import Holder, Member, Node, NodeKind
 from vaults.services import HolderChoice
 from wire.votes.freeze import SignedFreeze
 
@@ -210,3 +211,12 @@ def test_a_group_that_is_too_large_for_ecdsa_is_flagged_and_gets_no_such_request
     three.add_group("Bob", "Carol")
     assert three.run(three.ask("Sign", batch=PAYMENT)) == "Succeeded"
     assert api.post(path, {"external_id": "customer"}).status == 201
+
+
+def test_a_ban_stops_the_vault_while_only_the_banned_pair_is_online(three):
+    alice, bob = (Holder.objects.get(node__name=name) for name in ("Alice", "Bob"))
+    Ban.objects.create(holder=alice, peer=bob)
+    for name, is_stopped in (("Carol", True), ("Bob", False)):
+        three.offline = {name}
+        three.sync()
+        assert (three.open("vault").context["health"].label == "Cannot sign now") == is_stopped
