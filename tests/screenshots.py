@@ -66,7 +66,7 @@ def _save_console_pages(at, vault_id):
     page.get_by_role("link", name="Set up a vault").first.click()
     page.get_by_label("Vault name").fill("Reserves")
     page.get_by_label("Holders").fill("Ann Lee <ann@example.com>\nben@example.com\ncleo@example.com")
-    _save(page, "set-up")
+    _save(page, "set-up", height=1000)
 
     at.open(f"/admin/vault/{vault_id}/")
     expect(page.get_by_role("region", name="Balances").locator(".q-amount").first).to_be_visible()

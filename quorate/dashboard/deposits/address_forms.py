@@ -7,7 +7,7 @@ from django import forms
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from chains.evm_networks import display_name, evm_chain
+from chains.evm_networks import evm_chain, labelled_name
 from mpc.xpub import HARDENED
 from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view
 from quorate.dashboard.vaults.vault_forms import require_vault_member
@@ -46,7 +46,7 @@ class RescanForm(forms.Form):
     chain_id = forms.TypedChoiceField(
         label="Network",
         coerce=int,
-        choices=lambda: [(each, display_name(evm_chain(each))) for each in followed_chains()],
+        choices=lambda: [(each, labelled_name(evm_chain(each))) for each in followed_chains()],
     )
     from_block = forms.IntegerField(label="First block", min_value=0)
     to_block = forms.IntegerField(

@@ -2,7 +2,7 @@
 
 from django.utils import timezone
 
-from chains.evm_networks import display_name, evm_chain
+from chains.evm_networks import evm_chain, labelled_name
 from quorate.deposits.models import ChainCursor
 from quorate.deposits.selectors import followed_chains
 from quorate.deposits.usage import count_daily_requests
@@ -13,7 +13,7 @@ _DELEGATED = ", which is read in full because a watched address delegates to a c
 def describe_usage() -> str:
     """Return the total of each chain, or "" if none is scanned."""
     return "; ".join(
-        f"{count_daily_requests(each, timezone.now()):,} on {display_name(evm_chain(each.chain_id))}"
+        f"{count_daily_requests(each, timezone.now()):,} on {labelled_name(evm_chain(each.chain_id))}"
         + (_DELEGATED if each.full_until and each.full_until > timezone.now() else "")
         for each in ChainCursor.objects.filter(chain_id__in=followed_chains()).order_by("pk")
     )

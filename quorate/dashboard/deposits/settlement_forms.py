@@ -5,7 +5,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
 from django.urls import reverse
 
-from chains.evm_networks import display_name, evm_chain
+from chains.evm_networks import evm_chain, labelled_name
 from quorate.dashboard.forms.base import (
     as_form_errors,
     check_recent_login,
@@ -99,5 +99,5 @@ def _describe(row: AssetAtAddress, amount: int) -> str:
     customer = f" (external id {row.address.external_id})" if row.address.external_id else ""
     return (
         f"{format_signed(amount, row.decimals)} {row.asset or 'coins'} at {row.address.checksummed}{customer}"
-        f" on {display_name(evm_chain(row.chain_id))}"
+        f" on {labelled_name(evm_chain(row.chain_id))}"
     )

@@ -8,7 +8,7 @@ from django.urls import reverse
 from django.utils.html import format_html
 
 from chains.amounts import format_decimal
-from chains.evm_networks import display_name, evm_chain
+from chains.evm_networks import evm_chain, labelled_name
 from quorate.dashboard.forms.base import as_form_errors, form_view, get_or_404
 from quorate.dashboard.forms.typed_fields import AmountField
 from quorate.dashboard.payments.transfer_details import coin_symbol, first_senders
@@ -117,7 +117,7 @@ def sweep(request: HttpRequest, vault_id: str) -> HttpResponse:
     assets = {
         f"{id}-{each.contract}": (id, each) for id in followed_chains() for each in list_assets(book, id)
     }
-    names = {key: f"{each.symbol} on {display_name(each.chain)}" for key, (_, each) in assets.items()}
+    names = {key: f"{each.symbol} on {labelled_name(each.chain)}" for key, (_, each) in assets.items()}
     recent = Sweep.objects.filter(vault=vault).order_by("-created_at")[:_RECENT]
     if (key := request.GET.get("asset")) is None:
         return ctx.render("sweep", title="Sweep addresses", vault=vault, assets=names, recent=recent)
@@ -157,7 +157,7 @@ def sweep_progress(request: HttpRequest, vault_id: str, sweep_id: str) -> HttpRe
     watched = {each.index: each for each in WatchedAddress.objects.filter(vault=vault, index__in=indexes)}
     return ctx.render(
         "sweep_progress",
-        title=f"Sweep of {row.asset} on {display_name(evm_chain(row.chain_id))}",
+        title=f"Sweep of {row.asset} on {labelled_name(evm_chain(row.chain_id))}",
         vault=vault,
         sweep=shown,
         rows=[(each, watched.get(each["address_index"])) for each in shown["senders"]],

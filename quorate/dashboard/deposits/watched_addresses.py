@@ -11,7 +11,7 @@ from django.http import QueryDict
 from django.urls import reverse
 
 from chains.amounts import format_decimal
-from chains.evm_networks import display_name, evm_chain
+from chains.evm_networks import evm_chain, labelled_name
 from chains.schemes import ECDSA
 from foundation.runtime.trigram_index import contains_text
 from mpc.xpub import HARDENED
@@ -70,7 +70,7 @@ def context(viewer: Viewer, vault: Vault, query: QueryDict) -> dict[str, Any]:
         "usage": describe_usage(),
         "problem": state.problem,
         "acts": list(_list_actions(viewer, vault, is_stopped=bool(state.problem))),
-        "chains": [(display_name(evm_chain(each["chain_id"])), each) for each in totals],
+        "chains": [(labelled_name(evm_chain(each["chain_id"])), each) for each in totals],
     }
 
 
@@ -97,7 +97,7 @@ def _describe_balance(row: AddressBalance) -> dict[str, str]:
     return {
         "id": str(row.pk),
         "amount": f"{format_decimal(max(0, row.balance), row.decimals)} {row.asset or 'coins'}",
-        "chain": display_name(evm_chain(row.chain_id)),
+        "chain": labelled_name(evm_chain(row.chain_id)),
         "unexplained": format_signed(row.unexplained, row.decimals) if row.unexplained else "",
         "obstacle": find_obstacle(row) if row.unexplained else "",
     }

@@ -27,7 +27,7 @@ from chains.decoders.effects import (
     PaymentEffect,
     TextEffect,
 )
-from chains.evm_networks import KNOWN_CHAINS, display_name, evm_chain, evm_chain_id
+from chains.evm_networks import KNOWN_CHAINS, evm_chain, evm_chain_id, labelled_name
 from foundation.runtime.trigram_index import contains_text
 from quorate.dashboard.forms.date_range import DateRangeForm, in_period
 from quorate.dashboard.payments.payment_status import (
@@ -111,7 +111,7 @@ class Payment:
 
     @property
     def chain_name(self) -> str:
-        return display_name(self.chain)
+        return labelled_name(self.chain)
 
 
 @dataclass(frozen=True)
@@ -165,7 +165,7 @@ class PaymentFilterForm(DateRangeForm):
         used = (evm_chain(id) for id in sorted(ids))
         chains = dict.fromkeys((*used, *KNOWN_CHAINS, *ADDRESS_VALIDATORS, _COSMOS))
         field: Any = self.fields["chain"]
-        field.choices = [("", "Any"), *((_chain_choice(each), display_name(each)) for each in chains)]
+        field.choices = [("", "Any"), *((_chain_choice(each), labelled_name(each)) for each in chains)]
 
 
 def search_payments(vault: Vault, book: AddressBook, filters: PaymentFilterForm, after: str) -> HistoryPage:

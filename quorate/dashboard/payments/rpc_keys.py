@@ -8,7 +8,7 @@ from django import forms
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
-from chains.evm_networks import display_name, evm_chain
+from chains.evm_networks import evm_chain, labelled_name
 from foundation.app_settings import app_settings
 from quorate.dashboard.forms.base import (
     as_form_errors,
@@ -56,7 +56,7 @@ class NewRpcKeyForm(forms.Form):
         super().__init__(post_data)  # type: ignore[arg-type]
         chains = sorted(app_settings.ETHEREUM_NODES)
         choices = [
-            *((chain_id, display_name(evm_chain(chain_id))) for chain_id in chains),
+            *((chain_id, labelled_name(evm_chain(chain_id))) for chain_id in chains),
             (_SOLANA, "Solana"),
         ]
         self.fields["chain"].choices = choices  # type: ignore[attr-defined]

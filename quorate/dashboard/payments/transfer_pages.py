@@ -12,7 +12,7 @@ from django.http import HttpRequest, JsonResponse
 from django.urls import reverse
 
 from chains.amounts import format_decimal
-from chains.evm_networks import display_name, evm_chain
+from chains.evm_networks import evm_chain, labelled_name
 from quorate.dashboard import actions
 from quorate.dashboard.forms.base import get_or_404
 from quorate.dashboard.payments import transfer_details
@@ -144,7 +144,7 @@ def load_queues(
         queues.append(
             AccountQueue(
                 account,
-                display_name(evm_chain(account.chain_id)),
+                labelled_name(evm_chain(account.chain_id)),
                 len(ids[account.pk]),
                 transfer_details.describe_transfers(transfers, book),
                 actions.fill_gap_actions(viewer, transfers[-1]),

@@ -10,7 +10,7 @@ from django.db.models import Q
 from django.http import Http404
 
 from chains.amounts import MAX_DECIMALS, format_decimal
-from chains.evm_networks import display_name, evm_chain
+from chains.evm_networks import evm_chain, labelled_name
 from quorate.dashboard.payments import transfer_pages
 from quorate.deposits.ledger import read_total
 from quorate.deposits.models import AddressBalance, VaultScan
@@ -84,7 +84,7 @@ def load_balances(vault: Vault, address: str, max_age: timedelta) -> VaultBalanc
     by_chain = {snapshot.chain_id: snapshot for snapshot in snapshots}
     return VaultBalances(
         [line for snapshot in snapshots for line in _describe_chain(snapshot, address, reserved)],
-        [(display_name(evm_chain(chain_id)), by_chain.get(chain_id)) for chain_id in configured_chains()],
+        [(labelled_name(evm_chain(chain_id)), by_chain.get(chain_id)) for chain_id in configured_chains()],
         address,
         is_crowded,
     )
@@ -171,7 +171,7 @@ def _describe_chain(snapshot: BalanceSnapshot, address: str, reserved: _Reserved
 
 def _describe_asset(chain_id: int, holdings: Sequence[Holding], reserved: _Reserved) -> BalanceLine:
     """Add up the holdings of one asset."""
-    asset, chain = holdings[0], display_name(evm_chain(chain_id))
+    asset, chain = holdings[0], labelled_name(evm_chain(chain_id))
     symbol, decimals = asset["symbol"] or "Coin", asset["decimals"]
     balances = {each["address"]: int(each["balance"]) for each in holdings if each["balance"] is not None}
     if len(balances) < len(holdings):

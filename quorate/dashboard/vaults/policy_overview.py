@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from chains.amounts import format_amounts
-from chains.evm_networks import display_name
+from chains.evm_networks import labelled_name
 from quorate.dashboard.display.labels import label_for
 from vaults.models import Group, GroupType
 from vaults.selectors import signing_groups
@@ -49,9 +49,9 @@ def context(policy: VaultPolicy, groups: Sequence[Group]) -> dict[str, Any]:
         ],
         "calls": [call.description for call in policy.calls],
         "recipient_count": len(book.payees),
-        "recipients": [(each, display_name(each.chain)) for each in book.payees[:_RECIPIENT_ROWS]],
+        "recipients": [(each, labelled_name(each.chain)) for each in book.payees[:_RECIPIENT_ROWS]],
         "contract_count": len(book.contracts),
-        "tokens": [f"{token.symbol} on {display_name(token.chain)}" for token in book.tokens],
+        "tokens": [f"{token.symbol} on {labelled_name(token.chain)}" for token in book.tokens],
     }
 
 

@@ -34,7 +34,7 @@ def _describe(store: NodeStore, fact: Fact) -> str:
     # The reason comes last, so that it cannot pass for this node's own words.
     who = store.pins.labels().get(fact.digest, f"node {fact.digest}")
     return (
-        f"{OBJECTION} by {sanitize(who)}, a current holder. Your node has verified it. It does not stop the"
-        " request, because a thief could object too. Call that holder. Their reason:"
+        f"{OBJECTION} by {sanitize(who)}, a current holder. Your node has verified its signature. It does"
+        " not stop the request, because a thief could object too. Call that holder. Their reason:"
         f" {sanitize(fact.value) or 'none'}"
     )
