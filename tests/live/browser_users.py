@@ -40,6 +40,9 @@ class VirtualAuthenticator:
         )["credentials"]
         return held
 
+    def clear(self) -> None:
+        self._session.send("WebAuthn.clearCredentials", {"authenticatorId": self._id})
+
     def sync_from(self, other: "VirtualAuthenticator") -> None:
         """Copy the other authenticator's credentials, as cloud sync between a user's devices does."""
         for each in other.credentials():

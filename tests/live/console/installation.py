@@ -45,14 +45,18 @@ class Installation:
 
 
 @contextmanager
-def new_installation(folder):
+def new_installation(folder, chain_id=1):
     """Run `quorate setup` without holders, and start the coordinator behind its proxy."""
-    with provide_smtp() as smtp, anvil(folder / "anvil.log") as chain, new_machine(folder) as machine:
+    with (
+        provide_smtp() as smtp,
+        anvil(folder / "anvil.log", chain_id=chain_id) as chain,
+        new_machine(folder) as machine,
+    ):
         token = deploy_six_decimal_token(chain, b"USD Coin", b"USDC")
         chain.ask("anvil_setCode", USDC, chain.ask("eth_getCode", f"0x{token.hex()}", "latest"))
         command = documented_commands.adapted_command("quorate setup", machine)
         printed = machine.run(command.replace("--holders alice,bob,carol", ""))
-        settings = smtp.environment | {"ETHEREUM_NODES": f"1={chain.url}"}
+        settings = smtp.environment | {"ETHEREUM_NODES": f"{chain_id}={chain.url}"}
         file = machine.environment_file
         environment_file.write(file, environment_file.set_variables(file.read_text(), settings))
         machine.start_units()

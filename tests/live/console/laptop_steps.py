@@ -64,6 +64,15 @@ def join(person, link):
     person.laptop.page.get_by_role("button", name="Join", exact=True).dblclick()
 
 
+def join_as_member(person, console):
+    """Go from the link that `console` shows for an existing member's node to the pairing page."""
+    join(person, console.page.locator("p.q-secret").inner_text())
+    person.laptop.see("You have joined", "passkey-of-an-existing-account")
+    person.laptop.follow("your passkeys in the web console")
+    person.laptop.log_in()
+    prepare_node(person)
+
+
 def prepare_node(person):
     """Go from the passkeys in the web console to the pairing page."""
     laptop, page = person.laptop, person.laptop.page
@@ -116,10 +125,8 @@ def back_up(person):
     return share
 
 
-def choose_replacement(ann, carol):
-    """Let Carol lose her laptop and set up a new one, which Ann chooses as its replacement."""
-    carol.lose_laptop()
-    laptop = ann.laptop
+def choose_replacement(laptop, carol):
+    """Let Carol set up her new laptop, and choose it as the replacement on the administrator's `laptop`."""
     # Adding a node requires a recent login.
     laptop.press("Log out")
     laptop.log_in()
@@ -131,11 +138,7 @@ def choose_replacement(ann, carol):
     laptop.press("Create enrolment code")
     laptop.see("Send this link", "administrator-gets-a-link")
 
-    join(carol, laptop.page.locator("p.q-secret").inner_text())
-    carol.laptop.see("You have joined", "passkey-of-an-existing-account")
-    carol.laptop.follow("your passkeys in the web console")
-    carol.laptop.log_in()
-    prepare_node(carol)
+    join_as_member(carol, laptop)
 
     laptop.follow("Continue")
     laptop.field("Carol's new laptop").check()

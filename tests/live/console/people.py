@@ -153,12 +153,16 @@ class Person:
         self.laptop.tab.expect_fault("asked elsewhere: file://")
 
     def lose_laptop(self):
-        """End the node for good, and continue on a new laptop that gets the passkey from the phone."""
+        """End the node for good, and continue on a new laptop."""
         self.check_browsers()
         if self._node_process:
             self._machine.processes.kill(self._node_process)
         self._node_resources.close()
         self.laptop.page.close()
+        self.get_new_laptop()
+
+    def get_new_laptop(self):
+        """Continue on a new laptop that gets the passkey from the phone. The old laptop is not stopped."""
         self.laptop = self._new_laptop()
         self.laptop.passkeys.sync_from(self.phone.passkeys)
 

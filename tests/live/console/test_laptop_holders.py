@@ -66,8 +66,9 @@ def list_screens(person):
 
 def replace_holder(ann, alice, bob, carol):
     """Replace Carol's lost laptop, and return the share in the backup of her new laptop."""
-    choose_replacement(ann, carol)
+    carol.lose_laptop()
     laptop = ann.laptop
+    choose_replacement(laptop, carol)
     laptop.follow("Change holders")
     laptop.press("Review")
     laptop.press("Submit request")

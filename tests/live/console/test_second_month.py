@@ -7,8 +7,7 @@ step is saved as var/screenshots/month-NN-STEP.png.
 
 import re
 import sqlite3
-from contextlib import ExitStack, closing, contextmanager
-from types import SimpleNamespace
+from contextlib import closing
 
 import pytest
 from playwright.sync_api import expect
@@ -16,21 +15,34 @@ from playwright.sync_api import expect
 from signers.store.engine.opening import DATABASE_FILE
 from tests.chains.evm_builders import ETH, PAYEE_TEXT
 from tests.live.console import laptop_steps
-from tests.live.console.installation import new_installation
-from tests.live.console.people import Album, Person, pair_on_a_call
+from tests.live.console.team_steps import (
+    CEREMONY_S,
+    add_recipient,
+    approve,
+    create_key,
+    new_team,
+    open_request,
+    open_vault,
+    pair,
+    payment,
+    quit_app,
+    save_kits,
+    see_state,
+    submit,
+)
 from tests.live.differential.anvil import run_node
-from tests.services.browser import chromium
 from tests.services.smtp import find_link
 from tests.signers.desktop.computer import install
 from tests.waiting import wait_for
 
 pytestmark = [pytest.mark.campaign, pytest.mark.slow, pytest.mark.timeout(3600)]
 
-CEREMONY_S = 300
-
 
 def test_holders_handle_every_emergency_in_the_app(tmp_path):
-    with new_team(tmp_path, install("linux", tmp_path)) as team:
+    names = ("Ann", "Alice", "Bob", "Carol", "Dora", "Erin")
+    with new_team(tmp_path, "month", names, bundle=install("linux", tmp_path)) as team:
+        team.signing, team.recovery = [team.alice, team.bob], [team.dora, team.erin]
+        team.main = [*team.signing, team.carol]
         create_vault(team)
         set_limits(team)
         pay_within_and_above_the_limit(team)
@@ -39,87 +51,12 @@ def test_holders_handle_every_emergency_in_the_app(tmp_path):
         add_recovery_group(team)
         move_to_a_new_laptop(team)
         rotate_shares(team)
-        laptop_steps.choose_replacement(team.ann, team.carol)
+        team.carol.lose_laptop()
+        laptop_steps.choose_replacement(team.console, team.carol)
         object_to_a_recovery(team)
         complete_a_recovery(team)
         freeze_and_lift(team)
         recover_offline_and_spend(team)
-
-
-@contextmanager
-def new_team(folder, bundle):
-    with new_installation(folder) as installation, chromium() as browser, ExitStack() as resources:
-        album, names = Album("month"), ("Ann", "Alice", "Bob", "Carol", "Dora", "Erin")
-        people = {
-            name.lower(): Person(name, installation.machine, browser, album, resources) for name in names
-        }
-        for person in people.values():
-            person.bundle, person.kit = bundle, folder / f"{person.name}'s USB stick/kit.zip"
-        team = SimpleNamespace(installation=installation, chain=installation.chain, **people)
-        team.signing, team.recovery = [team.alice, team.bob], [team.dora, team.erin]
-        team.main = [*team.signing, team.carol]
-        yield team
-
-
-def open_vault(team, *links):
-    team.ann.laptop.open_console()
-    team.ann.laptop.follow("Vaults", "Treasury", *links)
-    return team.ann.laptop
-
-
-def submit(console, button="Review"):
-    console.press(button)
-    console.press("Submit request")
-    console.see("Timeline")
-
-
-def see_state(team, state="Succeeded"):
-    expect(team.ann.laptop.page.locator(".q-status")).to_contain_text(state, timeout=CEREMONY_S * 1000)
-
-
-def open_request(person, status):
-    """Wait in the node's inbox, which is never reloaded, for a request with this status, and open it."""
-    laptop = person.laptop
-    # During the wizard, the inbox has a link of its own in the footer.
-    links = laptop.page.locator("body:has(.app-footer button)").get_by_role("link")
-    links.filter(has_text=re.compile("^(Your node|Requests and settings)$")).last.click()
-    laptop.page.get_by_role("listitem").filter(has_text=status).get_by_role("link").click()
-
-
-def approve(people, subject):
-    for person in people:
-        open_request(person, "Awaiting your approval")
-        laptop_steps.approve(person, subject)
-
-
-def save_kits(people):
-    """Wait until each app asks for a new kit, and save it."""
-    for person in people:
-        laptop, page = person.laptop, person.laptop.page
-        laptop.follow("Your node")
-        reminder = page.get_by_role("link", name="Save a new recovery kit")
-        reminder.or_(laptop.field("Backup password")).click(timeout=CEREMONY_S * 1000)
-        laptop.fill("Backup password", person.paper)
-        with page.expect_download() as download:
-            laptop.press("Test and download a recovery kit")
-        download.value.save_as(person.kit)
-        laptop.fill("Where are the copies?", "two USB sticks")
-        laptop.press("I have saved the kit away from this computer")
-        laptop.see(re.compile("No requests are waiting|two USB sticks$"))
-        laptop.follow("Your node")
-
-
-@contextmanager
-def payment(team, ether):
-    """Request a payment, and after the block wait until the chain has it."""
-    before, console = team.chain.balance(PAYEE_TEXT), open_vault(team, "Pay")
-    console.fill("Recipient", "Acme Ltd")
-    console.field("Asset").select_option(label="ETH on Ethereum")
-    console.fill("Amount", str(ether))
-    submit(console)
-    yield
-    wait_for(lambda: team.chain.balance(PAYEE_TEXT) == before + ether * ETH, "the payment", CEREMONY_S)
-    team.installation.finalize_blocks()
 
 
 def keep_light_and_dark(laptop, name):
@@ -131,20 +68,8 @@ def create_vault(team):
     for person in team.main:
         laptop_steps.accept_invitation(team.installation, person)
         laptop_steps.prepare_node(person)
-    pair_on_a_call(team.main, "pairing")
-    approve(team.main, "key")
-    save_kits(team.main)
-    team.address = open_vault(team, "Receive").page.locator(".q-deposit strong").first.inner_text()
-    team.chain.fund(team.address)
-    console = open_vault(team, "Policy", "Open the address book", "Add recipient")
-    console.fill("Name", "Acme Ltd")
-    console.field("Network").select_option(label="Ethereum")
-    console.fill("Address", PAYEE_TEXT)
-    console.press("Save to draft")
-    console.follow("Review draft")
-    submit(console, "Preview request")
-    approve(team.signing, "recipient")
-    see_state(team)
+    create_key(team)
+    add_recipient(team, team.signing)
 
 
 def set_limits(team):
@@ -226,16 +151,7 @@ def invite_recovery_holders(team):
         laptop_steps.open_account(person, "holder")
         laptop.follow("Setup checklist", "Add my node")
         laptop.press("Show a new link for my node")
-        laptop_steps.join(person, laptop.page.locator("p.q-secret").inner_text())
-        laptop.follow("your passkeys in the web console")
-        laptop.log_in()
-        laptop_steps.prepare_node(person)
-
-
-def pair(holders, newcomers, step):
-    for person in holders:
-        person.laptop.follow("Your node", "Pairing")
-    pair_on_a_call([*holders, *newcomers], step, newcomers)
+        laptop_steps.join_as_member(person, laptop)
 
 
 def add_recovery_group(team):
@@ -244,16 +160,6 @@ def add_recovery_group(team):
     approve([*team.signing, *team.recovery], "recovery-group")
     see_state(team)
     save_kits([*team.signing, *team.recovery])
-
-
-def quit_app(person):
-    person.check_browsers()
-    person.laptop.press("Quit Quorate Signer")
-    person.laptop.see("has stopped")
-    assert person.computer.processes[0].wait(CEREMONY_S) == 0
-    # On a busy machine, the app ends before its last page has loaded the style sheets.
-    person.laptop.page.goto("about:blank")
-    person.laptop.tab.faults.clear()
 
 
 def move_to_a_new_laptop(team):

@@ -8,7 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 
 from quickstart.processes import ROOT, python_command
 from tests.services.server import free_port
@@ -74,6 +74,15 @@ class Computer:
         before = len(self.calls("browser"))
         self.run([*self.program, "app", "--port", str(self.port)])
         return wait_for(lambda: self.calls("browser")[before:], "the browser", _PATIENCE_S)[0]
+
+    @contextmanager
+    def asleep(self):
+        """Stop the app during the block without closing its connections, as closing the lid does."""
+        os.killpg(self.processes[0].pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.killpg(self.processes[0].pid, signal.SIGCONT)
 
     def close(self):
         """Cut the power."""
