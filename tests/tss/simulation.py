@@ -304,7 +304,11 @@ class SimulatedCoordinator:
     def make(cls, participants: int = 3, threshold: int = 2) -> "SimulatedCoordinator":
         organisation = vaults.create_organisation(actor=SYSTEM, name="Acme")
         key = ApiKey.objects.create(
-            organisation=organisation, name="robot", curve="ED25519", public_key=secrets.token_hex(32)
+            scopes=["mpc_key_group.create"],
+            organisation=organisation,
+            name="robot",
+            curve="ED25519",
+            public_key=secrets.token_hex(32),
         )
         actor = Actor.of_api_key(key)
         vault = vaults.create_vault(

@@ -9,11 +9,14 @@ from mpc.session import MAX_PAIRED
 from tss.abilities import Ability, Proposal, list_abilities, may_request
 from tss.documents import parse_intent, parse_manifest, parse_policy
 from tss.models import TssRequest
-from vaults.models import Group, GroupType, Holder, Member, Node, NodeKind, Vault
+from vaults.models import ApiKey, Group, GroupType, Holder, Member, Node, NodeKind, Vault
+from vaults.scopes import READ_SCOPES
 from vaults.selectors import groups_in_use, signing_type
 from wire.intents.intent import CONVERTED, ERASE, EXPORT, POLICY_CHANGE, RECOVERY, REFRESH, RESHARE, SIGN
 from wire.policy.required_approvals import is_capped, source_approvals_needed
 from wire.policy.vault_policy import VaultPolicy
+
+_TYPES = (SIGN, POLICY_CHANGE, RESHARE, RECOVERY)
 
 
 @dataclass(frozen=True)
@@ -39,11 +42,12 @@ class Roster:
 
 @dataclass(frozen=True)
 class Team:
-    """A vault's groups and policy, and its possible requesters. The member None is a service account."""
+    """A vault's groups, policy and active members. Requests of the `service_types` are left to programs."""
 
     policy: VaultPolicy
     rosters: Sequence[Roster]
-    members: Sequence[Member | None]
+    members: Sequence[Member]
+    service_types: Collection[str]
     is_proved: bool
 
     def without(self, node_ids: Collection[str]) -> "Team":
@@ -70,6 +74,7 @@ class Team:
         return [node for node in main if not self.without({node.pk}).can_replace_holders()]
 
     def _can_request(self, type: str, group_type: str, at_least: int = 0) -> bool:
+        requesters = [*self.members, None] if type in self.service_types else self.members
         for roster in (each for each in self.rosters if each.type == group_type):
             needed = source_approvals_needed(type, roster.threshold, roster.size, self.policy, ())
             role = "recovery" if group_type == GroupType.RECOVERY else "main"
@@ -79,17 +84,30 @@ class Team:
             proposal = Proposal(
                 type, self.policy, max(needed, at_least), roster.size, roster.nodes, roster.absent
             )
-            if any(Ability.SUBMIT in list_abilities(member, proposal) for member in self.members):
+            if any(Ability.SUBMIT in list_abilities(member, proposal) for member in requesters):
                 return True
         return False
 
 
-def build_team(vault: Vault, rosters: Iterable[Roster], members: Sequence[Member] | None = None) -> Team:
-    """Return the vault's team. `members` are the active members, if the caller has loaded them."""
-    if members is None:
-        members = list(Member.objects.filter(organisation=vault.organisation_id, user__is_active=True))
-    # An organisation without members is run through the API.
-    return Team(parse_policy(vault.policy), list(rosters), members or [None], bool(vault.history_tip))
+class Requesters:
+    """The active members and service accounts of the organisations of some vaults, in at most two queries."""
+
+    def __init__(self, vaults: Iterable[Vault]) -> None:
+        ids = {vault.organisation_id for vault in vaults}
+        self._members = Member.objects.filter(organisation__in=ids, user__is_active=True)
+        self._keys = ApiKey.objects.filter(organisation__in=ids, member=None, revoked_at=None)
+
+    def build_team(self, vault: Vault, rosters: Iterable[Roster]) -> Team:
+        """Return the vault's team. A service account counts only for types that no member may request."""
+        policy, organisation = parse_policy(vault.policy), vault.organisation_id
+        members = [each for each in self._members if each.organisation_id == organisation]
+        types = [each for each in _TYPES if not any(may_request(member, policy, each) for member in members)]
+        if types and members:
+            scopes = {
+                scope for key in self._keys if key.organisation_id == organisation for scope in key.scopes
+            }
+            types = types if scopes.difference(READ_SCOPES) else []
+        return Team(policy, list(rosters), members, types, bool(vault.history_tip))
 
 
 def find_new_lockouts(request: TssRequest) -> dict[str, str]:
@@ -101,7 +119,8 @@ def find_new_lockouts(request: TssRequest) -> dict[str, str]:
     current = {str(group.pk): Roster.of(group, list(group.holders.all())) for group in groups}
     # What a replacement prevents only for a while must not become impossible unnoticed.
     whole = {key: replace(x, nodes=[*x.nodes, *x.leaving], leaving=()) for key, x in current.items()}
-    team, policy = build_team(request.vault, ()), parse_policy(request.new_policy or request.policy)
+    team = Requesters([request.vault]).build_team(request.vault, ())
+    policy = parse_policy(request.new_policy or request.policy)
     found: dict[str, str] = {}
     for rosters in (current, whole) if any(each.leaving for each in current.values()) else (current,):
         before = replace(team, rosters=list(rosters.values()))
@@ -121,10 +140,6 @@ def _compare(before: Team, after: Team) -> Iterator[tuple[str, str]]:
             "no_ecdsa",
             f"after this request, only groups above {MAX_PAIRED} holders sign, which rules out ECDSA",
         )
-    if not any(may_request(member, before.policy, SIGN) for member in before.members):
-        # The policy leaves payments to programs.
-        before, after = (replace(each, members=[*each.members, None]) for each in (before, after))
-        start = "after this request, nobody could get"
     if not after.can_pay() and (is_first or before.can_pay()):
         yield "cannot_pay", f"{start} a payment approved"
     elif not after.can_pay(any_amount=True) and (is_first or before.can_pay(any_amount=True)):

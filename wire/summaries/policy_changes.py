@@ -60,8 +60,9 @@ def _compare(policy: VaultPolicy, new_policy: VaultPolicy, holders: int) -> Iter
             )
     # Export approvals and spending tiers also protect the policy itself (`VaultPolicy.approvals_for`).
     needed, needed_after = (each.approvals_for(POLICY_CHANGE, holders) for each in (policy, new_policy))
-    if needed_after < needed and needed > policy.required_approvals:
-        yield ChangeRow("Minimum approvals for a policy change", str(needed), str(needed_after), alarm=True)
+    is_lower = needed_after < needed and needed > policy.required_approvals
+    if is_lower or needed_after > max(needed, new_policy.required_approvals):
+        yield ChangeRow("Minimum approvals for a policy change", str(needed), str(needed_after), is_lower)
     yield from _summarize_address_book_changes(policy.book, new_policy.book)
     if policy.spending != new_policy.spending:
         yield ChangeRow(

@@ -8,15 +8,12 @@ from datetime import datetime
 from typing import Any
 
 from mpc.session import MAX_PAIRED
-from tss.abilities import may_request
 from tss.nodes import backup_status
-from tss.reports.lockouts import Roster, Team, build_team
+from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
-from vaults.models import ApiKey, GroupType, Holder, Member, Vault
+from vaults.models import GroupType, Holder, Vault
 from vaults.policies import find_vaults_without_book
 from vaults.representation import exported_at, is_online
-from vaults.scopes import READ_SCOPES
-from wire.intents.intent import POLICY_CHANGE, SIGN
 
 
 @dataclass(frozen=True)
@@ -130,12 +127,7 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     holders = backup_status.select_holders_with_backups().filter(group__vault__in=vaults)
     for holder in holders.select_related("group", "node").defer("group__manifest", "node__holder_card"):
         groups[holder.group.vault_id][holder.group_id].append(holder)
-    organisations = {vault.organisation_id for vault in vaults}
-    members: defaultdict[uuid.UUID, list[Member]] = defaultdict(list)
-    for member in Member.objects.filter(organisation__in=organisations, user__is_active=True):
-        members[member.organisation_id].append(member)
-    # This query runs only for a vault whose policy lets no member make some request.
-    service_keys = ApiKey.objects.filter(organisation__in=organisations, member=None, revoked_at=None)
+    requesters = Requesters(vaults)
 
     def assess_one(vault: Vault) -> Health:
         if any(group.is_frozen for group in signing.get(vault.pk, ())):
@@ -152,16 +144,8 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
         if (health := _assess_signing(signers)) and health.level == "bad":
             return health
         in_use = list(groups[vault.pk].values())
-        team = build_team(vault, (Roster.of(x[0].group, x) for x in in_use), members[vault.organisation_id])
-
-        def team_for(type: str) -> Team:
-            """Return the team, which is a service account if the policy leaves this type to programs."""
-            if any(may_request(member, team.policy, type) for member in team.members):
-                return team
-            keys = (key for key in service_keys if key.organisation_id == vault.organisation_id)
-            return replace(team, members=[None for key in keys if {*key.scopes} - {*READ_SCOPES}][:1])
-
-        payers = replace(team_for(SIGN), rosters=[Roster.of(x[0].group, x, _list_absent(x)) for x in in_use])
+        team = requesters.build_team(vault, (Roster.of(x[0].group, x) for x in in_use))
+        payers = replace(team, rosters=[Roster.of(x[0].group, x, _list_absent(x)) for x in in_use])
         if not team.can_sign_ecdsa():
             return NO_ECDSA
         if not payers.can_pay():
@@ -172,7 +156,7 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return health
         if not payers.can_pay(any_amount=True):
             return NO_LARGE_REQUESTER
-        return READY if team_for(POLICY_CHANGE).can_unfreeze() else NO_UNFREEZE
+        return READY if team.can_unfreeze() else NO_UNFREEZE
 
     return {vault.pk: assess_one(vault) for vault in vaults}
 

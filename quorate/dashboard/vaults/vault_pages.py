@@ -19,11 +19,12 @@ from quorate.dashboard.vaults.history_panel import load_history_panel
 from quorate.dashboard.vaults.old_shares_panel import load_old_shares_panel
 from quorate.dashboard.views import TemplateAndContext, get_vault_or_404, live_update_response
 from quorate.payments import balance_cache
+from tss.abilities import owns
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.nodes import backup_status
-from tss.reports.lockouts import Roster, build_team
+from tss.reports.lockouts import Requesters, Roster
 from vaults import policies
-from vaults.models import Group, GroupStatus, GroupType, Vault
+from vaults.models import Group, GroupStatus, GroupType, Role, Vault
 from vaults.representation import exported_at
 from vaults.selectors import signing_groups
 
@@ -173,7 +174,10 @@ def recovery(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
     gone = frozenset(request.GET.getlist("gone")).intersection(seats)
     now = loss_tolerance.simulate_loss(in_use, ()).groups
     recovery_groups = [each for each in now if each.group.type == GroupType.RECOVERY]
-    team = build_team(vault, (Roster.of(each, list(each.holders.all())) for each in in_use)).without(gone)
+    rosters = (Roster.of(each, list(each.holders.all())) for each in in_use)
+    team = Requesters([vault]).build_team(vault, rosters).without(gone)
+    admins = [each for each in team.members if each.role == Role.ADMIN]
+    is_holder = len(admins) == 1 and any(owns(admins[0], each.node) for each in seats.values())
     return "dashboard/vault_recovery.html", {
         **_tab_context(viewer, vault, "recovery"),
         "addresses": deposit_addresses.context(vault, request.GET) if _asks_for_addresses(request) else None,
@@ -185,6 +189,7 @@ def recovery(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
         "holders": [(holder, node_id in gone) for node_id, holder in seats.items()],
         "gone": gone,
         "team": team,
+        "sole_administrator": admins[0] if is_holder else None,
         "outlook": loss_tolerance.simulate_loss(in_use, gone),
         "topology": diagrams.topology(loss_tolerance.simulate_loss(groups, gone), gone),
         "survival": loss_tolerance.loss_table(in_use),

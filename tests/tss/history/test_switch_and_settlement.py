@@ -35,6 +35,7 @@ from tests.tss.voting.refused_decisions import decision_refusal
 from tss import proofs, services
 from tss.documents import parse_certificate, parse_intent
 from tss.freezes import select_freezing_nodes
+from tss.models import Approval
 from vaults import representation, upgrades
 from vaults.errors import ServiceError
 from vaults.models import Node, Vault
@@ -198,8 +199,8 @@ def test_a_node_that_is_being_replaced_cannot_reject_a_settlement_but_the_others
     holder = keyed.group.holders.get(node=stolen.node_id)
     replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=new.node_id)
     request = keyed.request(type="PolicyChange", policy={})
-    assert decision_refusal(stolen, stolen.decision(request, "reject")) == "no_vote"
-    assert request.objections.count() == 1
+    assert decision_refusal(stolen, stolen.decision(request, "reject"), [Approval]) == "no_vote"
+    assert (reload_request(request).state, request.objections.count()) == ("AwaitingApproval", 1)
     assert not request.approvals.exists()
     honest.decide(request, "reject")
     assert reload_request(request).state == "Rejected"

@@ -17,11 +17,10 @@ from tests.tss.restore.helpers import (
     sync,
 )
 from tests.tss.simulation import SYSTEM
-from tss.builders import RequestParams
 from tss.documents import parse_intent
 from tss.nodes.erase_delivery import list_vault_erasures
 from tss.requests.preconditions import find_unsatisfiable_reason
-from tss.services import cancel_request, create_request
+from tss.services import cancel_request
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -62,7 +61,8 @@ def keepers(site):
 
 def test_after_a_promotion_every_main_holder_approves_and_old_nodes_are_left_out(site):
     Node.objects.filter(name="Carol").update(software="0.5.0")
-    request = site.ask("Erase", former_main())
+    Node.objects.filter(name="Dave").update(owner=(member := create_member(site, "dave", "admin")))
+    request = site.ask("Erase", former_main(), actor=Actor.of_member(member))
     assert (approvals_of(request), parse_intent(request.intent).min_software) == (3, "0.6.0")
     assert not request.voters.filter(node__name="Carol").exists()
     with only(site, *MAIN):
@@ -86,22 +86,15 @@ def test_after_a_refresh_the_usual_quorum_convinces_a_node_that_slept(site):
 
 
 def test_a_refresh_is_demanded_if_a_unanimous_vote_is_impossible(site):
-    def assert_refused(reason, actor=SYSTEM):
+    def assert_refused(reason):
         with pytest.raises(ServiceError, match=f"Run a Refresh.*{reason}") as caught:
-            create_request(
-                RequestParams(
-                    actor=actor, vault=site.vault, type="Erase", target_group_id=str(former_main().pk)
-                )
-            )
+            site.ask("Erase", former_main())
         assert caught.value.code == 2029
 
     Node.objects.filter(name="Dave").update(software="0.5.0")
     assert_refused(r"Dave \(0.5.0\)")
     upgrades.reopen(SYSTEM, "0.5.0")
     assert_refused("upgrade finish")
-    member = create_member(site, "dave", "admin")
-    Node.objects.filter(name="Dave").update(owner=member)
-    assert_refused("a member who has no node", Actor.of_member(member))
     current_main_group(site).holders.filter(name="Dave").update(replaced_elsewhere=True)
     assert_refused("Dave is being replaced")
 

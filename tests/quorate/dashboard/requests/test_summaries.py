@@ -142,6 +142,7 @@ def test_r35_a_policy_summary_lists_each_recipient_change_and_marks_looser_rules
     book = BOOK.to_json()
     new = asked(book=book, spending=[{"above": {"ETH": "5", "USDC": "10000"}, "approvals": 3}])
     assert new == {
+        "Minimum approvals for a policy change": ("2", "3", False),
         "Recipient payroll": ("none", f"{PAYEE_TEXT} on Ethereum", True),
         "Token USDC on Ethereum": ("none", f"{USDC_TEXT}, 6 decimals", True),
         "Approvals required for a payment": (

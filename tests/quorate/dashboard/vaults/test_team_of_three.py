@@ -181,6 +181,7 @@ def test_a_vault_whose_freeze_no_member_could_lift_is_not_ready(three):
     three.sync()
     assert three.open("vault").context["health"].label == "Policy cannot be changed"
     assert "no member can request a replacement" in three.read("vault_recovery")
+    assert "Only ada can enrol a replacement" in three.read("vault_recovery")
     Member.objects.filter(name="Bob").update(role="operator")
     assert three.open("vault").context["health"].label == "Ready"
 
