@@ -325,19 +325,16 @@ def test_concurrent_sweepers_create_one_scheduled_refresh(keyed: SimulatedCoordi
 
 
 @fewer_rounds
-def test_only_one_of_two_concurrent_decisions_of_a_holder_is_stored(
+def test_a_holders_rejection_wins_over_their_concurrent_approval(
     coordinator: SimulatedCoordinator, rounds: int
 ) -> None:
     alice = coordinator.signers[0]
     with racers(2) as run:
         for _ in range(rounds):
             request = coordinator.request()
-            first, second = run.race(decision_call(alice, request), decision_call(alice, request, "reject"))
-            # The one that came second is told so, and has left no trace.
-            assert (first is None) != (second is None)
-            stored = Approval.objects.get(request=request)
-            assert stored.decision == ("approve" if first is None else "reject")
-            consistent_state(request, "AwaitingApproval", "Rejected")
+            _, error = run.race(decision_call(alice, request), decision_call(alice, request, "reject"))
+            assert (error, Approval.objects.get(request=request).decision) == (None, "reject")
+            consistent_state(request, "Rejected")
             clear(coordinator, request)
 
 

@@ -101,7 +101,9 @@ def list_changes(documents: ParsedDocuments) -> Iterable[ChangeRow]:
     for retired in intent.retires:
         what = f"Shares of group {short_id(retired.group_id)}"
         yield ChangeRow(
-            what, f"in use, up to epoch {retired.epoch}", "retired, and erased after the grace period"
+            what,
+            f"in use, up to epoch {retired.epoch}",
+            "retired, and erased after the grace period at the earliest",
         )
 
 

@@ -255,7 +255,7 @@ def test_the_form_offers_the_approved_assets_and_saves_only_a_rule_that_can_pay(
         (row(1, "TOK"), "the coin of Sepolia needs a limit"),
         (row(1, "TOK", fees_per_day="1"), "pays no fees"),
         ({"most_0": "0"}, "must be above 0"),
-        ({"fees_per_day_0": "1"}, "need the box"),
+        ({"fees_per_day_0": "1"}, "tick the box for gap"),
         (row(1, "BNB", fees_per_day="1") | {"fill_gaps": "on"}, "every coin"),
     ):
         assert error in review(holder, **changes).partition("Nothing is saved")[2][:250]

@@ -85,7 +85,7 @@ def test_r16_recovery_group_decides_where_the_main_group_is_lost(
         source_group_id=str(recovery_group.id),
     )
     assert "Erin" in voter_roles(request)
-    assert "Holder B" not in voter_roles(request)
+    assert voter_roles(request)["Holder B"] == ""  # R17: the holder is notified, and has no vote.
 
 
 @pytest.mark.parametrize("original_main", ["", "deleted"])
