@@ -156,13 +156,15 @@ class DemoScenario(VaultSteps):
         title, submit = example.describe(allowed=True), partial(example.submit, allowed=True)
         self._run_step(ScenarioStep("pay", title, SIGNING, SIGNING, "signing_group_id", submit))
         example.report(data["requests"]["pay"])
-        self._output.show(f"Spending limit: alice's node refuses a payment of {example.refused_amount}")
+        self._output.show(
+            f"Spending limit: alice's node refuses a payment of {example.refused_amount}, and the demo then "
+            "removes the limit"
+        )
         self._output.detail(f"  {example.describe(allowed=False)}")
         request_id = example.submit(allowed=False)
         self._output.detail(f"  alice's node refuses: {self._wait_for_refusal(request_id)}")
         self._api.post(f"/requests/{request_id}/cancel")
         alice.write_policy(action)
-        self._output.show("  The demo has removed that limit again, so that you can try any payment.")
         self._record.update(paid=True)
 
     def _wait_for_refusal(self, request_id: str) -> str:
