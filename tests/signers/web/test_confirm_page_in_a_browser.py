@@ -114,7 +114,17 @@ def test_a_transfer_and_the_decision_fit_the_first_screen_of_a_phone(keyed, brow
         expect(at.page.get_by_role("heading", level=1)).to_have_text(f"Pay 1 ETH to {PAYEE_TEXT}")
         summary = at.page.get_by_label("Summary")
         expect(summary.locator("dt")).to_have_text(
-            ["Amount", "Asset", "Recipient", "Sender", "Network", "Maximum fee", "Nonce", "Requester"]
+            [
+                "Amount",
+                "Asset",
+                "Recipient",
+                "Sender",
+                "Network",
+                "Maximum fee",
+                "Nonce",
+                "Requester",
+                "Note (unverified)",
+            ]
         )
         expect(summary).to_contain_text("Not in the address book")
         at.keep("node-transfer-first-screen")
