@@ -23,12 +23,12 @@ class AllocatedAddress(Address):
 
 @dataclass(frozen=True)
 class Deposit:
-    """An incoming payment. Credit it only in the state "Confirmed", and once for each `deposit_id`.
+    """An incoming payment. Credit it once for each `deposit_id`, when it is "Confirmed" and `creditable`.
 
     `external_id` is that of the receiving address. `internal` means that the vault paid itself. `resembles`
     is the known address that `sender` imitates. Times are in Unix milliseconds. `hold_reason` says why a
-    final deposit stays "Mined". `transfer_id` names the transfer of an internal deposit, and `is_gas` marks a
-    sweep's top-up. Coordinators before 0.5.0 do not send the last six fields.
+    final deposit stays "Mined". `transfer_id` names the transfer of an internal deposit, and `is_gas` marks
+    gas. Coordinators before 0.5.0 send no field that has a default. Before 0.6.0, `creditable` is None.
     """
 
     deposit_id: str
@@ -59,6 +59,8 @@ class Deposit:
     settled_by: str | None = None
     transfer_id: str | None = None
     is_gas: bool = False
+    creditable: bool | None = None
+    not_creditable_reason: str | None = None
 
 
 @dataclass(frozen=True)

@@ -28,6 +28,7 @@ class _Payment(TypedDict):
     gas: NotRequired[int]
     max_fee_per_gas: NotRequired[int]
     max_priority_fee_per_gas: NotRequired[int]
+    is_gas: NotRequired[bool]
 
 
 class TransferParams(_Payment):
@@ -45,6 +46,7 @@ class TransferParams(_Payment):
     * `note` is shown to the approvers.
     * `group` is the id of the Signing group that must sign, if the vault has several.
     * `nonce`, `gas` and the two fees, which are in wei, replace the coordinator's choice.
+    * `is_gas` states that the coin is gas for another address of the vault, so that nobody is credited.
     """
 
     external_id: str

@@ -44,7 +44,7 @@ NATIVE_EVENT_TYPES = {
     "quorate.transfer.updated": "A transfer changed its state, its hash or its reason.",
     "quorate.transfer.reorged": "A chain reorganisation removed the block that had used a transfer's nonce.",
     "quorate.deposit.mined": "A deposit is in a block that is not final yet.",
-    "quorate.deposit.confirmed": "A deposit is in a final block, and can be credited.",
+    "quorate.deposit.confirmed": "A deposit is final. Credit it once if `creditable` is true.",
     "quorate.deposit.reorged": "A chain reorganisation removed the block of a deposit.",
     "quorate.deposit.held": "A deposit is in a final block, but cannot be confirmed. Do not credit it.",
     "quorate.deposit.voided": "An administrator decided that a held deposit must not be credited.",

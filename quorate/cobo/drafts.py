@@ -13,6 +13,7 @@ from quorate.cobo.representation import describe_source
 from quorate.payments.accounts import Sender
 from quorate.payments.balances import read_balances
 from quorate.payments.errors import ProviderRefusal
+from quorate.payments.gas import resolve_gas_index
 from quorate.payments.orders import OrderedTransfers, Plan
 from quorate.payments.preparation import TransferOrder, describe_payment
 from tss.builders import RequestParams
@@ -37,6 +38,8 @@ from wire.signing.cobo_request import (
 from wire.signing.fee_bump import DEFAULT_RISE
 from wire.signing.signed_request import SignedHttpRequest
 
+# Cobo's SDKs can send no new field, so this entry of `category_names` states that a transfer is gas.
+GAS_CATEGORY = "quorate:gas"
 BODIES: dict[str, type[CoboOrder]] = {
     "Withdrawal": CoboTransfer,
     "ContractCall": CoboContractCall,
@@ -46,6 +49,8 @@ BODIES: dict[str, type[CoboOrder]] = {
 
 def describe_labels(body: CoboBody) -> dict[str, Any]:
     """Return the client's own names for a transaction. Raises ServiceError 2006."""
+    if GAS_CATEGORY in body.category_names and not isinstance(body, CoboTransfer):
+        raise invalid("category_names", f"can have {GAS_CATEGORY} only in a new transfer")
     names = [check_text(each, field="category_names", max_length=100) for each in body.category_names]
     return {
         "request_id": body.request_id,
@@ -61,6 +66,8 @@ def order_transfer(wallet: Wallet, body: CoboTransfer | CoboContractCall) -> Ord
     wanted = body.resolve(policies.current_policy(wallet.vault).book)
     field = "token_id" if isinstance(body, CoboTransfer) else "chain_id"
     selectors.get_chain(cobo_ids.chain_name(wanted.chain_id), field)
+    sender = selectors.get_sender(wallet, wanted.sender)
+    is_gas = GAS_CATEGORY in body.category_names
     order = TransferOrder(
         wanted.call,
         body.request_id,
@@ -68,10 +75,10 @@ def order_transfer(wallet: Wallet, body: CoboTransfer | CoboContractCall) -> Ord
         fees=wanted.fees,
         type=LEGACY if body.fee and body.fee.fee_type == LEGACY_FEE else None,
         may_depend_on_queue=isinstance(body, CoboContractCall),
+        gas_for=resolve_gas_index(wallet.vault, sender, wanted.call, "category_names") if is_gas else None,
         transfer_id=_derive_id(wallet, body),
         rise=DEFAULT_RISE if body.fee_level == "Fast" else 0,
     )
-    sender = selectors.get_sender(wallet, wanted.sender)
     return OrderedTransfers(
         wallet.vault, wanted.chain_id, sender, [order], body.description, wanted.target_group_id
     )

@@ -14,7 +14,7 @@ from django.db.models import F
 from chains.decoders.ethereum import DYNAMIC_FEE
 from foundation.runtime import db_clock, task_queue
 from quorate.cobo import callbacks, statuses
-from quorate.cobo.drafts import Draft, describe_labels
+from quorate.cobo.drafts import GAS_CATEGORY, Draft, describe_labels
 from quorate.cobo.models import Callback, Entry, Order, drop_id
 from quorate.cobo.publishing import publish, publish_transfer
 from quorate.cobo.representation import describe_output
@@ -45,6 +45,8 @@ def build_order(api_key: ApiKey, action: str, body: CoboBody) -> Order:
     terms = [action, *map(asdict(body).get, _TERMS)]
     if isinstance(body, CoboReplacement):
         terms.append(asdict(body.fee))
+    if GAS_CATEGORY in body.category_names:
+        terms.append(GAS_CATEGORY)
     digest = sha256(json.dumps(terms, sort_keys=True, default=bytes.hex).encode()).hexdigest()
     return Order(
         organisation=api_key.organisation, api_key=api_key, request_id=body.request_id, terms_hash=digest

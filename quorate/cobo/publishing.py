@@ -98,9 +98,9 @@ def _describe_native(transfer: Transfer, wallet_id: UUID) -> Entry:
 
 
 def _categorize(transfer: Transfer | None) -> list[str]:
-    if transfer is None or transfer.sweep_id is None:
-        return []
-    return ["AutoSweep" if transfer.gas_for is None else "AutoFueling"]
+    if transfer and transfer.gas_for is not None:
+        return ["AutoFueling"]
+    return ["AutoSweep"] if transfer and transfer.sweep_id else []
 
 
 def publish_deposits(ids: Sequence[UUID], **_: Any) -> None:

@@ -9,6 +9,7 @@ from quorate.cobo.responses import CoboTransaction
 from quorate.cobo.statuses import FINAL_EVENTS
 from quorate.cobo.wallets import SUBTYPE
 from quorate.deposits.models import Deposit, DepositState
+from quorate.deposits.representation import serialize_deposit
 from quorate.payments.models import Transfer, TransferState
 from quorate.payments.representation import find_newest
 from tss.ceremonies import signatures
@@ -35,13 +36,20 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
     if deposit := entry.deposit:
         block = deposit.state != DepositState.REORGED and _describe_block(deposit)
         fields |= {"transaction_hash": deposit.transaction_hash, "block_info": block}
+        native = serialize_deposit(deposit)
+        fields |= {
+            "creditable": native["creditable"],
+            "not_creditable_reason": native["not_creditable_reason"],
+        }
     elif entry.transfer:
         fields |= _describe_progress(entry, entry.transfer)
     elif with_signature and (request := entry.request) and entry.status == "Completed":
         (output,) = signatures.assemble_signed_payloads(request, signatures.serialize_signatures(request))
         (signature,) = output.values()
         fields["result"] = {"result_type": "Signature", "signature": f"0x{signature}"}
-    return cast(CoboTransaction, {name: value for name, value in fields.items() if value})
+    return cast(
+        CoboTransaction, {"creditable": False} | {name: value for name, value in fields.items() if value}
+    )
 
 
 def _describe_block(row: Deposit | Transfer) -> dict[str, Any]:

@@ -80,6 +80,10 @@ class CoboTransaction(TypedDict):
     initiator_type: str
     created_timestamp: Timestamp
     updated_timestamp: Timestamp
+    creditable: Annotated[
+        bool, doc("Credit once for each id, when this is true and the status is `Completed`")
+    ]
+    not_creditable_reason: NotRequired[Annotated[str, doc("As in a deposit of the native API")]]
     request_id: NotRequired[str]
     token_id: NotRequired[str]
     sub_status: NotRequired[str]

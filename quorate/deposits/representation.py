@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from quorate.deposits import responses
+from quorate.deposits.crediting import NotCreditable, explain_not_creditable
 from quorate.deposits.models import AddressBalance, Deposit, VaultScan
 from quorate.payments.models import Attempt, Transfer
 from tss.representation import milliseconds
@@ -24,20 +25,25 @@ def _find_transfers(deposits: Sequence[Deposit]) -> list[Transfer | None]:
 
 
 def serialize_deposits(deposits: Sequence[Deposit]) -> list[responses.Deposit]:
-    """Serialize deposits with at most one query. Load `address` with them."""
-    return list(map(_serialize_deposit, deposits, _find_transfers(deposits)))
+    """Serialize deposits with at most two queries. Load `address` with them."""
+    transfers = _find_transfers(deposits)
+    return list(map(_serialize_deposit, deposits, transfers, explain_not_creditable(deposits, transfers)))
 
 
 def serialize_deposit(deposit: Deposit) -> responses.Deposit:
     """Serialize a deposit. Load `address` with it."""
-    return _serialize_deposit(deposit, find_transfer(deposit))
+    return serialize_deposits([deposit])[0]
 
 
-def _serialize_deposit(deposit: Deposit, transfer: Transfer | None) -> responses.Deposit:
+def _serialize_deposit(
+    deposit: Deposit, transfer: Transfer | None, reason: NotCreditable | None
+) -> responses.Deposit:
     return {
         "deposit_id": str(deposit.pk),
         "vault_id": str(deposit.vault_id),
         "state": deposit.state,
+        "creditable": reason is None,
+        "not_creditable_reason": reason.value if reason else None,
         "version": deposit.version,
         "chain_id": deposit.chain_id,
         "from": deposit.sender,

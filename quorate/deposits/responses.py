@@ -2,6 +2,7 @@
 
 from typing import Annotated, TypedDict
 
+from quorate.deposits.crediting import NotCreditable
 from quorate.deposits.models import DepositState, HoldReason
 from quorate.payments.responses import Amount
 from vaults.responses import Count, Cursors, Timestamp, Uuid, doc, one_of
@@ -15,7 +16,11 @@ Deposit = TypedDict(
     {
         "deposit_id": Annotated[Uuid, doc("It stays the same through reorgs, rescans and restores")],
         "vault_id": Uuid,
-        "state": Annotated[str, one_of(*DepositState.values), doc("Credit only `Confirmed`")],
+        "state": Annotated[str, one_of(*DepositState.values), doc("`Confirmed` and `Voided` are final")],
+        "creditable": Annotated[
+            bool, doc("Credit once for each id, when this is true and the state is `Confirmed`")
+        ],
+        "not_creditable_reason": Annotated[str | None, doc(f"One of {', '.join(NotCreditable.values)}")],
         "version": Annotated[Count, doc("Increases with every change")],
         "chain_id": int,
         "from": Annotated[str, doc("Anybody can send, so never use this address as a recipient")],
@@ -34,7 +39,7 @@ Deposit = TypedDict(
         "settled_by": Annotated[str | None, doc("The administrator who confirmed or voided a held deposit")],
         "internal": Annotated[bool, doc("The sender is a watched address of the same vault")],
         "transfer_id": Annotated[str | None, doc("The vault's transfer that made an internal deposit")],
-        "is_gas": Annotated[bool, doc("The deposit is a sweep's gas top-up. Never credit it")],
+        "is_gas": Annotated[bool, doc("The deposit's transfer is known, and is gas")],
         "resembles": Annotated[str | None, doc("The known address that the sender looks like")],
         "transaction_hash": str,
         "position": Annotated[

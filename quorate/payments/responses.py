@@ -71,7 +71,7 @@ Transfer = TypedDict(
         "nonce": Count,
         "fills_gap": bool,
         "sweep_id": Annotated[str | None, doc("The sweep that made the transfer")],
-        "is_gas": Annotated[bool, doc("The transfer is a sweep's gas top-up")],
+        "is_gas": Annotated[bool, doc("The transfer is a sweep's top-up, or was created with `is_gas`")],
         "waits_for": TransferDelay | None,
         "provider_error": Annotated[str | None, doc("Why the coordinator cannot follow the chain right now")],
         "warnings": Annotated[

@@ -91,6 +91,7 @@ def find_by_external_id(vault: Vault, chain_id: int, sender: Sender, order: Tran
         (existing.account.chain_id, existing.account.address) == (chain_id, sender.address)
         and (with_amount(order.call, existing.amount) if order.sends_all else order.call) == existing.call
         and order.nonce in (None, existing.nonce)
+        and order.gas_for == existing.gas_for
     ):
         message = f"external_id already belongs to transfer {existing.pk}, which pays something else."
         raise ServiceError(ErrorCode.DUPLICATE, message, "external_id")

@@ -50,6 +50,7 @@ class TransferRequest:
     target_group_id: str
     nonce: int | None
     fees: FeeChoice
+    is_gas: bool = False
 
     @classmethod
     def parse(cls, body: Json, book: AddressBook) -> "TransferRequest":
@@ -81,6 +82,7 @@ class TransferRequest:
                 optional_price("max_fee_per_gas"),
                 optional_price("max_priority_fee_per_gas"),
             ),
+            is_gas=fields.has("is_gas") and fields.boolean("is_gas"),
         )
         fields.end()
         return request

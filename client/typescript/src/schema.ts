@@ -367,6 +367,8 @@ export type CoboTransaction = {
   cobo_id: string;
   /** Unix milliseconds */
   created_timestamp: number;
+  /** Credit once for each id, when this is true and the status is `Completed` */
+  creditable: boolean;
   description?: string;
   /** The fields depend on the type, as in Cobo's API */
   destination: Record<string, unknown>;
@@ -374,6 +376,8 @@ export type CoboTransaction = {
   /** The fields depend on the type, as in Cobo's API */
   fee?: Record<string, unknown>;
   initiator_type: string;
+  /** As in a deposit of the native API */
+  not_creditable_reason?: string;
   raw_tx_info?: Record<string, number>;
   /** The fields depend on the type, as in Cobo's API */
   replacement?: Record<string, unknown>;
@@ -514,6 +518,8 @@ export type Deposit = {
   chain_id: number;
   /** Unix milliseconds */
   created_timestamp: number;
+  /** Credit once for each id, when this is true and the state is `Confirmed` */
+  creditable: boolean;
   /** The decimals with which `amount` was computed */
   decimals: number;
   /** It stays the same through reorgs, rescans and restores */
@@ -527,17 +533,19 @@ export type Deposit = {
   hold_reason: string | null;
   /** The sender is a watched address of the same vault */
   internal: boolean;
-  /** The deposit is a sweep's gas top-up. Never credit it */
+  /** The deposit's transfer is known, and is gas */
   is_gas: boolean;
   /** Unix milliseconds */
   mined_timestamp: number;
+  /** One of gas, own_address, unknown_transfer */
+  not_creditable_reason: string | null;
   /** 0 for the transaction's value, or n for its nth other payment of this asset to `to` */
   position: number;
   /** The known address that the sender looks like */
   resembles: string | null;
   /** The administrator who confirmed or voided a held deposit */
   settled_by: string | null;
-  /** Credit only `Confirmed` */
+  /** `Confirmed` and `Voided` are final */
   state: "Mined" | "Confirmed" | "Reorged" | "Voided";
   to: string;
   token_contract: string | null;
@@ -985,6 +993,7 @@ export type NewTransfer = {
   gas?: number | null;
   max_fee_per_gas?: string | null;
   max_priority_fee_per_gas?: string | null;
+  is_gas?: boolean | null;
 };
 
 export type NewTransferBatch = {
@@ -1019,6 +1028,7 @@ export type NewTransferEstimate = {
   gas?: number | null;
   max_fee_per_gas?: string | null;
   max_priority_fee_per_gas?: string | null;
+  is_gas?: boolean | null;
 };
 
 export type NewVault = {
@@ -2032,7 +2042,7 @@ export type Transfer = {
   fee_paid: string | null;
   fills_gap: boolean;
   from: string;
-  /** The transfer is a sweep's gas top-up */
+  /** The transfer is a sweep's top-up, or was created with `is_gas` */
   is_gas: boolean;
   mined_timestamp: number | null;
   nonce: number;

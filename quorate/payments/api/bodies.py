@@ -8,6 +8,7 @@ from quorate.payments.accounts import Sender
 from quorate.payments.api import query
 from quorate.payments.api.schemas import FROM_INDEX_PARAMETER
 from quorate.payments.errors import NoProvider, RowError
+from quorate.payments.gas import resolve_gas_index
 from quorate.payments.orders import OrderedTransfers
 from quorate.payments.preparation import MAX_ROWS, TransferOrder, row_errors
 from quorate.payments.provider import has_provider
@@ -33,10 +34,11 @@ def parse_transfer(request: ApiRequest, vault: Vault, *, needs_id: bool = True) 
     fields |= ({"amount": "1"} if sends_all else {}) | ({} if has_id else {"external_id": "-"})
     body = _validate(vault, fields)
     external_id = body.external_id if has_id else ""
-    order = TransferOrder(
-        body.call, external_id, body.description, body.nonce, body.fees, sends_all=sends_all
-    )
     sender = _find_sender(request, vault, body.sender)
+    gas_for = resolve_gas_index(vault, sender, body.call) if body.is_gas else None
+    order = TransferOrder(
+        body.call, external_id, body.description, body.nonce, body.fees, sends_all=sends_all, gas_for=gas_for
+    )
     return OrderedTransfers(vault, body.chain_id, sender, [order], body.description, body.target_group_id)
 
 

@@ -49,6 +49,10 @@ _OPTIONS = {
     "gas": {"type": "integer", "minimum": 1},
     "max_fee_per_gas": _WEI,
     "max_priority_fee_per_gas": _WEI,
+    "is_gas": {
+        "type": "boolean",
+        "description": "The coin is gas for `to`, so its deposit is not creditable",
+    },
 }
 _ROW = strict_object(_PAYMENT | _PAYMENT_ID, {"description": _DESCRIPTION})
 

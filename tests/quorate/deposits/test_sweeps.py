@@ -68,6 +68,7 @@ def test_one_call_funds_and_empties_each_address_once_with_two_requests(customer
         found, shown = pipeline.api.get("/deposits").json["data"][0], pipeline.get(transfer)
         assert (found["transfer_id"], shown["sweep_id"]) == (str(transfer.pk), sweep["sweep_id"])
         assert found["is_gas"] == shown["is_gas"] == (not transfer.token)
+        assert found["not_creditable_reason"] == ("own_address" if transfer.token else "gas")
 
 
 @pytest.mark.variation
