@@ -27,6 +27,13 @@ class ErrorCode(IntEnum):
     TOKEN_UNSUPPORTED = 12002
     INSUFFICIENT_BALANCE = 12007
     IDEMPOTENCY_MISMATCH = 12009
+    # Only organisations that have opted in to Cobo's values get the next six codes.
+    INVALID_AMOUNT = 30007
+    INSUFFICIENT_GAS = 30013
+    INVALID_RECIPIENT = 30014
+    CANNOT_CANCEL = 60005
+    CANNOT_DROP = 60006
+    CANNOT_SPEED_UP = 60007
     # Cobo has no such code.
     PROVIDER_UNAVAILABLE = 90001
 
@@ -48,6 +55,12 @@ HTTP_STATUS = {
     ErrorCode.TOKEN_UNSUPPORTED: 400,
     ErrorCode.INSUFFICIENT_BALANCE: 400,
     ErrorCode.IDEMPOTENCY_MISMATCH: 422,
+    ErrorCode.INVALID_AMOUNT: 400,
+    ErrorCode.INSUFFICIENT_GAS: 400,
+    ErrorCode.INVALID_RECIPIENT: 400,
+    ErrorCode.CANNOT_CANCEL: 400,
+    ErrorCode.CANNOT_DROP: 400,
+    ErrorCode.CANNOT_SPEED_UP: 400,
     ErrorCode.PROVIDER_UNAVAILABLE: 503,
 }
 

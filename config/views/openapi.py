@@ -71,6 +71,12 @@ _ERROR_MEANINGS = {
     ErrorCode.TOKEN_UNSUPPORTED: "The `token_id` names no asset of the vault.",
     ErrorCode.INSUFFICIENT_BALANCE: "The wallet's address cannot pay the amount and the fee.",
     ErrorCode.IDEMPOTENCY_MISMATCH: "The `Idempotency-Key` or `request_id` was used for a different request.",
+    ErrorCode.INVALID_AMOUNT: "The amount is invalid.",
+    ErrorCode.INSUFFICIENT_GAS: "The wallet's address has the amount, but cannot pay the fee.",
+    ErrorCode.INVALID_RECIPIENT: "The recipient's address is invalid.",
+    ErrorCode.CANNOT_CANCEL: "The transaction cannot be cancelled now.",
+    ErrorCode.CANNOT_DROP: "The transaction cannot be dropped now.",
+    ErrorCode.CANNOT_SPEED_UP: "The transaction cannot be sped up now.",
     ErrorCode.PROVIDER_UNAVAILABLE: "No RPC provider of the chain responded. Nothing was changed.",
 }
 

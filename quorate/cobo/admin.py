@@ -3,7 +3,7 @@
 from django.contrib import admin
 
 from foundation.audit.read_only_admin import ReadOnlyAdmin
-from quorate.cobo.models import Callback, Entry, Order, Wallet, WalletAddress
+from quorate.cobo.models import Callback, Entry, OptIn, Order, Wallet, WalletAddress
 
 
 @admin.register(Wallet)
@@ -38,3 +38,10 @@ class CallbackAdmin(ReadOnlyAdmin):
     organisation_path = "organisation"
     list_display = ("organisation",)
     exclude = ("url",)
+
+
+@admin.register(OptIn)
+class OptInAdmin(ReadOnlyAdmin):
+    organisation_path = "organisation"
+    plural_name = "opt-ins"
+    list_display = ("organisation",)

@@ -70,6 +70,8 @@ class Entry(models.Model):
     status = models.CharField(max_length=24, blank=True)
     sub_status = models.CharField(max_length=32, blank=True)
     reason = models.TextField(blank=True)
+    # The organisation had an `OptIn` when the entry was first published.
+    has_cobo_values = models.BooleanField(default=False, db_default=False)
     version = models.PositiveIntegerField(default=0)
     created_at = models.DateTimeField(default=now_in_milliseconds)
     updated_at = models.DateTimeField(default=timezone.now)
@@ -133,6 +135,17 @@ class Callback(models.Model):
         Organisation, on_delete=models.PROTECT, primary_key=True, related_name="+"
     )
     url = models.TextField()
+
+    def __str__(self) -> str:
+        return str(self.pk)
+
+
+class OptIn(models.Model):
+    """An organisation's choice of Cobo's documented statuses and error codes over those of release 0.5.0."""
+
+    organisation = models.OneToOneField(
+        Organisation, on_delete=models.PROTECT, primary_key=True, related_name="+"
+    )
 
     def __str__(self) -> str:
         return str(self.pk)

@@ -10,7 +10,7 @@ from django.db.models import Exists, OuterRef
 from django.utils import timezone
 
 from foundation.events import outbox
-from quorate.cobo import statuses
+from quorate.cobo import opt_in, statuses
 from quorate.cobo.models import Entry, Order, Wallet, WalletAddress
 from quorate.cobo.representation import describe_output, describe_source, serialize_entry
 from quorate.cobo.selectors import select_address
@@ -32,15 +32,19 @@ def publish(entry: Entry, status: statuses.Status) -> None:
     if entry.status in statuses.FINAL_EVENTS:
         return
     events = [] if entry.status else ["created"]
+    if not entry.status:
+        entry.has_cobo_values = opt_in.is_enabled(entry.organisation_id)
     # Cobo advises its customers that `updated` alone covers the end of every transaction.
     if ending := statuses.FINAL_EVENTS.get(status.name):
         events += ["updated", ending]
-    entry.status, entry.sub_status, entry.reason = status
+    elif entry.status or entry.has_cobo_values:
+        events.append("updated")
+    entry.status, entry.sub_status, entry.reason = opt_in.translate_status(entry, status)
     entry.version, entry.updated_at = entry.version + 1, timezone.now()
     entry.save(force_insert=entry._state.adding)
     # A signature can authorise a payment, so events do not carry it to webhook receivers.
     data = {"data_type": "Transaction", **serialize_entry(entry, with_signature=False)}
-    for event in events or ["updated"]:
+    for event in events:
         outbox.emit(
             organisation_id=str(entry.organisation_id),
             type=f"wallets.transaction.{event}",
@@ -59,7 +63,7 @@ def publish_transfer(transfer: Transfer, **_: Any) -> None:
     if owner is None:
         return
     # The caller may have prefetched attempts that have changed since.
-    transfer = Transfer.objects.prefetch_related("attempts").get(pk=transfer.pk)
+    transfer = Transfer.objects.select_related("account").prefetch_related("attempts").get(pk=transfer.pk)
     entry = Entry.objects.filter(pk=transfer.pk).first() or _describe_native(transfer, owner.wallet_id)
     entry.transfer = transfer
     publish(entry, statuses.of_transfer(transfer))

@@ -5,14 +5,16 @@ from uuid import UUID
 
 from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
 from quorate.cobo.models import Entry
+from quorate.cobo.opt_in import show_status
 from quorate.cobo.responses import CoboTransaction
 from quorate.cobo.statuses import FINAL_EVENTS
 from quorate.cobo.wallets import SUBTYPE
 from quorate.deposits.models import Deposit, DepositState
 from quorate.deposits.representation import serialize_deposit
-from quorate.payments.models import Transfer, TransferState
-from quorate.payments.representation import find_newest
+from quorate.payments.models import AttemptState, Transfer, TransferState
+from quorate.payments.representation import find_delay, find_newest
 from tss.ceremonies import signatures
+from tss.models import OPEN_STATES, Refusal
 from tss.representation import milliseconds
 from wire.signing.cobo_request import EIP_1559, LEGACY_FEE
 from wire.signing.transfer_request import COIN_DECIMALS, format_amount
@@ -24,7 +26,7 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
         "cobo_id": str(entry.pk),
         "wallet_id": str(entry.wallet_id),
         "type": entry.type,
-        "status": entry.status,
+        "status": show_status(entry),
         "sub_status": entry.sub_status,
         "state_reason": entry.reason,
         "failed_reason": FINAL_EVENTS.get(entry.status) == "failed" and entry.reason,
@@ -33,6 +35,8 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
         "created_timestamp": milliseconds(entry.created_at),
         "updated_timestamp": milliseconds(entry.updated_at),
     }
+    if entry.status not in FINAL_EVENTS:
+        fields |= _explain_wait(entry)
     if deposit := entry.deposit:
         block = deposit.state != DepositState.REORGED and _describe_block(deposit)
         fields |= {"transaction_hash": deposit.transaction_hash, "block_info": block}
@@ -50,6 +54,20 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
     return cast(
         CoboTransaction, {"creditable": False} | {name: value for name, value in fields.items() if value}
     )
+
+
+def _explain_wait(entry: Entry) -> dict[str, Any]:
+    """Return the reasons for an open status, including those that change without an event."""
+    reasons, requests, delay = [entry.reason], [entry.request_id] if entry.request_id else [], None
+    if transfer := entry.transfer:
+        own = (each for each in transfer.attempts.all() if each.cancels == entry.is_drop)
+        requests = [each.request_id for each in own if each.state == AttemptState.PENDING]
+        if delay := find_delay(transfer):
+            reasons.append(f"The transaction waits for nonce {delay['nonce']}. {delay['reason']}")
+        reasons.append(transfer.account.provider_error)
+    refusals = Refusal.objects.filter(request__in=requests, request__state__in=OPEN_STATES).order_by("pk")
+    reasons += (f"A holder's node refused ({each.code}): {each.message.rstrip('.')}." for each in refusals)
+    return {"state_reason": " ".join(filter(None, dict.fromkeys(reasons))), "waits_for": delay}
 
 
 def _describe_block(row: Deposit | Transfer) -> dict[str, Any]:
@@ -71,6 +89,8 @@ def _describe_progress(entry: Entry, transfer: Transfer) -> dict[str, Any]:
         fields["block_info"] = _describe_block(transfer)
         if transfer.fee_paid is not None:
             fee["fee_used"] = format_amount(transfer.fee_paid, COIN_DECIMALS)
+        if transfer.gas_used:
+            fee["gas_used"] = str(transfer.gas_used)
     elif transfer.outcome and not entry.is_drop:
         drop = entry.details.get("replacement", {}) if is_cancelled else {}
         fields["replacement"] = drop | {"replaced_by_transaction_hash": transfer.included_hash}

@@ -3,6 +3,7 @@
 from typing import Annotated, Any, NotRequired, TypedDict
 
 from quorate.cobo import statuses
+from quorate.payments.responses import TransferDelay
 from vaults.responses import Timestamp, Uuid, doc, one_of
 
 TYPES = ("Deposit", "Withdrawal", "ContractCall", "MessageSign")
@@ -89,6 +90,7 @@ class CoboTransaction(TypedDict):
     sub_status: NotRequired[str]
     failed_reason: NotRequired[str]
     state_reason: NotRequired[Annotated[str, doc("Quorate's explanation of any status")]]
+    waits_for: NotRequired[TransferDelay]
     description: NotRequired[str]
     category: NotRequired[list[str]]
     cobo_category: NotRequired[list[str]]

@@ -44,7 +44,7 @@ def get_chain(name: str, field: str = "chain_id") -> int:
 
 def select_entries(organisation: Organisation) -> "QuerySet[Entry]":
     rows = Entry.objects.filter(organisation=organisation).select_related("deposit", "transfer")
-    return rows.prefetch_related("deposit__address", "transfer__attempts", "request")
+    return rows.prefetch_related("deposit__address", "transfer__account", "transfer__attempts", "request")
 
 
 def get_entry(organisation: Organisation, transaction_id: str) -> Entry:

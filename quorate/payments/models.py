@@ -227,6 +227,7 @@ class Transfer(models.Model):
     mined_at = models.DateTimeField(null=True, blank=True)
     # This is the fee in wei of this transfer's own transaction or cancellation, if it is in a block.
     fee_paid = Uint256Field(null=True, blank=True)
+    gas_used = Uint256Field(null=True, blank=True)  # Releases before 0.6.0 left this null.
     # This is the amount in the token's Transfer events, or 0 if a trace shows that the token returned false.
     amount_received = Uint256Field(null=True, blank=True)
     # This is when a worker last looked for evidence about a transfer whose outcome is unknown or due.

@@ -27,6 +27,7 @@ _TRANSACTION: dict[str, Any] = {
     "wallet_id": "00000000-0000-4000-8000-000000000004",
     "type": "Withdrawal",
     "status": "Submitted",
+    "creditable": False,
     "chain_id": "SETH",
     "token_id": "SETH",
     "source": {"source_type": "Org-Controlled", "wallet_id": "00000000-0000-4000-8000-000000000004"},

@@ -143,7 +143,7 @@ PAGES: dict[str, tuple[int, ...]] = {
 # Database tables by app: those that an organisation's administrators see, and those only for superusers.
 ORGANISATION = {
     "accounts": "invitation",
-    "cobo": "callback entry order wallet walletaddress",
+    "cobo": "callback entry optin order wallet walletaddress",
     "deposits": "addressbalance adjustment balancereading deposit outflow tracegap vaultscan",
     "audit": "auditrow",
     "dashboard": "freezeletter keyplan letter",

@@ -405,6 +405,7 @@ export type CoboTransaction = {
   type: "Deposit" | "Withdrawal" | "ContractCall" | "MessageSign";
   /** Unix milliseconds */
   updated_timestamp: number;
+  waits_for?: TransferDelay;
   wallet_id: string;
 };
 

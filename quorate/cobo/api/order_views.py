@@ -11,8 +11,8 @@ from django.http import HttpRequest
 from quorate.cobo import estimates, orders, selectors
 from quorate.cobo.api.transaction_views import TAG
 from quorate.cobo.drafts import BODIES, Draft
-from quorate.cobo.errors import cobo_errors
 from quorate.cobo.models import Entry, Order
+from quorate.cobo.opt_in import show_status, translate_errors
 from quorate.cobo.responses import CoboFeeEstimate, CoboSubmission
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import ApiOperation, ref
@@ -26,15 +26,17 @@ _Placement = tuple[Order, Callable[[], UUID]]
 
 
 def _respond(request_id: str, entry_id: UUID) -> CoboSubmission:
-    status = Entry.objects.values_list("status", flat=True).get(pk=entry_id)
+    status = show_status(Entry.objects.get(pk=entry_id))
     return {"request_id": request_id, "transaction_id": str(entry_id), "status": status}
 
 
 class _OrderView(PreparingApiView[_Placement]):
-    @cobo_errors()
-    def place(self) -> CoboSubmission:
-        order, place = self.prepared()
-        return _respond(order.request_id, orders.place_once(order, place))
+    action = ""
+
+    def place(self, request: ApiRequest) -> CoboSubmission:
+        with translate_errors(request.organisation.pk, self.action):
+            order, place = self.prepared()
+            return _respond(order.request_id, orders.place_once(order, place))
 
 
 class _CreationView(_OrderView):
@@ -63,7 +65,7 @@ class TransferView(_CreationView):
 
     @_operation(orders.SCOPES[type], "Transfer a coin or a token", body=ref("CoboTransfer"))
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
-        return self.place()
+        return self.place(request)
 
 
 class ContractCallView(_CreationView):
@@ -71,7 +73,7 @@ class ContractCallView(_CreationView):
 
     @_operation(orders.SCOPES[type], "Call a contract", body=ref("CoboContractCall"))
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
-        return self.place()
+        return self.place(request)
 
 
 class MessageSignView(_CreationView):
@@ -79,12 +81,10 @@ class MessageSignView(_CreationView):
 
     @_operation(orders.SCOPES[type], "Sign a message", body=ref("CoboMessage"), uses_provider=False)
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
-        return self.place()
+        return self.place(request)
 
 
 class ReplacementView(_OrderView):
-    action = ""
-
     def prepare(self, request: ApiRequest, **ids: str) -> _Placement:
         entry = selectors.get_entry(request.organisation, ids["transaction_id"])
         body = CoboReplacement.from_json(request.body().fields())
@@ -96,21 +96,20 @@ class ReplacementView(_OrderView):
 
     @_operation("transaction.manage", "Replace a signed transaction", body=ref("CoboReplacement"))
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
-        return self.place()
+        return self.place(request)
 
 
 class CancelView(ApiView):
     @ApiOperation("transaction.manage", "Cancel a transaction before it is signed", TAG)
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
         entry = selectors.get_entry(request.organisation, ids["transaction_id"])
-        with cobo_errors():
+        with translate_errors(request.organisation.pk, "cancel"):
             ClientFields(request.optional_body().fields(), "").end()
-        orders.cancel(request.actor, entry)
+            orders.cancel(request.actor, entry)
         return _respond(entry.details["request_id"], entry.pk)
 
 
 class EstimateView(PreparingApiView[CoboFeeEstimate]):
-    @cobo_errors()
     def prepare(self, request: ApiRequest, **ids: str) -> CoboFeeEstimate:
         fields = request.body().fields()
         is_call = fields.get("request_type") == "ContractCall"
@@ -119,4 +118,5 @@ class EstimateView(PreparingApiView[CoboFeeEstimate]):
 
     @_operation("transaction.estimate_fee", "Estimate the fee of a transaction", body=_ESTIMATES)
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboFeeEstimate:
-        return self.prepared()
+        with translate_errors(request.organisation.pk):
+            return self.prepared()

@@ -2,7 +2,7 @@
 
 from django.db.models import QuerySet
 
-from quorate.cobo import callbacks, selectors, statuses
+from quorate.cobo import callbacks, opt_in, selectors, statuses
 from quorate.cobo.api import query
 from quorate.cobo.models import Entry, Order, drop_id
 from quorate.cobo.representation import serialize_entry
@@ -48,11 +48,12 @@ def _filter_entries(request: ApiRequest) -> "QuerySet[Entry]":
     for column, values in (
         *((column, query.parse_ids(request, name)) for name, column in _ENTRY_IDS.items()),
         ("type", query.parse_list(request, "types", TYPES)),
-        ("status", query.parse_list(request, "statuses", statuses.NAMES)),
         ("chain_id", [chain_name(each) for each in query.parse_chains(request)]),
         ("token_id", query.parse_list(request, "token_ids")),
     ):
         rows = rows.filter(**{f"{column}__in": values}) if values else rows
+    if names := query.parse_list(request, "statuses", statuses.NAMES):
+        rows = rows.filter(opt_in.select_statuses(names))
     if names := parse_texts(request, "request_id"):
         ordered = Order.objects.filter(organisation=request.organisation, request_id__in=names)
         native = Transfer.objects.filter(external_id__in=names)

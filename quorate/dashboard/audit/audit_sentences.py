@@ -80,6 +80,7 @@ _VAULTS = {
     "vault.frozen": "{actor} froze {subject}",
     "organisation.callback_set": "{actor} set the callback for transactions to a URL at {host}",
     "organisation.callback_removed": "{actor} removed the callback for transactions",
+    "organisation.cobo_values_set": "{actor} chose whether statuses and error codes follow Cobo",
     "vault.cobo_wallet_created": "{actor} created the wallet {name} in {subject}",
     "vault.cobo_addresses_adopted": "{actor} added the addresses {first} to {last} of {subject} to {name}",
     "vault.cobo_order_submitted": "{actor} submitted a transaction of {subject} to the callback",

@@ -40,7 +40,7 @@ _NO_RECEIPT = (
 # A provider may need this long after a block until it serves the block's transactions and receipts.
 _INDEXING_TIME = timedelta(minutes=2)
 _NOT_INCLUDED = dict.fromkeys(("outcome", "included_hash", "block_hash"), "") | dict.fromkeys(
-    ("block_number", "mined_at", "fee_paid", "amount_received", "checked_at")
+    ("block_number", "mined_at", "fee_paid", "gas_used", "amount_received", "checked_at")
 )
 
 
@@ -235,6 +235,7 @@ class BlockTracker:
                 "block_hash": block.hash,
                 "mined_at": block.time,
                 "fee_paid": receipt.fee if is_own else None,
+                "gas_used": receipt.gas_used if is_own else None,
             }
             if is_own and inclusion.call == transfer.call:
                 verdict = evidence.judge(self._provider, transfer, receipt)

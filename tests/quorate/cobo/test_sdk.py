@@ -63,8 +63,7 @@ def test_the_sdks_models_write_the_bodies_and_read_every_event(backend, pipeline
         record_block([], number=2, is_final=False)
         events = [payload(each, "") for each in OutboxEvent.objects.filter(type__startswith="wallets.trans")]
         assert len({each["data"]["status"] for each in events}) == 7
+        additions = ("state_reason", "waits_for", "creditable", "not_creditable_reason", "test")
         for event in (*events, events[0] | {"data": sample_data(events[0]["type"])}):
-            sent = {
-                name: value for name, value in event["data"].items() if name not in ("state_reason", "test")
-            }
+            sent = {name: value for name, value in event["data"].items() if name not in additions}
             assert sdk.parse(WebhookEvent=event)["data"] == sent

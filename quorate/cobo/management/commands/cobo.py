@@ -1,4 +1,4 @@
-"""The command `manage.py cobo (callback | adopt-addresses | restore-wallet | hold-orders)`."""
+"""The command `manage.py cobo (values | callback | adopt-addresses | restore-wallet | hold-orders)`."""
 
 from argparse import ArgumentTypeError
 from contextlib import suppress
@@ -9,7 +9,7 @@ from uuid import UUID
 from django.core.management.base import BaseCommand, CommandParser
 
 from mpc.xpub import HARDENED
-from quorate.cobo import callbacks, orders, publishing, selectors, wallets
+from quorate.cobo import callbacks, opt_in, orders, publishing, selectors, wallets
 from quorate.cobo.models import Callback
 from vaults.management import command_helpers as helpers
 from vaults.models import Organisation, Vault
@@ -17,10 +17,12 @@ from vaults.scopes import has_scope
 
 
 class Command(BaseCommand):
-    help = "Manage the callback and the wallets of Cobo's API."
+    help = "Manage the values, the callback and the wallets of Cobo's API."
 
     def add_arguments(self, parser: CommandParser) -> None:
         subcommands = parser.add_subparsers(dest="act", required=True)
+        values = subcommands.add_parser("values", help="show or set whether statuses and errors are Cobo's")
+        values.add_argument("state", nargs="?", choices=("on", "off"), help="the new choice")
         callback = subcommands.add_parser("callback", help="show or set the URL that approves transactions")
         change = callback.add_mutually_exclusive_group()
         change.add_argument("--url", help="the new URL")
@@ -41,7 +43,7 @@ class Command(BaseCommand):
         restore.add_argument("--vault", required=True, help="the vault's id")
         restore.add_argument("--name", required=True, help="the wallet's name")
         subcommands.add_parser("hold-orders", help="hold all Submitted transactions after a restore")
-        for subparser in (callback, adopt, restore):
+        for subparser in (values, callback, adopt, restore):
             subparser.add_argument("--organisation", default="", help="its id, if there are several")
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -49,9 +51,14 @@ class Command(BaseCommand):
             helpers.print_json(self.stdout, held=orders.hold_waiting_orders())
             return
         organisation = helpers.resolve_organisation(options["organisation"])
-        run = {"callback": _callback, "adopt-addresses": _adopt, "restore-wallet": _restore}[options["act"]]
+        acts = {
+            "values": _values,
+            "callback": _callback,
+            "adopt-addresses": _adopt,
+            "restore-wallet": _restore,
+        }
         with helpers.as_command_errors():
-            helpers.print_json(self.stdout, **run(organisation, options))
+            helpers.print_json(self.stdout, **acts[options["act"]](organisation, options))
 
 
 def _parse_time(text: str) -> datetime:
@@ -68,6 +75,12 @@ def _restore(organisation: Organisation, options: dict[str, Any]) -> dict[str, A
         actor=helpers.shell_actor(), vault=vault, name=options["name"], lost_id=str(options["wallet"])
     )
     return {"wallet_id": str(wallet.pk)}
+
+
+def _values(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any]:
+    if options["state"]:
+        opt_in.set_enabled(helpers.shell_actor(), organisation.pk, enabled=options["state"] == "on")
+    return {"cobo_values": opt_in.is_enabled(organisation.pk)}
 
 
 def _callback(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any]:
