@@ -8,8 +8,10 @@ from quorate.deposits.models import (
     Adjustment,
     BalanceReading,
     ChainCursor,
+    DayTotals,
     Deposit,
     Outflow,
+    Rate,
     TraceGap,
     VaultScan,
 )
@@ -60,3 +62,15 @@ class AdjustmentAdmin(ReadOnlyAdmin):
 class AddressBalanceAdmin(ReadOnlyAdmin):
     organisation_path = "vault__organisation"
     list_display = ("address", "chain_id", "asset", "balance", "unexplained", "decimals")
+
+
+@admin.register(DayTotals)
+class DayTotalsAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("vault", "chain_id", "through")
+
+
+@admin.register(Rate)
+class RateAdmin(ReadOnlyAdmin):
+    organisation_path = "organisation"
+    list_display = ("day", "asset", "rate", "currency")

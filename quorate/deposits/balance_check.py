@@ -5,7 +5,7 @@ The selective reading also reads all balances of the coin, because a payment fro
 """
 
 from collections.abc import Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 from django.db.models import Exists, OuterRef
@@ -38,12 +38,12 @@ def compare_coins(chain: LeasedChain) -> None:
     first, number = chain.cursor.uncompared_from, chain.cursor.tip[0]
     if first is None or first > number:
         return
-    readings = _read_changed_coins(chain) if chain.is_selective else []
+    time, readings = _read_changed_coins(chain) if chain.is_selective else (None, [])
     ledger = Ledger(chain.chain_id)
     changed = [(ledger.add(row, 0), actual) for row, actual in readings]
     with chain.writing():
         ledger.save()
-        _store_readings(chain, changed)
+        _store_readings(chain, time, changed)
         if chain.saw_code:
             chain.note_delegation()
         if not chain.is_selective or chain.cursor.full_until:
@@ -52,9 +52,9 @@ def compare_coins(chain: LeasedChain) -> None:
         chain.update_cursor(uncompared_from=None, full_until=full_until)
 
 
-def _read_changed_coins(chain: LeasedChain) -> list[tuple[AddressBalance, int]]:
+def _read_changed_coins(chain: LeasedChain) -> tuple[datetime, list[tuple[AddressBalance, int]]]:
     watched = dict(WatchedAddress.objects.values_list("pk", "address"))
-    _, balances = read_tip_balances(chain, ((address, COIN) for address in watched.values()))
+    block, balances = read_tip_balances(chain, ((address, COIN) for address in watched.values()))
     actual = {pk: balances[address, COIN] for pk, address in watched.items()}
     stored = AddressBalance.objects.filter(chain_id=chain.chain_id, token=COIN)
     # A balance that is due may be too high by just as much as has arrived.
@@ -69,7 +69,7 @@ def _read_changed_coins(chain: LeasedChain) -> list[tuple[AddressBalance, int]]:
             coin = list_balance_assets(policies.current_policy(address.vault).book, chain.chain_id)[0]
             row = AddressBalance(address=address, token=COIN, asset=coin.symbol, decimals=coin.decimals)
             readings.append((row, actual[address.pk]))
-    return readings
+    return block.time, readings
 
 
 def check_changed_balances(chain: LeasedChain) -> bool:
@@ -145,11 +145,15 @@ def _compare(chain: LeasedChain, rows: Sequence[AddressBalance]) -> set[str]:
         for row in changed:
             emit_balance_event("unexplained", row, number)
         if block_hash:
-            _store_readings(chain, [(row, actual) for row, actual in readings if isinstance(actual, int)])
+            _store_readings(
+                chain, block.time, [(row, actual) for row, actual in readings if isinstance(actual, int)]
+            )
     return {row.token for row, actual in readings if not isinstance(actual, int)}
 
 
-def _store_readings(chain: LeasedChain, readings: Sequence[tuple[AddressBalance, int]]) -> None:
+def _store_readings(
+    chain: LeasedChain, time: datetime | None, readings: Sequence[tuple[AddressBalance, int]]
+) -> None:
     """Store each balance that may differ from its last reading, so that it ends an interval."""
     number, block_hash = chain.cursor.tip
     stored = BalanceReading.objects.filter(
@@ -166,6 +170,7 @@ def _store_readings(chain: LeasedChain, readings: Sequence[tuple[AddressBalance,
             balance=actual,
             block_number=number,
             block_hash=block_hash,
+            mined_at=time,
             is_final=block_hash == chain.cursor.final_hash,
         )
         for row, actual in readings
@@ -174,6 +179,6 @@ def _store_readings(chain: LeasedChain, readings: Sequence[tuple[AddressBalance,
     differences.set_search_starts(chain, rows)
     BalanceReading.objects.bulk_create(rows, batch_size=ROWS_PER_WRITE, ignore_conflicts=True)
     for row in rows:
+        differences.update_differences(Holding.of(row), number, number)
         if row.search_from is not None:
-            differences.update_differences(Holding.of(row), number, number)
             differences.merge_old_differences(Holding.of(row))

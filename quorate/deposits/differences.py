@@ -13,6 +13,7 @@ from django.db.models import Q, QuerySet
 from foundation.runtime import db_clock
 from quorate.deposits.holding import Holding
 from quorate.deposits.leased_chain import LeasedChain
+from quorate.deposits.ledger import drop_day_totals
 from quorate.deposits.models import (
     Adjustment,
     BalanceReading,
@@ -24,9 +25,12 @@ from quorate.deposits.models import (
 )
 from quorate.deposits.retries import retry_delay
 from quorate.payments.queue import COIN
+from vaults import upgrades
 
 # A balance keeps this many of its newest readings apart, by which `search.py` recognises a rebasing token.
 KEPT_DIFFERENCES = 32
+# A worker of an older release changes the ledger without updating `unrecorded` or the cached sums.
+STATEMENTS_SINCE = "0.6.0"
 
 
 def search_delay(searches: int) -> timedelta:
@@ -68,11 +72,12 @@ def keep_orphaned_searches(chain: LeasedChain, hashes: dict[int, str]) -> None:
 
 def update_differences(holding: Holding, first: int, last: int) -> None:
     """Compute the differences of the readings of these blocks and of the next, and schedule their search."""
-    rows = _select_readings(holding)
+    rows = _select_readings(holding).select_related("address")
     for reading in (*rows.filter(block_number__range=(first, last)), *rows.filter(block_number__gt=last)[:1]):
+        opening = find_opening(reading)
+        update_unrecorded(opening, reading)
         if reading.search_from is None:
             continue
-        opening = find_opening(reading)
         difference = reading.balance - opening.balance - sum_by_block(opening, reading).total()
         booked = Adjustment.objects.filter(holding.select(), block_number__gte=reading.block_number)
         difference = 0 if difference and booked.exists() else difference
@@ -81,12 +86,42 @@ def update_differences(holding: Holding, first: int, last: int) -> None:
             rows.filter(pk=reading.pk).update(difference=difference, search_at=due if difference else None)
 
 
+def update_unrecorded(opening: BalanceReading, reading: BalanceReading) -> None:
+    """Store what a statement must add to the ledger's movements to get from one reading to the next."""
+    within = select_between(opening, reading)
+    deposits = Deposit.objects.filter(within, state__in=(DepositState.MINED, DepositState.CONFIRMED))
+    received, spent = (
+        sum(rows.values_list("amount", flat=True)) for rows in (deposits, Outflow.objects.filter(within))
+    )
+    amount, is_first = reading.balance - opening.balance - received + spent, opening.pk is None
+    if reading.vault_id and (amount, is_first) == (reading.unrecorded, reading.is_first):
+        return
+    vault_id = reading.address.vault_id
+    if reading.mined_at and (amount or reading.unrecorded):
+        drop_day_totals(vault_id, reading.chain_id, reading.mined_at)
+    is_done = (reading.mined_at or not amount) and upgrades.is_finished(STATEMENTS_SINCE)
+    reading.unrecorded, reading.is_first, reading.vault_id = amount, is_first, vault_id if is_done else None
+    reading.save(update_fields=["unrecorded", "is_first", "vault_id", "mined_at"])
+
+
+def delete_reading(reading: BalanceReading) -> None:
+    """Delete a reading, and let the next reading account for its interval in statements."""
+    reading.delete()
+    if reading.unrecorded and reading.mined_at:
+        drop_day_totals(reading.address.vault_id, reading.chain_id, reading.mined_at)
+    if later := _select_readings(Holding.of(reading)).filter(block_number__gt=reading.block_number).first():
+        update_unrecorded(find_opening(later), later)
+
+
 def merge_old_differences(holding: Holding) -> None:
     """Join two old intervals that have only differences. A rebasing token adds one in each round."""
     rows = list(_select_readings(holding).reverse()[KEPT_DIFFERENCES - 1 :][:3])
     if len(rows) < 3 or not all(each.is_final and each.difference for each in rows[:2]):
         return
     closing, middle, opening = rows
+    if middle.mined_at and closing.mined_at and middle.mined_at.date() != closing.mined_at.date():
+        # The last reading of a day gives that day's closing balance in statements.
+        return
     within = select_between(opening, closing)
     if Deposit.objects.filter(within).exists() or Adjustment.objects.filter(within).exists():
         return
@@ -94,7 +129,7 @@ def merge_old_differences(holding: Holding) -> None:
     closing.search_from = middle.search_from
     closing.search_at = (closing.search_at or middle.search_at) if closing.difference else None
     closing.save(update_fields=["difference", "search_from", "search_at"])
-    middle.delete()
+    delete_reading(middle)
 
 
 def find_opening(reading: BalanceReading) -> BalanceReading:

@@ -30,6 +30,8 @@ def read_balances_around(
     valid = [each for each in stored if hashes.get(each.block_number, each.block_hash) == each.block_hash]
     known = {(Holding.of(each), each.block_number) for each in valid}
     judged = dict(sorted((Holding.of(each), each.block_number) for each in valid if each.is_final))
+    # The time of the first block's parent is unknown, so that reading gets the first block's time.
+    times = {each.number: each.time for each in headers}
     readings = [
         BalanceReading(
             address=address,
@@ -37,6 +39,7 @@ def read_balances_around(
             token=holding.token,
             block_number=number,
             block_hash=hashes[number],
+            mined_at=times.get(number, headers[0].time),
         )
         for (holding, number), address in wanted.items()
         if (holding, number) not in known

@@ -1,12 +1,14 @@
 """The balance of each watched address and the totals of each vault, which change only together."""
 
 from collections import defaultdict
+from datetime import datetime
 from uuid import UUID
 
 from foundation.events import outbox
+from foundation.runtime import db_clock
 from quorate.deposits.holding import Holding
 from quorate.deposits.matching import QUERY_SIZE
-from quorate.deposits.models import AddressBalance, AssetAtAddress, VaultScan
+from quorate.deposits.models import AddressBalance, AssetAtAddress, DayTotals, Deposit, Outflow, VaultScan
 from quorate.deposits.representation import serialize_balance
 
 
@@ -17,9 +19,12 @@ class Ledger:
         self._chain_id = chain_id
         # Until `save`, the amounts of these rows are differences.
         self._changes: dict[tuple[int, str], AddressBalance] = {}
+        self._block_times: dict[UUID, set[datetime]] = defaultdict(set)
 
     def add(self, source: AssetAtAddress, amount: int, *, is_unexplained: bool = False) -> AddressBalance:
         """Add a signed amount. Return the row, which has the new balance after `save`."""
+        if isinstance(source, Deposit | Outflow) and source.mined_at:
+            self._block_times[source.address.vault_id].add(source.mined_at)
         key = source.address_id, source.token
         if key not in self._changes:
             self._changes[key] = AddressBalance(
@@ -47,6 +52,8 @@ class Ledger:
 
     def save(self) -> None:
         self._add_to_totals()
+        for vault_id, times in self._block_times.items():
+            drop_day_totals(vault_id, self._chain_id, min(times))
         ids = list({address_id for address_id, _ in self._changes})
         for start in range(0, len(ids), QUERY_SIZE):
             stored = AddressBalance.objects.filter(
@@ -74,6 +81,13 @@ class Ledger:
                 balance, unexplained = read_total(scan, row.token)
                 scan.totals[row.token] = [str(balance + row.balance), str(unexplained + row.unexplained)]
             scan.save(update_fields=["totals"])
+
+
+def drop_day_totals(vault_id: UUID, chain_id: int, since: datetime) -> None:
+    """Delete the cached sums that a change at the block time `since` outdates, and have them made again."""
+    DayTotals.objects.filter(vault=vault_id, chain_id=chain_id, through__gte=since).delete()
+    idle = VaultScan.objects.filter(vault=vault_id, chain_id=chain_id, sum_at=None)
+    idle.update(sum_at=db_clock.now_for_write())
 
 
 def emit_balance_event(name: str, row: AddressBalance, block_number: int, **details: str) -> None:

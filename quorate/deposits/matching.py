@@ -152,8 +152,17 @@ class Matcher:
             )
             signed, nonces = self._sum_signed(block, unused)
             lacks_proof = bool(signed) and block.lacks_proof()
+            parts = defaultdict(list)
+            for each in movements:
+                for key in self._sum_by_sender([each]):
+                    parts[key].append(
+                        [each.transaction_hash, None if each.is_fee else each.recipient, str(each.amount)]
+                    )
             for key, amount in self._sum_by_sender(movements).items():
                 yield Outflow(
+                    vault_id=key[0].vault_id,
+                    mined_at=block.header.time,
+                    parts=parts[key],
                     amount=amount,
                     traced_amount=traced[key],
                     signed_amount=min(amount, signed[key]),

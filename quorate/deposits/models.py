@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from django.db import models
 from django.db.models import Q
-from django.db.models.functions import Length, Upper
+from django.db.models.functions import Length, Now, Upper
 from django.utils import timezone
 
 from chains.evm_networks import evm_chain
@@ -19,7 +19,7 @@ class ChainCursor(Leased):
 
     chain_id = models.BigIntegerField(primary_key=True)
     look_at = models.DateTimeField()
-    # The first scan begins shortly before this time.
+    # The first scan begins shortly before this time. No later block was skipped.
     starts_at = models.DateTimeField()
     # This is the last final block that was scanned. The hash is "" before the first block.
     final_number = models.BigIntegerField(null=True, blank=True)
@@ -77,6 +77,8 @@ class VaultScan(models.Model):
     # compared since, or the token was not scanned yet. `check_block` was final when this comparison began.
     compared = models.JSONField(default=dict, db_default={})
     check_block = models.BigIntegerField(default=0, db_default=0)
+    # The worker extends the vault's `DayTotals` at this time. It is null while they cover every movement.
+    sum_at = models.DateTimeField(null=True, blank=True, db_default=Now())
 
     class Meta:
         constraints: ClassVar = [
@@ -85,10 +87,30 @@ class VaultScan(models.Model):
         indexes: ClassVar = [
             models.Index(fields=["chain_id", "check_at"], name="due_balance_check"),
             models.Index(fields=["rescan_at"], condition=Q(rescan_at__isnull=False), name="due_rescan"),
+            models.Index(fields=["chain_id", "sum_at"], name="due_day_totals"),
         ]
 
     def __str__(self) -> str:
         return f"{self.vault_id} on chain {self.chain_id}"
+
+
+class DayTotals(models.Model):
+    """A cache of the sums of all of a vault's movements on a chain, up to the time `through` on a UTC day."""
+
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+", db_index=False)
+    chain_id = models.BigIntegerField()
+    through = models.DateTimeField()
+    # This lists the token, the kind of movement and the signed sum, as text because JSON numbers round.
+    sums = models.JSONField()
+
+    class Meta:
+        verbose_name_plural = "day totals"
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["vault", "chain_id", "through"], name="one_total_per_time")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.vault_id} on {self.through:%Y-%m-%d}"
 
 
 class TraceGap(models.Model):
@@ -218,10 +240,24 @@ class Deposit(AssetAtAddress):
         return str(self.id)
 
 
-class Outflow(AssetAtAddress):
+class Dated(models.Model):
+    """The columns by which statements find a row. Releases before 0.6.0 leave them null."""
+
+    # While this is null, the row waits for `quorate.deposits.statements.upkeep`.
+    vault_id = models.UUIDField(null=True, blank=True)
+    mined_at = models.DateTimeField(null=True, blank=True)
+
+    class Meta:
+        abstract = True
+
+
+class Outflow(AssetAtAddress, Dated):
     """All that has left an address in one block, with the fees, whoever sent the transactions."""
 
     amount = Uint256Field()
+    # This divides `amount` into lists of a transaction's hash, the recipient (null for the fee) and the
+    # amount as text. They may not cover all of the amount in the rows of releases before 0.6.0.
+    parts = models.JSONField(default=list, db_default=[])
     # The address's own transactions account for this part. It is null in the rows of release 0.4.0.
     signed_amount = Uint256Field(null=True, blank=True)
     # Only a trace shows this part. It is null in the rows of release 0.4.0 too.
@@ -244,6 +280,7 @@ class Outflow(AssetAtAddress):
         ]
         indexes: ClassVar = [
             models.Index(fields=["address", "block_number"], name="outflow_by_address_block"),
+            models.Index(fields=["chain_id", "vault_id", "mined_at", "id"], name="outflow_by_block_time"),
             models.Index(
                 fields=["chain_id", "prove_at"], condition=Q(prove_at__isnull=False), name="due_proof"
             ),
@@ -253,7 +290,7 @@ class Outflow(AssetAtAddress):
         return f"{self.address_id} in block {self.block_number}"
 
 
-class BalanceReading(models.Model):
+class BalanceReading(Dated):
     """A balance after one block, as the provider reported it while it still had that state."""
 
     address = models.ForeignKey(WatchedAddress, on_delete=models.PROTECT, related_name="+", db_index=False)
@@ -271,6 +308,10 @@ class BalanceReading(models.Model):
     search_at = models.DateTimeField(null=True, blank=True)
     # This lists the blocks that the last search has found, for the time when their state is gone.
     suspects = models.JSONField(null=True, blank=True)
+    # The ledger's deposits and outflows lack this part of the change. Unlike `difference`, it includes booked
+    # adjustments, and money from before the scan if the reading `is_first` of its balance.
+    unrecorded = Uint256Field(default=0, db_default="0")
+    is_first = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         constraints: ClassVar = [
@@ -281,6 +322,17 @@ class BalanceReading(models.Model):
         indexes: ClassVar = [
             models.Index(fields=["chain_id", "block_number"], name="reading_by_block"),
             models.Index(fields=["chain_id", "token"], condition=~Q(difference=0), name="open_difference"),
+            models.Index(fields=["chain_id"], condition=Q(vault_id=None), name="undated_reading"),
+            models.Index(
+                fields=["chain_id", "vault_id", "mined_at", "id"],
+                condition=~Q(unrecorded=0),
+                name="unrecorded_change",
+            ),
+            models.Index(
+                fields=["chain_id", "vault_id", "mined_at"],
+                condition=Q(is_first=True) & ~Q(unrecorded=0),
+                name="earlier_money",
+            ),
             models.Index(
                 fields=["chain_id", "search_at"], condition=Q(search_at__isnull=False), name="due_search"
             ),
@@ -339,3 +391,24 @@ class AddressBalance(AssetAtAddress):
 
     def __str__(self) -> str:
         return f"{self.asset} of {self.address_id}"
+
+
+class Rate(models.Model):
+    """The price of one unit of an asset on one day. Only statements use it."""
+
+    organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="+", db_index=False)
+    # The currency's code and the asset's symbol are in upper case.
+    currency = models.CharField(max_length=3)
+    asset = models.CharField(max_length=16)
+    day = models.DateField()
+    rate = models.TextField()  # This is a decimal number.
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(
+                fields=["organisation", "currency", "day", "asset"], name="one_rate_per_day"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.asset} in {self.currency} on {self.day}"

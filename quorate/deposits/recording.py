@@ -40,7 +40,7 @@ _READ_COLUMNS = (
     "doubt",
 )
 _outflow_values = attrgetter(
-    "amount", "traced_amount", "signed_amount", "lacks_proof", "first_nonce", "last_nonce"
+    "amount", "traced_amount", "signed_amount", "lacks_proof", "first_nonce", "last_nonce", "parts"
 )
 
 
@@ -146,7 +146,7 @@ class Recorder:
         rows = BalanceReading.objects.filter(self._matcher.select_rows(first=min(self._hashes)))
         for orphan in rows.exclude(block_hash__in=self._hashes.values()):
             AddressBalance.objects.filter(Holding.of(orphan).select()).update(is_due=True)
-            orphan.delete()
+            differences.delete_reading(orphan)
         BalanceReading.objects.bulk_create(new, batch_size=ROWS_PER_WRITE, ignore_conflicts=True)
         pending = rows.filter(is_final=False)
         holdings = {Holding.of(each) for each in pending} if self._is_final else set()
@@ -161,6 +161,8 @@ def _keep_evidence(old: Outflow, new: Outflow, *, lacks_trace: bool) -> None:
         traced = new.traced_amount or 0
         unseen = max(0, old.amount - new.amount if old.traced_amount is None else old.traced_amount - traced)
         new.amount, new.traced_amount = new.amount + unseen, traced + unseen
+        if unseen and new.amount == old.amount:
+            new.parts = old.parts or new.parts
     if old.signed_amount == new.signed_amount and not old.lacks_proof:
         new.lacks_proof = False
 

@@ -3,12 +3,13 @@
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import Min
 
 from quorate.deposits.changes import DepositChanges
 from quorate.deposits.confirmation import HOLDS_SINCE, judge_deposits
 from quorate.deposits.differences import update_differences
 from quorate.deposits.holding import Holding
-from quorate.deposits.ledger import Ledger, emit_balance_event
+from quorate.deposits.ledger import Ledger, drop_day_totals, emit_balance_event
 from quorate.deposits.models import (
     AddressBalance,
     Adjustment,
@@ -85,6 +86,10 @@ def book_adjustment(*, actor: Actor, balance: AddressBalance, amount: int, note:
     )
     booked = BalanceReading.objects.filter(Holding.of(balance).select(), block_number__lte=number)
     booked.exclude(difference=0).update(difference=0, search_at=None)
+    # Statements now show these amounts as adjustments.
+    unrecorded = BalanceReading.objects.filter(Holding.of(balance).select()).exclude(unrecorded=0)
+    if since := unrecorded.aggregate(time=Min("mined_at"))["time"]:
+        drop_day_totals(balance.vault_id, balance.chain_id, since)
     detail, row = _describe(balance, amount), _explain(cursor, balance, amount)
     emit_balance_event("adjusted", row, number, amount=detail["amount"], adjustment_id=str(adjustment.pk))
     actor.record_audit_event(

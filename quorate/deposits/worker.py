@@ -17,6 +17,7 @@ from quorate.deposits.reading.traces import may_trace
 from quorate.deposits.scanner import Scanner
 from quorate.deposits.search import search_differences
 from quorate.deposits.selectors import followed_chains
+from quorate.deposits.statements import upkeep
 from quorate.payments import addresses
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import WatchedAddress
@@ -73,6 +74,7 @@ class _Pass:
     def run(self) -> bool:
         chain, began = self._chain, db_clock.now()
         has_more = self._try(self._run_steps)
+        has_more |= upkeep.run_step(chain)
         failures, now = chain.cursor.failures + 1 if self._errors else 0, db_clock.now()
         look_at = now if has_more else now + min(_PAUSE * max(1, failures), _MAX_PAUSE)
         if (

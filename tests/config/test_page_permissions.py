@@ -144,7 +144,7 @@ PAGES: dict[str, tuple[int, ...]] = {
 ORGANISATION = {
     "accounts": "invitation",
     "cobo": "callback entry optin order wallet walletaddress",
-    "deposits": "addressbalance adjustment balancereading deposit outflow tracegap vaultscan",
+    "deposits": "addressbalance adjustment balancereading daytotals deposit outflow rate tracegap vaultscan",
     "audit": "auditrow",
     "dashboard": "freezeletter keyplan letter",
     "tss": "approval ceremony erasure evidence freeze historyentry introduction message nodebacklog nodeepoch"

@@ -854,6 +854,15 @@ export type NewProject = {
   threshold: number;
 };
 
+export type NewRates = {
+  rates: Array<{
+    date: string;
+    asset: string;
+    currency: string;
+    rate: string;
+  }>;
+};
+
 export type NewRequest = {
   type: "KeyGen"
     | "KeyGenFromKeyGroup"
@@ -1514,6 +1523,30 @@ export type Queries = {
     sort_by?: "created_timestamp" | "updated_timestamp" | "expires_timestamp";
     direction?: "DESC" | "ASC";
   };
+  "/vaults/{vault_id}/statement": {
+    first_day?: string;
+    last_day?: string;
+    /** Unix milliseconds */
+    start_timestamp?: number;
+    /** Unix milliseconds */
+    end_timestamp?: number;
+    time_zone?: string;
+    currency?: string;
+    chain_id?: number;
+  };
+  "/vaults/{vault_id}/statement/movements": {
+    first_day?: string;
+    last_day?: string;
+    /** Unix milliseconds */
+    start_timestamp?: number;
+    /** Unix milliseconds */
+    end_timestamp?: number;
+    time_zone?: string;
+    currency?: string;
+    chain_id?: number;
+    limit?: number;
+    after?: string;
+  };
   "/vaults/{vault_id}/transfers": {
     state?: "AwaitingApproval"
       | "Signed"
@@ -1837,6 +1870,10 @@ export type RootPubkey = {
   root_pubkey: string;
 };
 
+export type SavedRates = {
+  saved: number;
+};
+
 export type Signature = {
   /** ECDSA only */
   der?: string;
@@ -1861,6 +1898,94 @@ export type Signed = {
 export type SourceGroup = {
   key_share_holder_group_id: string;
   tss_node_ids: Array<string> | null;
+};
+
+export type Statement = {
+  currency: string | null;
+  /** Unix milliseconds */
+  end_timestamp: number;
+  networks: Array<StatementNetwork>;
+  /** Unix milliseconds */
+  start_timestamp: number;
+  time_zone: string;
+  vault_id: string;
+};
+
+/** The amounts from `opening` to `unexplained` add up to `closing`. */
+export type StatementAsset = {
+  adjustments: StatementFigure;
+  asset: string | null;
+  closing: StatementFigure;
+  decimals: number;
+  fees: StatementFigure;
+  internal_in: StatementFigure;
+  internal_out: StatementFigure;
+  /** The days whose rates are needed and missing */
+  missing_rates: Array<string>;
+  opening: StatementFigure;
+  payments: StatementFigure;
+  receipts: StatementFigure;
+  token_contract: string | null;
+  unexplained: StatementFigure;
+};
+
+export type StatementFigure = {
+  /** An exact decimal number, which is negative if money has left */
+  amount: string;
+  amount_base_units: string;
+  /** The value in `currency`; null without one, or if a rate is missing */
+  value: string | null;
+};
+
+export type StatementMovement = {
+  /** The vault's address */
+  address: string;
+  /** An exact decimal number, which is negative if money has left */
+  amount: string;
+  amount_base_units: string;
+  asset: string | null;
+  block_number: number;
+  chain_id: number | null;
+  counterparty: string | null;
+  description: string;
+  /** Your id of the transfer, or else of the receiving address */
+  external_id: string | null;
+  kind: "receipt"
+    | "payment"
+    | "fee"
+    | "internal_in"
+    | "internal_out"
+    | "adjustment"
+    | "unexplained";
+  /** Unix milliseconds */
+  mined_timestamp: number;
+  network: string;
+  rate: string | null;
+  token_contract: string | null;
+  transaction_hash: string | null;
+  /** The value in `currency`; null without one, or if a rate is missing */
+  value: string | null;
+};
+
+export type StatementMovementPage = {
+  data: Array<StatementMovement>;
+  pagination: Cursors;
+};
+
+export type StatementNetwork = {
+  /** The assets that have moved before the period's end */
+  assets: Array<StatementAsset>;
+  /** Null is reserved for networks that are not EVM chains */
+  chain_id: number | null;
+  /** Earlier balances and movements may be missing */
+  complete_from_timestamp: number;
+  name: string;
+  /** The network as address books spell it */
+  network: string;
+  /** The block time up to which the network is scanned */
+  scanned_timestamp: number | null;
+  /** Why the figures may be incomplete, or may still change */
+  warnings: Array<string>;
 };
 
 export type Sweep = {

@@ -92,6 +92,7 @@ _VAULTS = {
     "vault.allocation_stopped": "{actor} stopped the allocation of addresses of {subject}",
     "vault.deposit_settled": "{actor} settled a held deposit of {amount} {asset} in {subject} as “{state}”",
     "vault.balance_adjusted": "{actor} booked an adjustment of {amount} {asset} in {subject}",
+    "organisation.rates_saved": "{actor} saved daily rates from {first_day} to {last_day}, {count} in all",
     "vault.rescan_started": "{actor} started a rescan of {subject} on chain {chain_id} from block {block}",
     "group.created": "{actor} created {subject}",
     "group.deleted": "{actor} deleted {subject}",

@@ -1,17 +1,22 @@
 """The OpenAPI schemas of the request bodies and query parameters of the deposit endpoints."""
 
 from quorate.deposits.models import DepositState
+from quorate.deposits.statements.rates import MAX_RATES
 from quorate.payments.api.schemas import ADDRESS, CHAIN_ID
-from vaults.api.operations import TEXT, TIME, QueryParameter, Schema, choice, strict_object
+from vaults.api.operations import TEXT, TIME, QueryParameter, Schema, array, choice, strict_object
 from vaults.api.schemas import PAGE_PARAMETERS
 
 FLAGS = ("true", "false")
 _BLOCK: Schema = {"type": "integer", "minimum": 0}
 _CHAIN = QueryParameter("chain_id", CHAIN_ID, "Filter by chain")
 _ASSET = QueryParameter("asset", TEXT, "Filter by symbol, in any letter case")
+_DAY: Schema = {"type": "string", "format": "date"}
+_RATE = strict_object({"date": _DAY, "asset": TEXT, "currency": TEXT, "rate": TEXT})
+MAX_MOVEMENTS = 1000
 
 REQUEST_BODIES = {
-    "NewRescan": strict_object({"chain_id": CHAIN_ID, "from_block": _BLOCK}, {"to_block": _BLOCK})
+    "NewRescan": strict_object({"chain_id": CHAIN_ID, "from_block": _BLOCK}, {"to_block": _BLOCK}),
+    "NewRates": strict_object({"rates": array(_RATE, minItems=1, maxItems=MAX_RATES)}),
 }
 
 DEPOSIT_PARAMETERS = (
@@ -34,4 +39,18 @@ BALANCE_PARAMETERS = (
     _ASSET,
     QueryParameter("unexplained", choice(*FLAGS), "Filter by whether a part of the balance is unexplained"),
     *PAGE_PARAMETERS,
+)
+STATEMENT_PARAMETERS = (
+    QueryParameter("first_day", _DAY, "The period's first day"),
+    QueryParameter("last_day", _DAY, "The period's last day, which is included"),
+    QueryParameter("start_timestamp", TIME, "Instead of `first_day`: only blocks at or after this time"),
+    QueryParameter("end_timestamp", TIME, "Instead of `last_day`: only blocks before this time"),
+    QueryParameter("time_zone", TEXT, "The IANA time zone of the days and their rates. The default is UTC"),
+    QueryParameter("currency", TEXT, "Add values in this currency, such as USD, from your daily rates"),
+    _CHAIN,
+)
+MOVEMENT_PARAMETERS = (
+    *STATEMENT_PARAMETERS,
+    QueryParameter("limit", {"type": "integer", "minimum": 1, "maximum": MAX_MOVEMENTS}, "The page size"),
+    QueryParameter("after", TEXT, "The cursor of the next page"),
 )

@@ -27,6 +27,7 @@ class Movement(NamedTuple):
     recipient: str
     amount: int
     is_transaction_value: bool = False
+    is_fee: bool = False
 
 
 @dataclass
@@ -55,7 +56,7 @@ class BlockContents:
         rules, unpaid = self.rules, {}
         for transaction in self.transactions:
             if receipt := self.receipts.get(transaction.transaction_hash):
-                yield transaction._replace(recipient="", amount=self._compute_fee(receipt))
+                yield transaction._replace(recipient="", amount=self._compute_fee(receipt), is_fee=True)
                 if rules.logs_every_payment:
                     event = transaction._replace(token=rules.coin_contract, is_transaction_value=False)
                     unpaid[event] = transaction

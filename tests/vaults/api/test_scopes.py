@@ -37,6 +37,7 @@ CALLS = {
     "mpc_vault.update": (
         "POST /vaults/{vault_id}/addresses",
         "POST /vaults/{vault_id}/deposits/rescan",
+        "POST /rates",
         "PUT /vaults/{vault_id}/policy",
         "PUT /wallets/mpc/vaults/{vault_id}",
     ),
@@ -57,6 +58,8 @@ CALLS = {
         "GET /deposits",
         "GET /deposits/{deposit_id}",
         "GET /vaults/{vault_id}/deposits",
+        "GET /vaults/{vault_id}/statement",
+        "GET /vaults/{vault_id}/statement/movements",
         "GET /nodes",
         "GET /nodes/{tss_node_id}",
         "GET /nodes/{tss_node_id}/requests",

@@ -197,6 +197,7 @@ OTHERWISE = {
     ("POST /vaults/{vault_id}/addresses", "external_id"),
     ("GET /vaults/{vault_id}/addresses/allocated", "external_id"),
     ("POST /vaults/{vault_id}/deposits/rescan", "chain_id"),
+    *((f"GET /vaults/{{vault_id}}/statement{path}", "chain_id") for path in ("", "/movements")),
     # tests/quorate/cobo/test_wallets.py sends another organisation's requests for a vault that has a key.
     *itertools.product(["GET /wallets", "POST /wallets", "GET /transactions"], ["vault_id"]),
     *itertools.product(["GET /transactions"], ("request_id", "cobo_ids", "transaction_ids", "wallet_ids")),

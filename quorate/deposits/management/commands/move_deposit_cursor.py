@@ -5,6 +5,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import transaction
 from django.db.models import F
+from django.utils import timezone
 
 from quorate.deposits import confirmation, rescans, worker
 from quorate.deposits.models import BalanceReading, ChainCursor, VaultScan
@@ -37,7 +38,9 @@ class Command(BaseCommand):
         changes = {"final_number": block - 1, "final_hash": "", "recent": [], "leased_until": None}
         with transaction.atomic():
             # The search for differences must not report the deposits that are left out.
-            if cursor.filter(final_number__lt=block - 1).update(uncompared_from=None):
+            if cursor.filter(final_number__lt=block - 1).update(
+                uncompared_from=None, starts_at=timezone.now()
+            ):
                 VaultScan.objects.filter(chain_id=chain_id).update(compared={})
             if not cursor.update(fence=F("fence") + 1, **changes):
                 raise CommandError(

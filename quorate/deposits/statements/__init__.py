@@ -1,0 +1,1 @@
+"""Statements of balances and movements by block time (docs/development/deposits.md)."""

@@ -1,0 +1,156 @@
+"""The deposit worker's part of statements: it dates the rows of older releases, and caches daily sums."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
+from functools import partial
+from itertools import groupby
+from operator import attrgetter
+from typing import Any
+
+from foundation.runtime import db_clock
+from quorate.deposits.differences import STATEMENTS_SINCE, find_opening, update_unrecorded
+from quorate.deposits.holding import Holding
+from quorate.deposits.leased_chain import LeasedChain
+from quorate.deposits.ledger import drop_day_totals
+from quorate.deposits.matching import Matcher
+from quorate.deposits.models import BalanceReading, ChainCursor, DayTotals, Outflow, VaultScan
+from quorate.deposits.reading.blocks import BlockContents, read_transactions
+from quorate.deposits.reading.logs import LogReader
+from quorate.deposits.statements.evm import LATEST, EvmSource
+from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.models import Transfer
+from quorate.payments.queue import COIN
+from vaults import upgrades
+from wire.software_version import parse_version
+
+# These limit one pass, so that new blocks do not wait.
+_STEP_ROWS, _STEP_VAULTS, _STEP_ENTRIES = 64, 10, 2000
+_FINALITY_WAIT = timedelta(minutes=1)
+
+
+def run_step(chain: LeasedChain) -> bool:
+    """Do some of the chain's work, and return whether more is due."""
+    if not upgrades.is_finished(STATEMENTS_SINCE):
+        return False
+    has_more = False
+    for step in (_date_outflows, _date_readings):
+        # Statements report that rows are left. A missing old block is no failure of the scan.
+        with suppress(ProviderUnavailable):
+            has_more |= step(chain)
+    due = VaultScan.objects.filter(chain_id=chain.chain_id, sum_at__lte=db_clock.now_for_write())
+    for scan in due.order_by("sum_at")[:_STEP_VAULTS]:
+        with chain.writing():
+            has_more |= sum_days(scan, chain.cursor.final_number or 0)
+    return has_more
+
+
+def sum_days(scan: VaultScan, final_block: int) -> bool:
+    """Add final movements to the cached sums, and return whether more are due. Lock the cursor first."""
+    source, row, now = EvmSource(scan), VaultScan.objects.filter(pk=scan.pk), db_clock.now()
+    if source.find_obstacle():
+        row.update(sum_at=now + _FINALITY_WAIT)
+        return False
+    (sums, start), days, count, sum_at = source.load_cached_sums(LATEST), {}, 0, None
+    for time, group in groupby(source.read_ledger(start, LATEST), attrgetter("time")):
+        entries = list(group)
+        if count >= _STEP_ENTRIES or entries[-1].block_number > final_block:
+            sum_at = now if count >= _STEP_ENTRIES else now + _FINALITY_WAIT
+            break
+        count += len(entries)
+        for entry in entries:
+            sums[entry.token, entry.kind] += entry.amount
+        listed = [[*key, str(amount)] for key, amount in sums.items()]
+        days[time.date()] = DayTotals(
+            vault_id=scan.vault_id, chain_id=scan.chain_id, through=time, sums=listed
+        )
+    if (previous := start - timedelta.resolution).date() in days:
+        drop_day_totals(scan.vault_id, scan.chain_id, previous)
+    DayTotals.objects.bulk_create(days.values())
+    row.update(sum_at=sum_at)
+    return sum_at == now
+
+
+def _date_outflows(chain: LeasedChain) -> bool:
+    undated = Outflow.objects.filter(chain_id=chain.chain_id, vault_id=None)
+    rows, unknown = list(undated.prefetch_related("address")[:_STEP_ROWS]), defaultdict(list)
+    for row in rows:
+        if time := _describe_by_transfers(row):
+            _save_dated(chain, row, time)
+        else:
+            unknown[row.block_number].append(row)
+    for block in chain.map(partial(_read_block, chain), unknown.values()):
+        found = {
+            Holding.of(each): each.parts for each in Matcher(chain.chain_id, [block], None).list_outflows()
+        }
+        for row in unknown[block.header.number]:
+            row.parts = found.get(Holding.of(row), [])
+            _save_dated(chain, row, block.header.time)
+    return len(rows) == _STEP_ROWS
+
+
+def _describe_by_transfers(row: Outflow) -> datetime | None:
+    """Take the parts from the block's transfers, and return its time if they explain the whole amount."""
+    if row.first_nonce is None:
+        return None
+    transfers = Transfer.objects.filter(
+        account__vault=row.address.vault_id,
+        account__chain_id=row.chain_id,
+        account__address=row.address.checksummed,
+        nonce__range=(row.first_nonce, row.last_nonce),
+        block_hash=row.block_hash,
+    )
+    for each in transfers.order_by("nonce"):
+        row.mined_at = each.mined_at
+        if row.token == COIN and each.fee_paid:
+            row.parts.append([each.included_hash, None, str(each.fee_paid)])
+        if row.token == each.token and each.amount_paid:
+            row.parts.append([each.included_hash, each.recipient.lower(), str(each.amount_paid)])
+    return row.mined_at if sum(int(amount) for *_, amount in row.parts) == row.amount else None
+
+
+def _read_block(chain: LeasedChain, rows: Sequence[Outflow]) -> BlockContents:
+    """Read the block of these outflows with the receipts that they need."""
+    block = read_transactions(chain.provider, rows[0].block_number)
+    reader, senders = LogReader(chain.provider, block), {row.address.address for row in rows}
+    if any(row.token for row in rows) or block.rules.coin_contract:
+        # Another address's transaction may have taken the tokens.
+        reader.add_events()
+    for each in block.transactions:
+        if each.sender in senders and each.transaction_hash not in block.receipts:
+            reader.add_receipt(each.transaction_hash)
+    return block
+
+
+def _save_dated(chain: LeasedChain, row: Outflow, time: datetime) -> None:
+    row.vault_id, row.mined_at = row.address.vault_id, time
+    with chain.writing():
+        row.save(update_fields=["vault_id", "mined_at", "parts"])
+        drop_day_totals(row.vault_id, row.chain_id, time)
+
+
+def _date_readings(chain: LeasedChain) -> bool:
+    """Compute what the readings leave unrecorded. Only a reading with such an amount needs its time."""
+    undated = BalanceReading.objects.filter(chain_id=chain.chain_id, vault_id=None)
+    rows = list(undated.prefetch_related("address")[:_STEP_ROWS])
+    numbers = {row.block_number for row in rows if row.unrecorded and not row.mined_at}
+    times = (
+        {each.number: each.time for each in chain.map(chain.provider.block, numbers) if each}
+        if numbers
+        else {}
+    )
+    for row in rows:
+        row.mined_at = row.mined_at or times.get(row.block_number)
+        with chain.writing():
+            update_unrecorded(find_opening(row), row)
+    return any(row.vault_id or row.block_number not in numbers for row in rows)
+
+
+def prepare_rollback(target: str, **_: Any) -> None:
+    """Receive `vaults.signals.upgrade_reopening`, and discard what an older release would not update."""
+    if parse_version(target) < parse_version(STATEMENTS_SINCE):
+        list(ChainCursor.objects.select_for_update().order_by("pk"))
+        DayTotals.objects.all().delete()
+        BalanceReading.objects.exclude(vault_id=None).update(vault_id=None)
+        VaultScan.objects.update(sum_at=db_clock.now_for_write())
