@@ -14,6 +14,7 @@ from uuid import UUID
 from foundation.runtime import db_clock
 from quorate.deposits import differences, evidence, retries
 from quorate.deposits.confirmation import hold_unreadable
+from quorate.deposits.corrections import correct_balances
 from quorate.deposits.delegations import may_change_delegation
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.matching import Matcher
@@ -233,8 +234,9 @@ class Scanner:
         mark_lookalikes(deposits)
         headers = [each.header for each in blocks]
         readings = evidence.read_balances_around(self._chain, headers, deposits)
-        if is_final:
+        if is_final and deposits:
             evidence.check_decimals(self._chain, deposits)
+            correct_balances(self._chain, matcher.select_rows())
         with self._chain.writing():
             differences.keep_orphaned_searches(self._chain, evidence.map_block_hashes(headers))
             differences.set_search_starts(self._chain, readings)

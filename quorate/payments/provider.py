@@ -11,6 +11,7 @@ import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
+from copy import copy
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cache, partial
@@ -49,6 +50,8 @@ _TIMED_OUT_PAUSE_S = 20.0
 _CHAIN_ID_VALID_S = 600.0
 # These codes mean that a URL does not have a method (EIP-1474). It is not asked again for this long.
 _NO_METHOD_CODES, _NO_METHOD_S = (-32601, -32004), 600.0
+# Only some of the nodes behind a load balancer may lack a method, so a URL must say so this often in a row.
+_NO_METHOD_TRIES = 3
 # A URL whose newest block is older than this may have stopped following the chain.
 _MAX_HEAD_AGE = timedelta(minutes=2)
 # Only simulations and broadcasts can give a verdict on a transaction, and never in these words.
@@ -95,7 +98,16 @@ class _Endpoint:
     verified_until: float = 0.0
     method_paused_until: dict[str, float] = field(default_factory=dict)
     method_missing_until: dict[str, float] = field(default_factory=dict)
+    # This is when the URL's current run of denials of a method began. It is infinite after a result.
+    method_denied_since: dict[str, float] = field(default_factory=dict)
     limited_since: float = math.inf
+
+    def note_missing(self, method: str) -> None:
+        """Stop asking for a method. If the URL has served it before, that takes a long run of denials."""
+        now = time.monotonic()
+        since = self.method_denied_since[method] = min(now, self.method_denied_since.get(method, -math.inf))
+        if now - since >= _NO_METHOD_S:
+            self.method_missing_until[method] = now + _NO_METHOD_S
 
     @property
     def is_exhausted(self) -> bool:
@@ -151,6 +163,13 @@ class RpcProvider:
         ]
         self._used_urls: set[str] = set()
 
+    def split(self) -> Iterator["RpcProvider"]:
+        """Yield a client for each URL alone, and that for the URL in use last."""
+        for endpoint in reversed(self._ranked()):
+            single = copy(self)
+            single._endpoints = [endpoint]
+            yield single
+
     def used_hosts(self) -> list[str]:
         """Return the display names of the providers that have given this client a result."""
         return sorted({display_host(url) for url in self._used_urls})
@@ -190,13 +209,21 @@ class RpcProvider:
         """Return None if every URL says that it does not have the method. Any other error is an outage."""
 
         def request(url: str) -> T:
-            try:
-                return _parse_result(parse, _post(url, method, parameters))
-            except ProviderRefusal as error:
-                if error.rpc_code in _NO_METHOD_CODES:
-                    endpoint = next(each for each in self._endpoints if each.url == url)
-                    endpoint.method_missing_until[method] = time.monotonic() + _NO_METHOD_S
-                raise _BadResponse(f"JSON-RPC error {error.rpc_code} for {method}") from None
+            endpoint = next(each for each in self._endpoints if each.url == url)
+            for tries in range(_NO_METHOD_TRIES):
+                if tries:
+                    self._pace(method)
+                try:
+                    result = _post(url, method, parameters)
+                except ProviderRefusal as error:
+                    if error.rpc_code not in _NO_METHOD_CODES:
+                        raise _BadResponse(f"JSON-RPC error {error.rpc_code} for {method}") from None
+                else:
+                    endpoint.method_denied_since[method] = math.inf
+                    endpoint.method_missing_until.pop(method, None)
+                    return _parse_result(parse, result)
+            endpoint.note_missing(method)
+            raise _BadResponse(f"it does not have {method}")
 
         try:
             return self._ask(self._offering(method), method, request, is_optional=True)

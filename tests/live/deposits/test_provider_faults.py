@@ -172,7 +172,7 @@ def test_a_method_that_the_provider_lacks_is_not_asked_for_each_block(exchange):
     for _ in range(2):
         exchange.send(value=1)
         exchange.confirm()
-    assert [exchange.calls[method] for method in TRACE_METHODS] == [1, 1]
+    assert [exchange.calls[method] for method in TRACE_METHODS] == [3, 3]
 
 
 def test_a_traced_call_that_repeats_its_transaction_is_not_counted_twice(exchange):

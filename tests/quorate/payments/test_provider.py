@@ -1,6 +1,7 @@
 """The provider client fails over between URLs, checks their chain, and keeps chains apart."""
 
 import threading
+import time
 
 import httpx2
 import pytest
@@ -221,3 +222,22 @@ def test_the_provider_switches_away_from_a_url_whose_latest_block_is_stale(hosts
     first.calls.clear()
     assert RpcProvider(1).block(1).hash == second.blocks[1].hash
     assert not first.calls
+
+
+def test_a_method_counts_as_missing_only_after_repeated_denials(hosts):
+    def ask(method, denials):
+        left = [deny] * denials
+        hosts[0].intercept = lambda name, values: (
+            left.pop()(name, values) if name == method and left else None
+        )
+        return client.read_if_offered(str, method)
+
+    deny, (*_, client) = fail_with("no such method", -32601), RpcProvider(1).split()
+    assert ask("eth_gasPrice", 2)
+    # The URL has served this method, so its denials are an outage until they have lasted.
+    with pytest.raises(ProviderUnavailable):
+        ask("eth_gasPrice", 3)
+    assert ask("eth_gasPrice", 0)
+    assert (ask("trace_block", 3), client.may_offer("trace_block")) == (None, False)
+    client._endpoints[0].method_denied_since["eth_gasPrice"] = time.monotonic() - 600
+    assert ask("eth_gasPrice", 3) is None
