@@ -92,6 +92,11 @@ def add_gas_headroom(estimate: int) -> int:
     return estimate + max(_MIN_GAS_HEADROOM, estimate * _GAS_HEADROOM_PERCENT // 100)
 
 
+def halve_gas_headroom(limit: int) -> int:
+    """Return a lower gas limit that keeps at least half of what `add_gas_headroom` has added."""
+    return limit - _MIN_GAS_HEADROOM // 2 if limit > PLAIN_GAS + _MIN_GAS_HEADROOM else limit
+
+
 def intrinsic_gas(call: EvmCall) -> int:
     """Return the least gas of a transaction before EIP-2780 (Yellow Paper, section 6.2; EIP-2028)."""
     zeros = call.data.count(0)

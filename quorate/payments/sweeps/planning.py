@@ -47,14 +47,18 @@ def find_missing_gas(prepared: PreparedTransfers) -> int:
 def fit_to_gas(prepared: PreparedTransfers, market: fees.MarketFees) -> PreparedTransfers:
     """Lower the maximum fee to what the sender has, if that still pays the current price.
 
-    An address is funded only once, and fees may have risen since.
+    An address is funded only once, and fees may have risen since. Only the base fee has a margin in the
+    price, so half of the gas limit's headroom is given up if that margin is not enough.
     """
     (row,) = prepared.rows
     unsigned = row.transaction
-    price = (unsigned.gas * unsigned.gas_price - find_missing_gas(prepared)) // unsigned.gas
-    if price < (market.base_fee or 0) + max(market.tip, unsigned.tip):
-        return prepared
-    return replace(prepared, rows=(replace(row, transaction=replace(unsigned, gas_price=price)),))
+    budget = unsigned.gas * unsigned.gas_price - find_missing_gas(prepared)
+    for gas in (unsigned.gas, fees.halve_gas_headroom(unsigned.gas)):
+        price = min(unsigned.gas_price, budget // gas)
+        if price >= (market.base_fee or 0) + max(market.tip, unsigned.tip):
+            fitted = replace(unsigned, gas=gas, gas_price=price)
+            return replace(prepared, rows=(replace(row, transaction=fitted),))
+    return prepared
 
 
 def prepare_top_ups(sweep: Sweep, missing: Mapping[SweepSender, int]) -> PreparedTransfers:

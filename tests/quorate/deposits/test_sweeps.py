@@ -135,7 +135,7 @@ def test_senders_that_get_no_gas_stop_no_other(customers, pipeline, monkeypatch,
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize(("base_fee", "state"), [(3 * GWEI, "Confirmed"), (4 * GWEI, "Skipped")])
+@pytest.mark.parametrize(("base_fee", "state"), [(3 * GWEI, "Confirmed"), (5 * GWEI, "Skipped")])
 def test_one_top_up_covers_a_base_fee_that_has_tripled(customers, pipeline, base_fee, state):
     started = customers.post(senders=customers.addresses[2:], min_amount=None)
     customers.step()
@@ -356,3 +356,12 @@ def test_a_sweep_takes_its_addresses_under_a_lock_that_the_next_sweep_needs(cust
     monkeypatch.setattr(Sweep, "save", observe)
     customers.post()
     assert observed == [True]
+
+
+def test_one_top_up_covers_a_higher_tip_on_a_chain_with_almost_no_base_fee(customers, pipeline):
+    pipeline.chain.base_fee = 1
+    started = customers.post(senders=customers.addresses[2:], min_amount=None)
+    customers.step()
+    pipeline.chain.eth_maxPriorityFeePerGas = lambda: hex(GWEI * 14 // 10)
+    assert states(customers.finish(started)) == ["Confirmed"]
+    assert Attempt.objects.latest("id").transaction.gas == 120_000
