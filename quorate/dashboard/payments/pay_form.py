@@ -22,6 +22,7 @@ from quorate.dashboard.requests.request_actions import preview_or_submit, redire
 from quorate.dashboard.requests.sign_forms import PaymentForm
 from quorate.dashboard.vaults.vault_forms import refuse_signing_form, require_vault_member
 from quorate.payments import accounts, queue, services
+from quorate.payments.gas import resolve_gas_index
 from quorate.payments.models import Transfer
 from quorate.payments.preparation import (
     PreparedTransfers,
@@ -148,7 +149,12 @@ class EvmPaymentForm(TransferForm):
         required=False,
     )
     amount = AmountField(label="Amount", required=False)
-    field_order = ("to", "asset", "amount", "account", "description", "gas_price", "priority_fee")
+    is_gas = forms.BooleanField(
+        label="This is gas for another address of this vault",
+        help_text="No customer is credited for the deposit.",
+        required=False,
+    )
+    field_order = ("to", "asset", "amount", "account", "description", "is_gas", "gas_price", "priority_fee")
 
     def __init__(self, post_data: Any, vault: Vault, from_index: int | None = None) -> None:
         super().__init__(post_data, vault, from_index)
@@ -183,7 +189,7 @@ class EvmPaymentForm(TransferForm):
 
     def clean(self) -> dict[str, Any]:
         values = self.cleaned_data
-        if self.errors.keys() & {"to", "amount", "asset"}:
+        if self.errors.keys() & {"to", "amount", "asset", "account"}:
             return values
         chain_id, asset = self._assets[values["asset"] or self._find_linked_asset(values["to"])]
         link = self._parse_recipient(values["to"], asset)
@@ -193,7 +199,14 @@ class EvmPaymentForm(TransferForm):
         except WireError as error:
             subject = "The address" if error.field == "to" else "The amount"
             raise forms.ValidationError({error.field: f"{subject} {error.message}."}) from None
-        self.set_orders(chain_id, [TransferOrder(call, self.one_time_id, values.get("description", ""))])
+        order = TransferOrder(call, self.one_time_id, values.get("description", ""))
+        if values["is_gas"]:
+            try:
+                index = resolve_gas_index(self.vault, self.senders[values["account"]], call)
+            except ServiceError as error:
+                raise forms.ValidationError({"is_gas": f"You {self.explain_error(error).message}."}) from None
+            order = replace(order, gas_for=index)
+        self.set_orders(chain_id, [order])
         return values
 
     def _find_linked_asset(self, text: str) -> str:

@@ -7,6 +7,7 @@ import pytest
 from django.urls import reverse
 
 from chains.wallet_chains import personal_sign_message
+from quorate.payments.accounts import sender_at
 from tests.quorate.dashboard.browsing import (
     hidden_fields,
     preview_and_submit,
@@ -105,3 +106,10 @@ def test_a_message_is_signed_byte_for_byte(keyed, olga, text):
     assert "ends with a space or a line break, which is signed too" in words(preview)
     request = preview_and_submit(olga, "message", keyed.vault.id, **hidden_fields(preview))
     assert parse_intent(request.intent).sign.items[0].message == personal_sign_message(text.encode())
+
+
+def test_only_a_payment_to_the_vault_itself_can_be_marked_as_gas(olga, vault_id, keyed):
+    assert "another watched address" in words(submit_form(olga, "pay", vault_id, **FIELDS, is_gas="on"), 400)
+    fields = FIELDS | {"to": sender_at(keyed.vault, 7).address, "is_gas": "on"}
+    preview = hidden_fields(submit_form(olga, "pay", vault_id, **fields))
+    assert parse_intent(preview_and_submit(olga, "pay", vault_id, **preview).intent).gas_for == (7,)
