@@ -2,6 +2,8 @@
 
 from vaults.models import ApiKey, Role
 
+# Cobo has no such scope. A sweep moves money only within its vault.
+SWEEP_SCOPE = "sweep.create"
 ALL_SCOPES = (
     "mpc_project.create",
     "mpc_project.read",
@@ -28,6 +30,7 @@ ALL_SCOPES = (
     "api_key.read",
     "callback.read",
     "callback.resend",
+    SWEEP_SCOPE,
 )
 READ_SCOPES = tuple(scope for scope in ALL_SCOPES if scope.endswith(".read"))
 # A key with these scopes can request signatures only through the endpoints that ask the callback.
@@ -52,7 +55,8 @@ def has_scope(api_key: ApiKey, scope: str) -> bool:
 
     The key of a service account has no member, so only its own scopes count.
     """
-    if scope not in api_key.scopes:
+    is_implied = scope == SWEEP_SCOPE and "mpc_key_group.create" in api_key.scopes
+    if scope not in api_key.scopes and not is_implied:
         return False
     return api_key.member is None or role_allows(api_key.member.role, scope)
 

@@ -17,9 +17,17 @@ from quorate.dashboard.forms.base import (
 )
 from vaults import services
 from vaults.models import ApiKey, Member, ReadToken
-from vaults.scopes import ALL_SCOPES, READ_SCOPES, WALLET_SCOPES
+from vaults.scopes import ALL_SCOPES, READ_SCOPES, SWEEP_SCOPE, WALLET_SCOPES
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 from vaults.text_validation import split_commas
+
+_SCOPES = {
+    "read": READ_SCOPES,
+    "wallets": WALLET_SCOPES,
+    "sweeps": (*READ_SCOPES, SWEEP_SCOPE),
+    "wallets_and_sweeps": (*WALLET_SCOPES, SWEEP_SCOPE),
+    "all": ALL_SCOPES,
+}
 
 
 @form_view
@@ -54,6 +62,8 @@ class NewApiKeyForm(forms.Form):
         choices=(
             ("read", "Read only"),
             ("wallets", "Read, and use Cobo's wallets and transactions"),
+            ("sweeps", "Read, and start sweeps"),
+            ("wallets_and_sweeps", "Read, use Cobo's wallets and transactions, and start sweeps"),
             ("all", "Everything that the owner's role allows"),
         ),
         widget=forms.RadioSelect,
@@ -93,7 +103,7 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
             "actor": ctx.actor,
             "organisation": ctx.organisation,
             "name": values["name"],
-            "scopes": {"read": READ_SCOPES, "wallets": WALLET_SCOPES, "all": ALL_SCOPES}[values["scopes"]],
+            "scopes": _SCOPES[values["scopes"]],
             "member": members.get(values["member"]),
             "valid_ips": split_commas(values["valid_ips"]),
             "expires_at": values["expires_at"] and datetime.combine(values["expires_at"], time.max, UTC),

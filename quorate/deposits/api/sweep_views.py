@@ -12,6 +12,7 @@ from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import ApiOperation, ref
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors, not_found
+from vaults.scopes import SWEEP_SCOPE
 from vaults.selectors import parse_id
 from wire.signing.sweep_request import SweepRequest
 
@@ -27,12 +28,13 @@ class VaultSweepsView(PreparingApiView[SweepPlan]):
         return plan_sweep(vault, order, request.actor, find_senders)
 
     @ApiOperation(
-        "mpc_key_group.create",
+        SWEEP_SCOPE,
         "Start a sweep, which funds and empties many of a vault's addresses",
         _TAG,
         (EXPECTED_GROUP_PARAMETER,),
         body=ref("NewSweep"),
-        description="Give `senders`, `min_amount` or both. A repeated `external_id` returns the same sweep.",
+        description="Give `senders`, `min_amount` or both. A repeated `external_id` returns the same sweep."
+        " The scope `mpc_key_group.create` allows this too.",
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Sweep:
         return serialize_sweep(

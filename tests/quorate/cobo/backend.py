@@ -2,6 +2,8 @@
 
 import secrets
 
+from django.core.management import call_command
+
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
 from quorate.cobo import worker
@@ -25,6 +27,18 @@ KINDS = {
 def succeeded(reply):
     assert reply.status in (200, 201), reply.body
     return reply.json
+
+
+def adopt(wallet, first, last, *options):
+    call_command(
+        "cobo",
+        "adopt-addresses",
+        f"--wallet={wallet}",
+        "--chain=ETH",
+        f"--first={first}",
+        f"--last={last}",
+        *options,
+    )
 
 
 class Backend:

@@ -14,6 +14,7 @@ from django.utils import timezone
 from quorate.cobo import worker
 from quorate.cobo.models import Order
 from tests.quorate.cobo.backend import KINDS, succeeded
+from tests.quorate.deposits.sweeping import Customers
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.webhooks.receiver import ReceiverReply
 from tests.tss.request_helpers import create_member
@@ -21,6 +22,7 @@ from tests.vaults.client import ApiReply, verify
 from tests.wire.cobo_bodies import fee, output
 from tss.models import TssRequest
 from vaults.models import ApiKey, Member
+from vaults.scopes import SWEEP_SCOPE, WALLET_SCOPES
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 count_requests = TssRequest.objects.filter(type="Sign").count
@@ -46,6 +48,8 @@ def test_each_kind_of_transaction_waits_for_a_signed_callback(backend, receiver)
         (sent,) = receiver.received[done:]
         verify(ApiReply(200, {name.lower(): value for name, value in sent.headers.items()}, sent.body))
         assert json.loads(sent.body) == submitted
+        for name in ("BIZ-TIMESTAMP", "BIZ-RESP-SIGNATURE"):
+            assert sent.headers[name.replace("-", "_")] == sent.headers[name]
         backend.sign()
         backend.pipeline.settle()
         backend.work()
@@ -163,3 +167,14 @@ def test_replacements_have_a_fee_limit_that_they_cannot_raise(backend):
         assert backend.replace(id, action, fee=named).error == (400, 2006, f"fee.{field}")
     call_command("cobo", "callback", "--remove")
     succeeded(backend.replace(id, "speedup", fee=fee(40, 14)))
+
+
+def test_a_key_that_starts_sweeps_still_pays_only_through_the_callback(backend, pipeline):
+    customers = Customers(pipeline)
+    ApiKey.objects.update(scopes=WALLET_SCOPES)
+    assert customers.post().status == 403
+    ApiKey.objects.update(scopes=[*WALLET_SCOPES, SWEEP_SCOPE])
+    assert customers.finish(customers.post())["amount_confirmed"] == "3000"
+    assert (pipeline.post().status, backend.post().json["status"]) == (403, "Submitted")
+    ApiKey.objects.update(scopes=["mpc_key_group.create"])
+    assert customers.post().status == 201

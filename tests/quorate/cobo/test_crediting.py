@@ -7,7 +7,7 @@ from quorate.deposits.models import Deposit
 from quorate.deposits.reading.blocks import Movement
 from quorate.payments import addresses, gas
 from quorate.payments.models import Transfer
-from tests.quorate.cobo.test_wallets import adopt
+from tests.quorate.cobo.backend import adopt
 from tests.quorate.deposits.recorded import deposit, record_block
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.wire.cobo_bodies import output

@@ -7,7 +7,7 @@ from foundation.events.models import Delivery
 from quorate.cobo.models import Order
 from quorate.deposits.models import Deposit
 from quorate.payments import addresses
-from tests.quorate.cobo.backend import KINDS, Backend, succeeded
+from tests.quorate.cobo.backend import KINDS, Backend, adopt, succeeded
 from tests.quorate.deposits.recorded import allocate, deposit
 from tests.quorate.deposits.sweeping import Customers
 from tests.quorate.payments.conftest import RECIPIENT
@@ -22,18 +22,6 @@ from vaults.models import Vault
 from wire.signing.cobo_ids import derive_wallet_id
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
-
-
-def adopt(wallet, first, last, *options):
-    call_command(
-        "cobo",
-        "adopt-addresses",
-        f"--wallet={wallet}",
-        "--chain=ETH",
-        f"--first={first}",
-        f"--last={last}",
-        *options,
-    )
 
 
 def test_two_wallets_share_no_address_and_no_balance(backend):

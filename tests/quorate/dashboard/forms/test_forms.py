@@ -197,6 +197,12 @@ def test_an_administrator_can_create_and_revoke_an_api_key(
     assert ("transaction.withdraw" in scopes, "mpc_key_group.create" in scopes) == (True, False)
     page = response_text(ada.get(reverse("desk:api_keys", args=[coordinator.organisation.id])))
     assert re.findall("read only|read and write", page)[:2] == ["read and write", "read only"]
+    assert "and start sweeps" in response_text(
+        ada.get(reverse("desk:new_key", args=[coordinator.organisation.id]))
+    )
+    for choice, others in (("sweeps", made.scopes), ("wallets_and_sweeps", scopes)):
+        submit_form(ada, "new_key", coordinator.organisation.id, name=choice, scopes=choice)
+        assert set(ApiKey.objects.get(name=choice).scopes) ^ set(others) == {"sweep.create"}
     assert submit_form(ada, "revoke_key", made.id).status_code == 302
     made.refresh_from_db()
     assert made.revoked_at is not None
