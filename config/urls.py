@@ -6,6 +6,7 @@ from django.views.generic import RedirectView
 
 from config.views import event_stream, openapi, service_endpoints
 from quorate.accounts import node_api
+from quorate.payments.restore.node_api import signed_requests
 from quorate.waas import signer_api
 
 urlpatterns = [
@@ -24,6 +25,7 @@ urlpatterns = [
     path("", include("quorate.relay.urls")),
     path("api/v0/", include("quorate.waas.api.urls")),
     path("node/v1/passkeys", node_api.passkeys),
+    path("node/v1/signed", signed_requests),
     path("node/v1/wallets", signer_api.sync),
     path("", include("quorate.rpc.urls")),
     path("account/", include("quorate.accounts.urls")),

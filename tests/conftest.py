@@ -9,6 +9,7 @@ from contextvars import copy_context
 from importlib import import_module
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 from urllib.parse import urlsplit
 
 import pytest
@@ -22,9 +23,11 @@ from hypothesis import HealthCheck
 from hypothesis import settings as hypothesis_settings
 
 from config.middleware.static_files import AsyncStaticFilesMiddleware, StaticFile, WhiteNoiseMiddleware
+from foundation.events import renumbering
 from foundation.runtime import rate_limiter
 from mpc.session import PairSetup, pair_setup_for
 from product import VERSION
+from quorate.payments import restore_guard
 from signers.backups import file_format
 from signers.checks.share_sets import source_and_target
 from signers.store.engine import encryption
@@ -184,6 +187,19 @@ def _delete_rows(operations: Any, style: Any, tables: list[str], **options: Any)
     """Return SQL that empties the tables. The order is irrelevant, because foreign keys are deferred."""
     names = [operations.quote_name(table) for table in tables]
     return ["; ".join(f"DELETE FROM {name}" for name in names)] if names else []  # noqa: S608
+
+
+@pytest.fixture(autouse=True)
+def isolated_restores(django_db_blocker: Any) -> Iterator[None]:
+    """Undo what outlives a test's rows: the marks outside the database, and a jump of the event numbers."""
+    with (
+        patch.object(restore_guard, "_NAME", secrets.token_hex(8)),
+        patch.object(renumbering, "set_last_number", wraps=renumbering.set_last_number) as jump,
+    ):
+        yield
+    if jump.called:
+        with django_db_blocker.unblock():
+            renumbering.set_last_number(10**6)
 
 
 @pytest.fixture

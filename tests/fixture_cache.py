@@ -31,13 +31,21 @@ def cached_setup(make: Callable[..., T], *arguments: Hashable) -> T:
     key = PAIRED, make, *arguments
     if key not in _cache:
         made = make(*arguments)
-        _cache[key] = copy.deepcopy(made), _merge_statements(list(_inserts()))
+        _cache[key] = copy.deepcopy(made), dump_rows()
         return made
     made, statements = _cache[key]
+    load_rows(statements)
+    return copy.deepcopy(made)
+
+
+def dump_rows() -> list[Statement]:
+    return _merge_statements(list(_inserts()))
+
+
+def load_rows(statements: list[Statement]) -> None:
     with transaction.atomic(), connection.cursor() as cursor:
         for statement in statements:
             cursor.execute(*statement)
-    return copy.deepcopy(made)
 
 
 def _merge_statements(statements: list[Statement]) -> list[Statement]:

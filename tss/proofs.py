@@ -16,7 +16,8 @@ from tss.approval_cache import get_approvals
 from tss.documents import parse_certificate, parse_intent
 from tss.errors import ItemRefused
 from tss.history import load_chain, load_dealings, load_disputed
-from tss.models import HistoryEntry, RequestType, ShareSet, TssRequest
+from tss.models import OPEN_STATES, HistoryEntry, RequestType, ShareSet, TssRequest
+from tss.notes import seal_note
 from tss.unproved_gate import open_unproved_past
 from vaults.models import Node
 from vaults.representation import reads_history
@@ -112,6 +113,7 @@ def _assemble_documents(
         **serialize_documents(request),
         # Nodes before 0.3.0 skip fields that they do not know.
         **({"signed_request": request.signed_request} if request.signed_request else {}),
+        **({"note": seal_note(request)} if request.note_details and request.state in OPEN_STATES else {}),
         "certificates": [to_base64(certificate) for certificate in chain],
         "decrees": changes,
     }

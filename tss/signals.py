@@ -13,6 +13,10 @@ sign_request_ended = Signal()
 tokens_proposed = Signal()
 # This is sent with the argument `vault_id` in the transaction that stores keys that nobody has used before.
 keys_generated = Signal()
+# This is sent with the argument `request` before a Sign request starts. It waits if a receiver returns True.
+sign_request_starting = Signal()
+# This is sent with the argument `time` if a node proves that the database lacks a commit of that time.
+lost_commit_proved = Signal()
 
 
 def send_on_commit_if_sign(request: TssRequest) -> None:

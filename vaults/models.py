@@ -165,6 +165,8 @@ class Node(models.Model):
     last_seen_at = models.DateTimeField(null=True, blank=True)
     # `vaults.selectors.retired_nodes` says whether the retirement is in effect.
     retired_at = models.DateTimeField(null=True, blank=True)
+    # This is when the node was asked what it has signed, in Unix milliseconds, or 0 once it has answered.
+    restore_question = models.BigIntegerField(default=0, db_default=0)
 
     def __str__(self) -> str:
         return self.name

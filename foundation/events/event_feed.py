@@ -87,6 +87,10 @@ def read_events(
     for type in types:
         type_filter |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
     rows = OutboxEvent.objects.filter(type_filter, organisation_id=organisation_id)
+    if until > after + _WINDOW:
+        # A restore leaves a gap that no reader could cross window by window.
+        later = OutboxEvent.objects.filter(sequence__gt=after).order_by("sequence")
+        after = min(until, later.values_list("sequence", flat=True).first() or until) - 1
     candidates = list(
         rows.filter(sequence__gt=after, sequence__lte=after + _WINDOW).order_by("sequence")[:limit]
     )

@@ -20,6 +20,8 @@ from quorate.cobo.publishing import publish, publish_transfer
 from quorate.cobo.representation import describe_output
 from quorate.payments import fees, replacement, restore_guard, services
 from quorate.payments.models import AttemptState, Transfer
+from quorate.payments.restore.detection import count_on_commit
+from quorate.payments.restore.state import require_not_restored
 from tss.models import TssRequest
 from tss.services import cancel_request
 from vaults.actors import Actor
@@ -116,13 +118,10 @@ def submit(order: Order, draft: Draft) -> UUID:
     return entry.pk
 
 
-def hold_waiting_orders() -> int:
-    """Mark the orders that wait for a callback as restored from a backup, and return their number."""
-    return Order.objects.filter(entry__status=statuses.AWAITING_CALLBACK.name).update(database_identity="")
-
-
 def abandon(actor: Actor, entry: Entry, status: statuses.Status) -> None:
-    """End an entry that has not reached the holders. Its order must be locked."""
+    """End an entry that has not reached the holders. Its order must be locked. Raises `VaultRestored`."""
+    require_not_restored(entry.wallet.vault_id)
+    count_on_commit()
     publish(entry, status)
     _audit(actor, entry, "vault.cobo_order_ended")
 

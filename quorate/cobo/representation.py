@@ -7,7 +7,7 @@ from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
 from quorate.cobo.models import Entry
 from quorate.cobo.opt_in import show_status
 from quorate.cobo.responses import CoboTransaction
-from quorate.cobo.statuses import FINAL_EVENTS
+from quorate.cobo.statuses import FINAL_EVENTS, RESTORED
 from quorate.cobo.wallets import SUBTYPE
 from quorate.deposits.models import Deposit, DepositState
 from quorate.deposits.representation import serialize_deposit
@@ -29,6 +29,7 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
         "status": show_status(entry),
         "sub_status": entry.sub_status,
         "state_reason": entry.reason,
+        "held": entry.transfer.held if entry.transfer else entry.reason == RESTORED.reason,
         "failed_reason": FINAL_EVENTS.get(entry.status) == "failed" and entry.reason,
         "chain_id": entry.chain_id,
         "token_id": entry.token_id,

@@ -91,6 +91,7 @@ class CoboTransaction(TypedDict):
     failed_reason: NotRequired[str]
     state_reason: NotRequired[Annotated[str, doc("Quorate's explanation of any status")]]
     waits_for: NotRequired[TransferDelay]
+    held: NotRequired[Annotated[bool, doc("After a restore, it waits until you repeat or cancel its order")]]
     description: NotRequired[str]
     category: NotRequired[list[str]]
     cobo_category: NotRequired[list[str]]

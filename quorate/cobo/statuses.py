@@ -23,8 +23,9 @@ AWAITING_CALLBACK = Status("Submitted", "PendingDoubleCheck")
 AWAITING_HOLDERS = Status("PendingSignature", "PendingSignerApproval")
 CANCELLED = Status("Failed", "CanceledByAPI", "The transaction was cancelled before it was signed.")
 RESTORED = AWAITING_CALLBACK._replace(
-    reason="The database was restored or moved, so this transaction may have been carried out already. Check"
-    " the chain and the holders' nodes, and cancel it only if it was not signed."
+    reason="The database was restored, so this transaction may have been carried out or cancelled since."
+    " Repeat its order if it should still be paid. If it stays held, check the chain and the holders' nodes,"
+    " and cancel it only if it was not signed."
 )
 POSSIBLY_SIGNED = Status(
     "PendingSignature", reason="Signing failed, but a signature may exist. Treat the message as signed."

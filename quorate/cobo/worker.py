@@ -17,9 +17,10 @@ from quorate.cobo.drafts import Draft
 from quorate.cobo.errors import cobo_errors
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.publishing import publish
-from quorate.payments import restore_guard
+from quorate.cobo.restore import HELD
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.lifecycle import ACTOR
+from quorate.payments.restore.state import require_not_restored
 from quorate.payments.tracking.signing import will_be_retried
 from quorate.webhooks.delivery_worker import lease_seconds
 from tss.models import OPEN_STATES, State
@@ -90,7 +91,8 @@ def _advance(lease: Lease[Order]) -> None:
 @cobo_errors()
 def _pass_callback(lease: Lease[Order]) -> None:
     order, entry = lease.row, lease.row.entry
-    if order.database_identity != restore_guard.database_identity():
+    require_not_restored(entry.wallet.vault_id)
+    if order.database_identity in ("", HELD):
         # The order may have been paid after the backup, and `Failed` would make the client pay again.
         with _unchanged_entry(lease):
             publish(entry, statuses.RESTORED)

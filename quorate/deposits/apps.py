@@ -7,9 +7,14 @@ class DepositsConfig(AppConfig):
     name = "quorate.deposits"
 
     def ready(self) -> None:
+        from quorate.deposits import lost_transfers, nonces
         from quorate.deposits.rollback import check_rollback
         from quorate.deposits.statements.upkeep import prepare_rollback
+        from quorate.payments.lifecycle import transfer_changed
+        from quorate.payments.tracking.inclusion import nonce_sought
         from vaults.signals import upgrade_reopening
 
         upgrade_reopening.connect(check_rollback)
+        nonce_sought.connect(nonces.find_block)
+        transfer_changed.connect(lost_transfers.judge_again_soon)
         upgrade_reopening.connect(prepare_rollback)

@@ -9,6 +9,7 @@ from foundation.events import outbox
 from quorate.deposits.models import Deposit, DepositState, HoldReason
 from quorate.deposits.representation import serialize_deposit
 from quorate.deposits.responses import Deposit as DepositPayload
+from quorate.payments.restore.detection import count_on_commit
 from tss.requests.writes import batched_request_writes
 
 ROWS_PER_WRITE = 500
@@ -56,7 +57,8 @@ class DepositChanges:
         self._unsaved = {}
 
     def emit_events(self) -> None:
-        events = list(self._events.values())
+        if events := list(self._events.values()):
+            count_on_commit()
         for start in range(0, len(events), ROWS_PER_WRITE):
             with batched_request_writes():
                 for organisation_id, event, payload in events[start : start + ROWS_PER_WRITE]:

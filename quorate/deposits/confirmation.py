@@ -13,6 +13,7 @@ from django.db.models import Q, Subquery
 from foundation.runtime import db_clock
 from quorate.deposits.changes import DepositChanges
 from quorate.deposits.holding import Holding
+from quorate.deposits.lost_transfers import awaits_transfer
 from quorate.deposits.models import (
     AddressBalance,
     Adjustment,
@@ -126,6 +127,8 @@ def _judge_interval(deposits: Sequence[Deposit], blocks: range, growth: int, cha
     for deposit in deposits:
         if surplus < -rounding:
             changes.hold(deposit, HoldReason.BALANCE_TOO_LOW)
+        elif awaits_transfer(deposit):
+            changes.hold(deposit, HoldReason.UNKNOWN_TRANSFER)
         elif not needs_proof and (surplus <= rounding or deposit.sightings >= SIGHTINGS_WITH_SURPLUS):
             changes.set_state(deposit, DepositState.CONFIRMED)
         elif deposit.rereads >= _REREADS_BEFORE_HOLD:

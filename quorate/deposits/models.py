@@ -152,6 +152,7 @@ class HoldReason(models.TextChoices):
     WRONG_DECIMALS = "wrong_decimals", "The address book has the wrong number of decimals for this asset."
     UNREADABLE = "unreadable", "The block, the address's balance or the token's decimals cannot be read."
     ADJUSTED = "adjusted", "An administrator may already have booked this amount as an adjustment."
+    UNKNOWN_TRANSFER = "unknown_transfer", "The vault paid this, and a restore may have lost that transfer."
 
 
 class AssetAtAddress(models.Model):

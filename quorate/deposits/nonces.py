@@ -1,12 +1,21 @@
 """The order of an address's nonces, by which each of its signed transactions counts as an outflow once."""
 
+from typing import Any
+
 from django.db.models import Subquery
 
 from quorate.deposits.models import ChainCursor, Outflow
-from quorate.payments.models import WatchedAddress
+from quorate.payments.models import Account, WatchedAddress
 
 # A column holds no higher number, and no account reaches it.
 _NONCE_LIMIT = 2**63
+
+
+def find_block(account: Account, nonce: int, **_: Any) -> tuple[int, str] | None:
+    """Return the number and the hash of the scanned block with this nonce. This receives a Django signal."""
+    rows = Outflow.objects.filter(address__address=account.address.lower(), chain_id=account.chain_id)
+    rows = rows.filter(first_nonce__lte=nonce, last_nonce__gte=nonce).order_by("-block_number")
+    return rows.values_list("block_number", "block_hash").first()
 
 
 class UnusedNonces:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from quorate.deposits import responses
 from quorate.deposits.crediting import NotCreditable, explain_not_creditable
 from quorate.deposits.models import AddressBalance, Deposit, VaultScan
-from quorate.payments.models import Attempt, Transfer
+from quorate.payments.models import Attempt, Transfer, TransferState
 from tss.representation import milliseconds
 from wire.signing.transfer_request import format_amount
 
@@ -21,11 +21,15 @@ def _find_transfers(deposits: Sequence[Deposit]) -> list[Transfer | None]:
         Attempt.objects.filter(transaction_hash__in=hashes).select_related("transfer") if hashes else ()
     )
     found = {(each.transfer.vault_id, each.transaction_hash): each.transfer for each in [*attempts][::-1]}
+    # A transfer whose signature the coordinator never had is known only by the transaction's terms.
+    if unmatched := set(hashes) - {transaction_hash for _, transaction_hash in found}:
+        by_terms = Transfer.objects.filter(included_hash__in=unmatched, outcome=TransferState.CONFIRMED)
+        found |= {(each.vault_id, each.included_hash): each for each in by_terms}
     return [found.get((each.vault_id, each.transaction_hash)) if each.internal else None for each in deposits]
 
 
 def serialize_deposits(deposits: Sequence[Deposit]) -> list[responses.Deposit]:
-    """Serialize deposits with at most two queries. Load `address` with them."""
+    """Serialize deposits with at most three queries. Load `address` with them."""
     transfers = _find_transfers(deposits)
     return list(map(_serialize_deposit, deposits, transfers, explain_not_creditable(deposits, transfers)))
 

@@ -21,6 +21,7 @@ from quorate.deposits.models import (
     HoldReason,
 )
 from quorate.deposits.representation import format_signed
+from quorate.payments.restore.state import require_not_restored
 from quorate.payments.settlement import require_administrator
 from vaults import upgrades
 from vaults.actors import Actor
@@ -39,6 +40,8 @@ def settle_deposit(*, actor: Actor, deposit: Deposit, version: int, arrived: boo
         raise wrong_state("Only a held deposit can be confirmed or voided.")
     if deposit.version != version:
         raise wrong_state("The deposit has changed in the meantime. Look at it again.")
+    if deposit.internal:
+        require_not_restored(deposit.vault_id)
     if arrived and deposit.hold_reason == HoldReason.WRONG_DECIMALS:
         raise wrong_state(
             "The amount is wrong by a power of ten. Correct the decimals in the address book, and then rescan"

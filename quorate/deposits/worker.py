@@ -21,6 +21,7 @@ from quorate.deposits.statements import upkeep
 from quorate.payments import addresses
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import WatchedAddress
+from quorate.payments.restore.state import notice_evidence
 from vaults.models import Curve, RootKey
 
 _PAUSE, _MAX_PAUSE = timedelta(seconds=1), timedelta(seconds=10)
@@ -54,6 +55,7 @@ def follow_chain(chain_id: int) -> bool:
     lease = Lease.claim(due_cursors().filter(chain_id=chain_id), seconds=app_settings.JOB_LEASE_S)
     if lease is not None:
         try:
+            notice_evidence()
             with suppress(LeaseLost):
                 return _Pass(LeasedChain(lease)).run()
         finally:

@@ -12,6 +12,7 @@ from mpc.session import MAX_PAIRED
 from mpc.xpub import HARDENED
 from quorate.payments import accounts, restore_guard
 from quorate.payments.models import AddressCounter, WatchedAddress
+from quorate.payments.restore import detection, state
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
@@ -24,8 +25,6 @@ from wire.signing.own_addresses import FIRST_CUSTOMER_INDEX
 # The addresses below this index are for people and for JSON-RPC. They are always watched, never allocated.
 FIRST_INDEX = FIRST_CUSTOMER_INDEX
 MAX_LABEL = 100
-# Of the indexes that an administrator skips by stating the first free one, at most this many are watched.
-MAX_SKIPPED = 100_000
 _WATCH_STEP = 1000
 
 
@@ -82,6 +81,8 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
             raise wrong_state(
                 f"{problem} An administrator must state the first free index on the vault's Receive tab."
             )
+        state.require_not_restored(vault.pk)
+        detection.count_on_commit()
         _check_can_be_spent(vault)
         address = _insert_next(vault, counter.next_index, external_id, label)
         counter.next_index = address.index + 1
@@ -125,13 +126,13 @@ def state_first_free_index(*, actor: Actor, vault: Vault, index: int) -> None:
 
     The caller must have checked that the actor is an administrator.
     """
+    # A worker that noticed the restore only afterwards would stop the allocation again.
+    state.notice_evidence()
     counter = lock_counter(vault)
     lowest = max(read_state(vault).lowest_free, _stop_vaults_with_same_key(actor, vault))
     if not lowest <= index < HARDENED:
         raise invalid("index", f"must be from {lowest} to {HARDENED - 1}, because lower indexes are in use")
-    if index > counter.next_index:
-        skipped = [counter.next_index, min(index, counter.next_index + MAX_SKIPPED)]
-        counter.unwatched = [*(counter.unwatched or ()), skipped]
+    counter.watch_until(index)
     counter.next_index, counter.database_identity = index, restore_guard.database_identity()
     counter.save()
     transaction.on_commit(lambda: restore_guard.raise_mark(vault.pk, index), robust=True)

@@ -9,9 +9,13 @@ from quorate.payments.models import (
     Attempt,
     BalanceSnapshot,
     ChainFinality,
+    CommitCounter,
+    NodeAnswer,
+    ReportedRequest,
     Sweep,
     SweepSender,
     Transfer,
+    VaultRestore,
     WatchedAddress,
 )
 
@@ -78,3 +82,26 @@ class SweepAdmin(ReadOnlyAdmin):
 class SweepSenderAdmin(ReadOnlyAdmin):
     organisation_path = "sweep__vault__organisation"
     list_display = ("address", "sweep", "transfer", "skip_reason")
+
+
+@admin.register(CommitCounter)
+class CommitCounterAdmin(ReadOnlyAdmin):
+    list_display = ("count", "counted_at", "restored_at")
+
+
+@admin.register(VaultRestore)
+class VaultRestoreAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("vault", "cause", "entered_at", "ended_at", "waits_for")
+
+
+@admin.register(NodeAnswer)
+class NodeAnswerAdmin(ReadOnlyAdmin):
+    organisation_path = "node__organisation"
+    list_display = ("node", "question", "complete_since")
+
+
+@admin.register(ReportedRequest)
+class ReportedRequestAdmin(ReadOnlyAdmin):
+    organisation_path = "request__organisation"
+    list_display = ("request",)

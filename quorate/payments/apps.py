@@ -6,11 +6,20 @@ class PaymentsConfig(AppConfig):
 
     def ready(self) -> None:
         from quorate.payments import addresses, token_decimals, wakeups
+        from quorate.payments.restore import state
         from quorate.payments.sweeps.rollback import check_rollback
-        from tss.signals import keys_generated, sign_request_ended, tokens_proposed
+        from tss.signals import (
+            keys_generated,
+            lost_commit_proved,
+            sign_request_ended,
+            sign_request_starting,
+            tokens_proposed,
+        )
         from vaults.signals import upgrade_reopening
 
         upgrade_reopening.connect(check_rollback)
         sign_request_ended.connect(wakeups.wake_accounts_of_request)
         keys_generated.connect(addresses.start_allocation)
         tokens_proposed.connect(token_decimals.check_proposed_tokens)
+        sign_request_starting.connect(state.must_wait)
+        lost_commit_proved.connect(state.notice_lost_commit)

@@ -17,6 +17,19 @@ class RateLimited(ProviderUnavailable):
     """A provider refused a request because of its rate limit, so another method would not help."""
 
 
+class VaultRestored(ProviderUnavailable):
+    """The vault is in the state Restored. Like an outage, this passes, and no caller may take it for a
+    refusal.
+    """
+
+    def __init__(self) -> None:
+        message = (
+            "The database was restored, and the vault waits until its nodes have said what they signed. A"
+            " transfer may have been paid even if it is missing. Try again later, with the same id."
+        )
+        ServiceError.__init__(self, ErrorCode.PROVIDER_UNAVAILABLE, message)
+
+
 class NoProvider(ServiceError):
     """The operator has configured no RPC provider for the chain."""
 

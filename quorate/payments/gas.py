@@ -5,7 +5,7 @@ from quorate.payments.accounts import Sender, list_senders
 from quorate.payments.models import WatchedAddress
 from vaults.errors import invalid
 from vaults.models import Vault
-from wire.intents.intent import MAX_GAS_INDEX, Intent
+from wire.intents.intent import MAX_GAS_INDEX
 from wire.signing.own_addresses import FIRST_CUSTOMER_INDEX
 from wire.signing.transfer_request import EvmCall
 
@@ -25,8 +25,3 @@ def resolve_gas_index(vault: Vault, sender: Sender, call: EvmCall, field: str = 
     if indexes[0] > MAX_GAS_INDEX:
         raise invalid(field, f"cannot mark a payment to an index above {MAX_GAS_INDEX:,} as gas")
     return indexes[0]
-
-
-def find_gas_index(intent: Intent, position: int) -> int | None:
-    """Return `Transfer.gas_for` for one transaction of a Sign intent, which is None unless it is gas."""
-    return intent.gas_for[position] if intent.gas_for else None

@@ -15,6 +15,8 @@ from foundation.events import outbox
 from foundation.runtime import pubsub
 from quorate.payments.models import Attempt, Transfer, TransferState
 from quorate.payments.representation import serialize_transfer
+from quorate.payments.restore import detection
+from quorate.payments.restore.state import require_not_restored
 from tss.errors import StaleRowError
 from tss.models import TssRequest
 from tss.requests.lifecycle import record_event
@@ -28,6 +30,7 @@ ACTOR = Actor.system("payments")
 transfer_changed = Signal()
 _MAX_REASON = 500
 _NONCE_USED_OTHERWISE = frozenset({TransferState.REPLACED, TransferState.CANCELLED})
+_UNPAID = _NONCE_USED_OTHERWISE | {TransferState.REVERTED}
 
 # docs/api/transfers.md has a diagram of this table. A state without an entry is final. Only a transfer whose
 # signing never began becomes final before a confirmed block has used its nonce.
@@ -56,12 +59,17 @@ def change_transfer(
     """Change a transfer's state, reason and `fields`, and emit the webhook `quorate.transfer.<event>`.
 
     `to` is "" if the state stays. `rows` writes related rows in the same transaction. Raises `StaleRowError`
-    if another process changed the transfer first, and ValueError if the table forbids the transition.
+    if another process changed the transfer first, ValueError if the table forbids the transition, and
+    `VaultRestored`.
     """
     current = TransferState(transfer.state)
     state = TransferState(to or current)
     if state != current and state not in TRANSITIONS.get(current, ()):
         raise ValueError(f"a transfer that is {current} cannot become {state}")
+    if state in _UNPAID:
+        require_not_restored(transfer.vault_id)
+    if state != current or fields.get("outcome"):
+        fields["held"] = False
     fields |= {
         "state": state.value,
         "state_reason": reason[:_MAX_REASON],
@@ -73,6 +81,7 @@ def change_transfer(
             raise StaleRowError
         for name, value in fields.items():
             setattr(transfer, name, value)
+        detection.count_on_commit()
         if rows is not None:
             rows()
         announce(transfer, list(Attempt.objects.filter(transfer=transfer)), event, ACTOR)

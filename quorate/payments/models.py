@@ -1,4 +1,4 @@
-"""Models for EVM addresses and accounts, their transfers and sweeps, and the attempts of each transfer."""
+"""Models for EVM addresses and accounts, their transfers and sweeps, and restores of the database."""
 
 import uuid
 from functools import cached_property
@@ -15,7 +15,7 @@ from chains.evm_networks import evm_chain
 from foundation.runtime.models import Leased
 from foundation.runtime.trigram_index import TrigramIndex
 from tss.models import TssRequest
-from vaults.models import ApiKey, Member, Organisation, Vault
+from vaults.models import ApiKey, Member, Node, Organisation, Vault
 from wire.signing.transfer_request import EvmCall
 
 if TYPE_CHECKING:
@@ -23,6 +23,9 @@ if TYPE_CHECKING:
     _Field = models.Field[Any, Any]
 else:
     _Field = models.Field
+
+# Of the indexes that a restore has lost or that an administrator skips, at most this many are watched.
+MAX_SKIPPED = 100_000
 
 
 class Uint256Field(_Field):
@@ -54,6 +57,12 @@ class AddressCounter(models.Model):
 
     def __str__(self) -> str:
         return f"{self.vault_id} at {self.next_index}"
+
+    def watch_until(self, index: int) -> None:
+        """Let a worker watch the addresses from `next_index` up to this index, which is left out."""
+        skipped = [self.next_index, min(index, self.next_index + MAX_SKIPPED)]
+        if index > self.next_index and skipped not in (self.unwatched or ()):
+            self.unwatched = [*(self.unwatched or ()), skipped]
 
 
 class WatchedAddress(models.Model):
@@ -214,6 +223,8 @@ class Transfer(models.Model):
     )
     state_reason = models.CharField(max_length=500, blank=True)
     version = models.PositiveIntegerField(default=0)
+    # After a restore, a held transfer keeps its nonce until somebody releases or cancels it.
+    held = models.BooleanField(default=False, db_default=False)
     # This is the hash of the transaction that was mined, or else of the newest one that was broadcast, or
     # else of the newest signed one. A cancellation does not count.
     transaction_hash = models.CharField(max_length=66, blank=True)
@@ -303,6 +314,15 @@ class AttemptState(models.TextChoices):
     LOST = "lost"
 
 
+class RestoreFinding(models.TextChoices):
+    """What is known after a restore about an attempt that the backup did not have as signed."""
+
+    SIGNED = "signed", "A node has signed it."
+    UNSIGNED = "unsigned", "The nodes have answered, and none has signed it."
+    UNREPORTED = "unreported", "The nodes have answered without it, but the chain does not bear them out."
+    UNKNOWN = "unknown", "Too few nodes have answered."
+
+
 class Attempt(models.Model):
     """One transaction for a transfer's nonce: the original, a speed-up, or a cancellation."""
 
@@ -312,6 +332,9 @@ class Attempt(models.Model):
     position = models.PositiveSmallIntegerField(default=0)
     cancels = models.BooleanField(default=False)
     state = models.CharField(max_length=10, choices=AttemptState.choices, default=AttemptState.PENDING)
+    finding = models.CharField(
+        max_length=10, choices=RestoreFinding.choices, blank=True, default="", db_default=""
+    )
     # The coordinator never broadcasts a withheld transaction, and gives its nonce to the next transfer. That
     # applies to transactions made without an RPC provider, and to those that release 0.2.0 had sent.
     withheld = models.BooleanField(default=False)
@@ -426,3 +449,70 @@ class SweepSender(models.Model):
 
     def __str__(self) -> str:
         return self.address
+
+
+class CommitCounter(models.Model):
+    """The single row by which the coordinator notices an older copy of its database (`restore.detection`)."""
+
+    # This names the counter's mark outside the database.
+    key = models.UUIDField(default=uuid.uuid4)
+    count = models.BigIntegerField(default=0)
+    counted_at = models.DateTimeField()
+    database_identity = models.CharField(max_length=100)  # See `restore_guard.copy_identity`.
+    # This is when all vaults last entered the state Restored.
+    restored_at = models.DateTimeField(null=True, blank=True)
+
+    def __str__(self) -> str:
+        return str(self.count)
+
+
+class RestoreCause(models.TextChoices):
+    """The reason why a vault entered the state Restored."""
+
+    COMMAND = "command", "The operator has restored the database from a backup."
+    LOST_COMMITS = "lost_commits", "The database lacks changes that it had stored, so it is an older copy."
+    MOVED = "moved", "The database was loaded from a dump or moved, and may be an older copy."
+
+
+class VaultRestore(models.Model):
+    """A period in which a vault is in the state Restored (`quorate.payments.restore`)."""
+
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="restores")
+    cause = models.CharField(max_length=16, choices=RestoreCause.choices)
+    # This is the best estimate of the backup's time.
+    complete_until = models.DateTimeField()
+    entered_at = models.DateTimeField()
+    # A worker tries to end the state at `look_at`. `waits_for` says what was unknown at the last try.
+    look_at = models.DateTimeField()
+    waits_for = models.TextField(blank=True)
+    ended_at = models.DateTimeField(null=True, blank=True)
+    # An administrator has ended the state, so transfers may still be missing.
+    is_incomplete = models.BooleanField(default=False)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["vault"], condition=Q(ended_at=None), name="one_open_restore")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.vault_id} since {self.entered_at}"
+
+
+class NodeAnswer(models.Model):
+    """A node's word that it has reported all that it signed since a time. Times are in Unix milliseconds."""
+
+    node = models.OneToOneField(Node, on_delete=models.CASCADE, primary_key=True, related_name="+")
+    question = models.BigIntegerField()  # See `Node.restore_question`.
+    complete_since = models.BigIntegerField()
+
+    def __str__(self) -> str:
+        return str(self.pk)
+
+
+class ReportedRequest(models.Model):
+    """A request that a node has reported as signed, and whose transfers are not rebuilt yet."""
+
+    request = models.OneToOneField(TssRequest, on_delete=models.CASCADE, primary_key=True, related_name="+")
+
+    def __str__(self) -> str:
+        return str(self.pk)

@@ -7,6 +7,8 @@ from quorate.payments import services
 from quorate.payments.accounts import Sender
 from quorate.payments.models import Transfer
 from quorate.payments.preparation import PreparedTransfers, TransferOrder, prepare_transfers
+from quorate.payments.restore.release import release_repeated
+from quorate.payments.restore.state import require_not_restored
 from quorate.payments.whole_balance import resolve_amount
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -40,13 +42,16 @@ class OrderedTransfers:
         except ServiceError:
             if existing := services.find_existing(*account, self.orders):
                 return existing
+            # The lost first request may have spent the funds.
+            require_not_restored(self.vault.pk)
             raise
 
     def create(
         self, plan: Plan, actor: Actor, signed_call: SignedHttpRequest | None = None
     ) -> list[Transfer]:
-        """Return the plan's transfers, and create them if they are new. Raises like `create_transfers`."""
+        """Return the plan's transfers, after creating or releasing them. Raises ServiceError."""
         if not isinstance(plan, PreparedTransfers):
+            release_repeated(plan, actor, self.description, signed_call)
             return plan
         return services.create_transfers(
             plan,

@@ -20,6 +20,7 @@ from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RowErr
 from quorate.payments.l1_fee import read_l1_reserve
 from quorate.payments.node_fee_limit import NodeFeeLimit
 from quorate.payments.provider import Block, RpcProvider, has_provider, parse_quantity
+from quorate.payments.restore.state import require_not_restored
 from quorate.payments.token_decimals import NoContract, check_paid_coin, check_paid_token
 from vaults import policies
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
@@ -134,6 +135,7 @@ def prepare_transfers(
         raise ServiceError(
             ErrorCode.INVALID, f"One approval covers 1 to {MAX_ROWS} transfers, not {len(orders)}."
         )
+    require_not_restored(vault.pk)
     book = policies.current_policy(vault).book
     payments = [describe_payment(order.call, book, chain_id) for order in orders]
     for position, payment in enumerate(payments):

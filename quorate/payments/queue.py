@@ -15,11 +15,12 @@ from tss.models import State
 
 COIN = ""
 _LIVE = (AttemptState.PENDING, AttemptState.SIGNED)
+HOLDS_NONCE = Q(state__in=_LIVE) | Q(transfer__held=True)
 # A request in one of these states will never be signed. A failed request may still be retried.
 ENDED_UNSIGNED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
 # These are the columns of a `_QueueRow`.
 _COLUMNS = (
-    *(f"transfer__{name}" for name in ("nonce", "state", "outcome", "fills_gap", "token", "amount")),
+    *(f"transfer__{name}" for name in ("nonce", "state", "outcome", "held", "fills_gap", "token", "amount")),
     *("state", "withheld", "max_cost", "request__state"),
 )
 
@@ -51,10 +52,10 @@ def first_unused_nonce(account: Account, chain_count: int) -> int:
 def live_attempts(account: Account, first_nonce: int) -> "QuerySet[Attempt]":
     """Select the open transfers' attempts that are or will be broadcast, from this nonce on."""
     return Attempt.objects.filter(
+        HOLDS_NONCE,
         transfer__account=account,
         transfer__state__in=OPEN_STATES,
         transfer__nonce__gte=first_nonce,
-        state__in=_LIVE,
         withheld=False,
     )
 
@@ -65,6 +66,7 @@ class _QueueRow(NamedTuple):
     nonce: int
     transfer_state: str
     outcome: str
+    held: bool
     fills_gap: bool
     token: str
     amount: int
@@ -76,7 +78,8 @@ class _QueueRow(NamedTuple):
     @property
     def is_live(self) -> bool:
         # The request's own state counts too, because a worker may not have recorded its end yet.
-        return self.state in _LIVE and not self.withheld and self.request_state not in ENDED_UNSIGNED
+        is_wanted = self.held or (self.state in _LIVE and self.request_state not in ENDED_UNSIGNED)
+        return is_wanted and not self.withheld
 
     @property
     def gives_way(self) -> bool:

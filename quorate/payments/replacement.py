@@ -28,6 +28,7 @@ from quorate.payments.preparation import (
 )
 from quorate.payments.provider import Block, RpcProvider, has_provider
 from quorate.payments.representation import find_newest
+from quorate.payments.restore.state import require_not_restored
 from quorate.payments.wakeups import wake_account
 from tss.models import TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES
@@ -182,6 +183,8 @@ def replace_transfer(
         attempts = list(Attempt.objects.filter(transfer=transfer).exclude(state=AttemptState.VOID))
         if pending := next((each for each in attempts if each.state == AttemptState.PENDING), None):
             raise wrong_state(_explain_pending(pending, is_first=pending is attempts[0]))
+        if transfer.held and not attempts:
+            raise wrong_state(transfer.state_reason)
         if not attempts or (attempts[-1].cancels and not prepared.cancels):
             raise wrong_state("The transfer is being cancelled, so it cannot be sped up.")
         fee_limit = NodeFeeLimit.of(policies.current_policy(transfer.vault).book, transfer.account.chain_id)
@@ -278,7 +281,7 @@ def request_attempt(
         external_id=replaced.external_id,
         signed_call=signed_call,
         replaces=replaced,
-        gas_for=(transfer.gas_for,) if transfer.gas_for is not None and unsigned.value else (),
+        transfers=[transfer],
     )
     attempt = services.add_attempt(
         transfer, request, unsigned, details=details, withheld=not has_provider(transfer.account.chain_id)
@@ -333,6 +336,7 @@ def usable_group_id(vault: Vault, preferred: Group | None) -> str:
 
 
 def _check_replaceable(transfer: Transfer) -> None:
+    require_not_restored(transfer.vault_id)
     if not transfer.is_open:
         raise wrong_state(f"The transfer is {transfer.state}, which is final.")
     if transfer.outcome:
@@ -341,7 +345,11 @@ def _check_replaceable(transfer: Transfer) -> None:
 
 def _find_cancellable_request(transfer: Transfer) -> TssRequest | None:
     """Return the transfer's only request if signing has not begun. Raises 2029 for a row of a batch."""
-    attempts = list(Attempt.objects.filter(transfer=transfer).select_related("request"))
+    rows = list(Attempt.objects.filter(transfer=transfer).select_related("request"))
+    # A restore has withdrawn these attempts.
+    attempts = [each for each in rows if not (each.finding and each.state == AttemptState.VOID)]
+    if not attempts:
+        return rows[-1].request
     request = attempts[0].request
     if len(attempts) > 1 or request.state not in CANCELLABLE_STATES or request.ceremonies.exists():
         return None
@@ -355,6 +363,11 @@ def _find_cancellable_request(transfer: Transfer) -> TssRequest | None:
 
 def _cancel_unsigned(transfer: Transfer, request: TssRequest, actor: Actor) -> TssRequest:
     """Cancel a transfer together with its only request. Raises ServiceError 2029 if it has started."""
+    if Attempt.objects.filter(transfer=transfer, request=request, state=AttemptState.VOID).exists():
+        reason = f"The transfer was cancelled by {actor.label} before it was signed."
+        lifecycle.change_transfer(transfer, to=TransferState.CANCELLED, reason=reason)
+        wake_account(transfer.account)
+        return request
     cancelled = cancel_request(actor=actor, request=request)
     if not cancelled.ceremonies.exists():
         Attempt.objects.filter(transfer=transfer).update(state=AttemptState.VOID)

@@ -22,6 +22,7 @@ def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None
         "description": transfer.description,
         "state": transfer.state,
         "state_reason": transfer.state_reason,
+        "held": transfer.held,
         "outcome": transfer.outcome or None,
         "version": transfer.version,
         "chain_id": transfer.account.chain_id,

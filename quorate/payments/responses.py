@@ -70,6 +70,7 @@ Transfer = TypedDict(
         "data": Annotated[str | None, doc("The call data in hex, unless the transfer is a plain payment")],
         "nonce": Count,
         "fills_gap": bool,
+        "held": Annotated[bool, doc("After a restore, it waits until you repeat its creation or cancel it")],
         "sweep_id": Annotated[str | None, doc("The sweep that made the transfer")],
         "is_gas": Annotated[bool, doc("The transfer is a sweep's top-up, or was created with `is_gas`")],
         "waits_for": TransferDelay | None,

@@ -1,8 +1,8 @@
-"""The two signs that the database is an older copy, whose address counters must not be used again.
+"""The two signs that the database is an older copy, whose counters must not be used again.
 
 * A restored dump, a point-in-time recovery and a promoted standby change the identity of a Postgres database.
 * A copy of the database's files keeps its identity. So each counter also has a high-water mark outside the
-  database: in Redis, or in a file beside SQLite's.
+  database: in Redis, or in a file beside SQLite's. The key of an address counter is its vault's id.
 """
 
 from contextlib import suppress
@@ -41,26 +41,32 @@ def database_identity() -> str:
         return str(cursor.fetchone()[0])
 
 
-def read_mark(vault_id: UUID) -> int:
-    """Return the highest counter that the vault is known to have had, or 0 if the mark is unavailable."""
+def copy_identity() -> str:
+    """Return `database_identity` without the timeline, so that a failover does not change it."""
+    cluster, *rest = database_identity().split("/")
+    return "/".join([cluster, *rest[1:]])
+
+
+def read_mark(key: UUID) -> int:
+    """Return the highest value that the counter is known to have had, or 0 if the mark is unavailable."""
     with suppress(redis.RedisError, OSError):
         if connection.vendor == "postgresql":
-            return int(_redis().hget(f"quorate:{_NAME}", str(vault_id)) or 0)
-        return max((int(each.name) for each in _folder(vault_id).glob("[0-9]*")), default=0)
+            return int(_redis().hget(f"quorate:{_NAME}", str(key)) or 0)
+        return max((int(each.name) for each in _folder(key).glob("[0-9]*")), default=0)
     return 0
 
 
-def raise_mark(vault_id: UUID, next_index: int) -> None:
+def raise_mark(key: UUID, count: int) -> None:
     """Record a counter after its commit. Callers may arrive in any order, and the mark never falls."""
     with suppress(redis.RedisError, OSError):
         if connection.vendor == "postgresql":
-            _redis().eval(_RAISE, 1, f"quorate:{_NAME}", str(vault_id), next_index)
+            _redis().eval(_RAISE, 1, f"quorate:{_NAME}", str(key), count)
             return
-        folder = _folder(vault_id)
+        folder = _folder(key)
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        (folder / str(next_index)).touch(mode=0o600)
+        (folder / str(count)).touch(mode=0o600)
         for each in folder.glob("[0-9]*"):
-            if int(each.name) < next_index:
+            if int(each.name) < count:
                 each.unlink(missing_ok=True)
 
 
@@ -68,6 +74,6 @@ def _redis() -> Any:
     return redis_client(app_settings.REDIS_URL, _TIMEOUT_S)
 
 
-def _folder(vault_id: UUID) -> Path:
-    """Return the folder in which the name of an empty file is the vault's mark."""
-    return Path(connection.settings_dict["NAME"]).with_name(f"{_NAME}-{vault_id}")
+def _folder(key: UUID) -> Path:
+    """Return the folder in which the name of an empty file is the counter's mark."""
+    return Path(connection.settings_dict["NAME"]).with_name(f"{_NAME}-{key}")

@@ -27,6 +27,7 @@ from quorate.payments.preparation import (
     nonce_too_low,
     row_errors,
 )
+from quorate.payments.restore.details import encode_details
 from quorate.payments.wakeups import wake_account
 from quorate.payments.whole_balance import with_amount
 from tss.builders import RequestParams
@@ -157,6 +158,7 @@ def request_transfers(
 ) -> list[Transfer]:
     """Create the transfers of one or more accounts, with one Sign request. Raises like `create_request`."""
     rows = [(each.account, each.prepared, row) for each in reserved for row in each.prepared.rows]
+    transfers = [build_transfer(account, row, fills_gap=fills_gap) for account, _, row in rows]
     request = create_sign_request(
         reserved[0].account.vault,
         [(prepared.sender, row.transaction) for _, prepared, row in rows],
@@ -165,9 +167,9 @@ def request_transfers(
         target_group_id=target_group_id,
         external_id=external_id,
         signed_call=signed_call,
-        gas_for=tuple(row.order.gas_for for *_, row in rows if row.order.gas_for is not None),
+        transfers=transfers,
     )
-    transfers = [_insert_transfer(account, row, fills_gap=fills_gap) for account, _, row in rows]
+    Transfer.objects.bulk_create(transfers)
     for position, (transfer, (_, prepared, row)) in enumerate(zip(transfers, rows, strict=True)):
         details = AttemptDetails(prepared.l1_reserve, row.order.fees.gas is not None, row.warnings)
         attempt = add_attempt(
@@ -189,9 +191,11 @@ def create_sign_request(
     external_id: str = "",
     signed_call: SignedHttpRequest | None = None,
     replaces: TssRequest | None = None,
-    gas_for: tuple[int, ...] = (),
+    transfers: Sequence[Transfer] = (),
 ) -> TssRequest:
-    """Create the Sign request for these transactions. Their nonces are inside the approved bytes."""
+    """Create the Sign request for these transactions of `transfers`. The approval covers the nonces."""
+    # A cancellation has no value, and is no gas.
+    paying = (each for each, (_, unsigned) in zip(transfers, transactions, strict=False) if unsigned.value)
     return create_request(
         RequestParams(
             actor=actor,
@@ -200,7 +204,8 @@ def create_sign_request(
             target_group_id=target_group_id,
             description=description,
             batch=build_batch(transactions),
-            gas_for=gas_for,
+            gas_for=tuple(each.gas_for for each in paying if each.gas_for is not None),
+            note_details=encode_details(transfers),
             replaces=replaces,
             external_id=external_id,
             signed_call=signed_call,
@@ -229,7 +234,23 @@ def add_attempt(
     Without `details`, those of the transfer's previous transaction apply.
     """
     details = details or AttemptDetails.following(Attempt.objects.filter(transfer=transfer).latest("id"))
-    return Attempt.objects.create(
+    attempt = build_attempt(transfer, request, unsigned, position, details, withheld=withheld)
+    attempt.save()
+    if transfer.held:
+        lifecycle.change_transfer(transfer, held=False)
+    return attempt
+
+
+def build_attempt(
+    transfer: Transfer,
+    request: TssRequest,
+    unsigned: EvmTransaction,
+    position: int,
+    details: AttemptDetails,
+    *,
+    withheld: bool,
+) -> Attempt:
+    return Attempt(
         transfer=transfer,
         request=request,
         position=position,
@@ -285,9 +306,9 @@ def _check_named_nonce(account: Account, chain: ChainView | None, row: PreparedR
     """Raise ServiceError 2029 unless the nonce is free, or the row outbids every transaction that has it."""
     nonce = row.transaction.nonce
     rivals = Attempt.objects.filter(
+        queue.HOLDS_NONCE,
         transfer__account=account,
         transfer__nonce=nonce,
-        state__in=(AttemptState.PENDING, AttemptState.SIGNED),
     ).exclude(transfer__fills_gap=True, request__state="AwaitingApproval")
     if chain is not None:
         next_nonce = queue.next_free_nonce(account, chain.pending_count)
@@ -371,9 +392,9 @@ def describe_l1(reserve: int) -> str:
     return f" and a reserve of {format_decimal(reserve, COIN_DECIMALS)} for the L1 fee" if reserve else ""
 
 
-def _insert_transfer(account: Account, row: PreparedRow, *, fills_gap: bool) -> Transfer:
+def build_transfer(account: Account, row: PreparedRow, *, fills_gap: bool) -> Transfer:
     call, payment = row.order.call, row.payment
-    return Transfer.objects.create(
+    return Transfer(
         id=row.order.transfer_id or uuid4(),
         organisation_id=account.vault.organisation_id,
         vault=account.vault,

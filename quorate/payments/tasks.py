@@ -4,6 +4,7 @@ from celery import shared_task
 from django.dispatch import Signal
 
 from quorate.payments import balance_cache
+from quorate.payments.restore import detection, ending, state
 from quorate.payments.sweeps import worker as sweep_worker
 from quorate.payments.tracking import worker
 from quorate.payments.wakeups import TRACK
@@ -37,6 +38,11 @@ def advance_sweeps() -> None:
 @shared_task(name="rpc.tasks.sweep")
 def poll_due_chains() -> None:
     """Track transfers, refresh cached balances and scan for deposits, on each chain where that is due."""
+    # This has no task of its own, because a restored backup may be from before the upgrade was finished.
+    state.notice_evidence()
+    detection.count_if_due()
+    if ending.has_due_restore():
+        ending.pool.dispatch("all")
     for chain_id in worker.due_accounts().order_by().values_list("chain_id", flat=True).distinct():
         worker.pool.dispatch(chain_id)
     for chain_id in balance_cache.due_snapshots().order_by().values_list("chain_id", flat=True).distinct():

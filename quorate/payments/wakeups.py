@@ -20,11 +20,15 @@ def wake_account(account: Account) -> None:
         task_queue.enqueue_on_commit(TRACK, account.chain_id)
 
 
+def may_sign_transfers(request: TssRequest) -> bool:
+    """Return False for most requests that sign no transfer, without a query."""
+    batch = parse_intent(request.intent).sign
+    return batch is not None and (batch.scheme, batch.hash) == (ECDSA, "keccak256")
+
+
 def wake_accounts_of_request(request: TssRequest, **_: Any) -> None:
     """Wake the accounts whose transfers a Sign request signs or replaces. This receives a Django signal."""
-    batch = parse_intent(request.intent).sign
-    # Most other signatures are recognised without a query.
-    if batch is None or (batch.scheme, batch.hash) != (ECDSA, "keccak256"):
+    if not may_sign_transfers(request):
         return
     request_ids = {request.pk, request.replaces_id or request.pk}
     for account in set(Account.objects.filter(transfers__attempts__request__in=request_ids)):

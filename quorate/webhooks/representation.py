@@ -1,6 +1,7 @@
 """Serializers that build `quorate.webhooks.responses` from models, for API responses and deliveries."""
 
 from foundation.events.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
+from foundation.events.renumbering import FIRST_RENUMBERED
 from quorate.webhooks import responses
 from quorate.webhooks.retries import MAX_ATTEMPTS
 from vaults.representation import to_milliseconds
@@ -26,12 +27,15 @@ def endpoint(row: WebhookEndpoint) -> responses.WebhookEndpoint:
 
 def event_fields(event: OutboxEvent) -> responses.EventFields:
     """Return the fields that an event has in deliveries, in lists and in the event stream."""
-    version = event.resource_version
+    version, data = event.resource_version, event.data
+    if version is not None and event.sequence >= FIRST_RENUMBERED:
+        version = event.sequence
+        data = data | {"version": version} if "version" in data else data
     return {
         "event_id": str(event.event_id),
         "created_timestamp": to_milliseconds(event.created_at),
         "type": event.type,
-        "data": event.data,
+        "data": data,
         "sequence": event.sequence,
         # An object without its own version uses the event's sequence number, which also increases.
         "resource_version": event.sequence if version is None else version,

@@ -34,7 +34,7 @@ from signers.store.engine.encryption import (
     write_new_private_file,
 )
 from signers.store.identity import NodeIdentity
-from signers.store.store import HIGH_WATER, RESTORED_UNTIL, NodeStore, clock
+from signers.store.store import HIGH_WATER, RECORDS_LOST_AT, RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.shares import ABANDONED, FINAL, ShareRecord, share_associated_data
 from signers.workflow.node import SignerNode, open_store
 from signers.workflow.sync.outbox import CARD_DELIVERED
@@ -178,6 +178,7 @@ def restore_node(
         store.set_setting(HIGH_WATER, str(contents.made_at))
         # Until then, the coordinator can show requests again that were paid or rejected after the backup.
         store.set_setting(RESTORED_UNTIL, str(max(clock(), contents.made_at) + MAX_LIFETIME_MS))
+        store.set_setting(RECORDS_LOST_AT, str(clock()))
         store.set_setting(LOST_PERIOD, f"{contents.made_at} {clock()}")
         _restore_trust(contents, store, data_key)
         vault_shares: list[SavedShare] = []

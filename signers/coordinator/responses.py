@@ -23,6 +23,7 @@ from wire.node_api.node_api_limits import (
     MAX_EPOCHS,
     MAX_HISTORIC_REQUESTS,
     MAX_LISTED_ENTRIES,
+    MAX_NOTE,
     MAX_SAVED_STATEMENTS,
 )
 from wire.node_api.node_request_signature import MAX_PEERS
@@ -175,12 +176,14 @@ class RequestDocuments(_RequestTexts):
 
     `certificates` holds encoded certificates for the chain to the trust anchor. `decrees` holds the vault's
     governance changes, oldest first. `signed_request` is the API client's signed request
-    (`wire/signing/signed_request.py`), or "" if there is none.
+    (`wire/signing/signed_request.py`), or "" if there is none. The node never reads or shows `note`, and only
+    hands it back to a restored coordinator.
     """
 
     certificates: _Certificates = ()
     decrees: Annotated[tuple[HistoryDocuments, ...], list_of(HistoryDocuments, _MAX_GOVERNANCE_CHANGES)] = ()
     signed_request: Annotated[str, replace(text(max_length=SignedRequestChain.MAX_BYTES), sparse=True)] = ""
+    note: Annotated[str, replace(text(max_length=MAX_NOTE), sparse=True)] = ""
 
     def as_history(self) -> HistoryDocuments:
         """Return the request without its proofs, in the form in which completed requests are stored and
@@ -368,6 +371,8 @@ class NodeSyncResponse(ResponseRecord):
     objections: Annotated[
         tuple[NodeApproval, ...], replace(list_of(NodeApproval, _MAX_ITEMS), sparse=True)
     ] = ()
+    # A restored coordinator asks what this node has signed. The node's answer repeats this number.
+    restore_question: Annotated[int, Codec(FieldReader.integer, sparse=True)] = 0
 
 
 @dataclass(frozen=True)

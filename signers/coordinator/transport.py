@@ -54,6 +54,7 @@ INTRODUCTIONS_PATH, POLICIES_PATH = "/node/v1/introductions", "/node/v1/policies
 ITEMS_PATH, STREAM_PATH, SETUP_PATH = "/node/v1/items", "/node/v1/stream", "/node/v1/setup"
 ATTACHMENT_PATH, PROPOSALS_PATH, PAIR_PATH = "/node/v1/attachment", "/node/v1/proposals", "/node/v1/pair"
 PASSKEYS_PATH, NOT_FROZEN_PATH, ENTRIES_PATH = "/node/v1/passkeys", "/node/v1/not-frozen", "/node/v1/entries"
+SIGNED_PATH = "/node/v1/signed"
 # This is enough for a round in which 14 other signers send the messages for 64 ECDSA signatures. A longer
 # response is dropped without being parsed.
 MAX_RESPONSE_BYTES = 52 << 20
@@ -144,6 +145,9 @@ class CoordinatorTransport(Protocol):
 
     def not_frozen(self, messages: Sequence[NotFrozen]) -> list[NotFrozen]:
         """Send "not frozen" questions and answers, and return those for this node. Raises TransportError."""
+
+    def report_signed(self, body: dict[str, Json]) -> tuple[str, ...]:
+        """Report signed requests, and return those that the coordinator lacks. Raises TransportError."""
 
 
 class JsonClient:
@@ -323,6 +327,9 @@ class HttpTransport:
     def not_frozen(self, messages: Sequence[NotFrozen]) -> list[NotFrozen]:
         body: dict[str, Json] = {"items": [message.to_json() for message in messages]}
         return parse_response(self.call(NOT_FROZEN_PATH, body, 0), parse_not_frozen)
+
+    def report_signed(self, body: dict[str, Json]) -> tuple[str, ...]:
+        return parse_response(self.call(SIGNED_PATH, body, 0), parse_missing_digests)
 
     def freeze(self, freeze: SignedFreeze) -> None:
         """Submit a freeze for the coordinator to pass on to all other nodes. Raises TransportError."""

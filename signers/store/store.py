@@ -56,6 +56,8 @@ from wire.votes.passkey_approval import PasskeyApproval
 HIGH_WATER = "time_high_water"
 # This setting holds the time until which a node that was restored from a backup signs nothing unattended.
 RESTORED_UNTIL = "restored_until"
+# A restored or copied node does not know all the requests that it signed before this time.
+RECORDS_LOST_AT = "records_lost_at"
 # This setting is set while deleted secrets may still be in the database's files.
 _SCRUB = "scrub_pending"
 # The node tolerates a clock that steps back by this much (leap second, NTP), and uses its high-water mark

@@ -8,7 +8,7 @@ from hashlib import sha256
 
 from signers.errors import NodeError
 from signers.platforms import desktop
-from signers.store.store import RESTORED_UNTIL, NodeStore, clock
+from signers.store.store import RECORDS_LOST_AT, RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.notice_queue import EVENT, HolderNotice
 from signers.workflow.ceremonies.ceremony_runner import CeremonyRunner
 from wire.intents.intent import MAX_LIFETIME_MS
@@ -43,6 +43,7 @@ def check_machine(store: NodeStore, runner: CeremonyRunner) -> None:
         if bound == _ANY_MACHINE:
             return
         store.set_setting(RESTORED_UNTIL, str(max(clock(), store.now()) + MAX_LIFETIME_MS))
+        store.set_setting(RECORDS_LOST_AT, str(clock()))
         # The original may since have banned a peer, withdrawn an approval or continued a session.
         store.shares.delete_pairs()
         store.requests.return_all_to_holder()

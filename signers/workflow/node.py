@@ -401,6 +401,8 @@ class SignerNode:
             self.updates.handle_sync_response(response, self._current_policy()) or delivered or introduced
         )
         progressed = self.policy_sync.exchange(self.transport, response.policy_news) or progressed
+        if response.restore_question:
+            self.restore_uploader.answer(self.transport, response.restore_question)
         if self.policy_sync.waiting:
             self.decisions.recheck_refused(self._current_policy())
         if self.not_frozen.exchange(self.transport, policy, response.not_frozen):

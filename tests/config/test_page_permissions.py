@@ -123,6 +123,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "POST node/v1/policies": (401, 401, 401, 401, 401),
     "POST node/v1/proposals": (401, 401, 401, 401, 401),
     "POST node/v1/setup": (401, 401, 401, 401, 401),
+    "POST node/v1/signed": (401, 401, 401, 401, 401),
     "POST node/v1/stream": (401, 401, 401, 401, 401),
     "POST node/v1/sync": (401, 401, 401, 401, 401),
     "POST node/v1/wallets": (401, 401, 401, 401, 401),
@@ -153,7 +154,8 @@ ORGANISATION = {
     " ban signingresult tssrequest unconfirmedupload voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation"
     " policyattachment project readtoken rootkey vault",
-    "payments": "account addresscounter attempt balancesnapshot sweep sweepsender transfer watchedaddress",
+    "payments": "account addresscounter attempt balancesnapshot nodeanswer reportedrequest sweep sweepsender"
+    " transfer vaultrestore watchedaddress",
     "rpc": "asked rpckey",
     "waas": "backup ceremony environment issuerkey shareset storedshare wallet walletuser",
     "webhooks": "attempt delivery outboxevent webhookendpoint",
@@ -161,7 +163,7 @@ ORGANISATION = {
 SITE = {
     "accounts": "onetimecodes passkey provideraccount providersession recoverycode",
     "deposits": "chaincursor",
-    "payments": "chainfinality",
+    "payments": "chainfinality commitcounter",
     "audit": "auditcheckpoint checkpointwitness pendingevent",
     "auth": "user",
     "dashboard": "policydraft searchprogress searchterm",

@@ -10,6 +10,7 @@ from secrets import token_hex
 from typing import Any
 
 from product import VERSION
+from quorate.payments.restore.node_api import handle_signed
 from signers.coordinator.responses import (
     HistoryDocuments,
     NodeSyncResponse,
@@ -38,6 +39,7 @@ from signers.coordinator.transport import (
     POLICIES_PATH,
     PROPOSALS_PATH,
     SETUP_PATH,
+    SIGNED_PATH,
     SYNC_PATH,
     TransportError,
 )
@@ -128,6 +130,9 @@ class InProcessTransport:
     def fetch_entries(self, vault_id: str, digests: Sequence[str]) -> list[HistoryDocuments]:
         call = self._call(ENTRIES_PATH, {"vault_id": vault_id, "digests": list(digests)})
         return parse_entries(entries.handle_entries(call))
+
+    def report_signed(self, body: dict[str, Json]) -> tuple[str, ...]:
+        return parse_missing_digests(handle_signed(self._call(SIGNED_PATH, body)))
 
     def not_frozen(self, messages: Sequence[NotFrozen]) -> list[NotFrozen]:
         body = {"items": [each.to_json() for each in messages]}

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from tss.documents import parse_policy
 from tss.models import TssRequest
+from tss.notes import NO_DETAILS
 from vaults import policies
 from vaults.actors import Actor
 from vaults.errors import invalid, missing, not_found
@@ -68,6 +69,7 @@ class RequestParams:
     * `brought`: the importing node and the public keys of an Import.
     * `replaces`: the Sign request whose payments this Sign speeds up or cancels.
     * `gas_for`: the index of the vault's address that each item of a Sign tops up.
+    * `note_details`: what the caller needs in order to rebuild its own rows after a restore (`tss.notes`).
     * `signed_call`: the API client's signed HTTP request, if its body has an `external_id` (R35).
     """
 
@@ -93,6 +95,7 @@ class RequestParams:
     gas_for: tuple[int, ...] = ()
     names: FieldNames = COMPATIBLE
     history: str = ""
+    note_details: str = NO_DETAILS
 
     @property
     def vault_policy(self) -> VaultPolicy:

@@ -37,6 +37,7 @@ from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import recount_votes
 from tss.requests.stalled import Stall, list_contradicting
 from tss.requests.writes import defer_insert
+from tss.signals import sign_request_starting
 from tss.sync import notify_nodes, push_events
 from tss.vault_state import VaultState, read_vault_state
 from vaults import services as vaults
@@ -121,6 +122,8 @@ def start_approved(start: StartContext) -> datetime | None:
     is_behind = vault.is_behind and not (intent.history and intent.history.settles)
     rivals = list_contradicting(request)
     is_blocked = any(each.blocks(request) for each in rivals)
+    if intent.sign is not None:
+        is_blocked |= any(waits for _, waits in sign_request_starting.send(TssRequest, request=request))
     if is_behind or is_blocked or (is_busy and waits_for_share_changes(intent)):
         return vault.now + timedelta(seconds=_WAIT_S)
     if stalled is not None:

@@ -95,6 +95,8 @@ class TssRequest(models.Model):
     # (R35).
     external_id = models.CharField(max_length=255, blank=True, default="", db_default="")
     signed_request = models.TextField(blank=True, default="", db_default="")
+    # This is a JSON list for the request's note, or "" if it has no note (`tss.notes`).
+    note_details = models.TextField(blank=True, default="", db_default="")
     intent = SharedTextField(varying=VARYING_IN_INTENT)  # The intent is canonical JSON.
     digest = models.CharField(max_length=64, unique=True)
     # These documents are canonical JSON, or "" if absent: the target group's future roster, the source

@@ -1,13 +1,16 @@
 """Witnessing of the audit log: each node receives the next checkpoint and signs a statement about it."""
 
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any
 
 from foundation.audit import selectors, throttle
 from foundation.audit import services as audit
+from foundation.audit.models import AuditRow
 from tss.errors import ItemRefused
+from tss.signals import lost_commit_proved
 from vaults.models import Node
-from wire.audit_checkpoint import WitnessStatement
+from wire.audit_checkpoint import Checkpoint, WitnessStatement
 from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader
 from wire.node_api.node_api_limits import MAX_WITNESS_STATEMENTS
@@ -47,7 +50,13 @@ def accept_witness_statement(*, node: Node, value: Json) -> None:
         raise ItemRefused(
             "foreign_key", "the witness statement contains no checkpoint that this coordinator signed"
         )
+    if (earlier := witness.earlier) and earlier.key == coordinator_key and _is_lost(earlier):
+        lost_commit_proved.send(None, time=datetime.fromtimestamp(earlier.time / 1000, UTC))
     audit.store_witness(witness)
+
+
+def _is_lost(checkpoint: Checkpoint) -> bool:
+    return not AuditRow.objects.filter(sequence=checkpoint.sequence, hash=checkpoint.row_hash.hex()).exists()
 
 
 def get_next_checkpoint(node: Node, cursor: AuditCursor) -> dict[str, Any] | None:

@@ -36,7 +36,7 @@ from wire.software_version import parse_version
 
 _POLICY_STATEMENTS_SINCE = (0, 3, 0)
 NOT_FROZEN_SINCE = (0, 5, 0)
-_OBJECTIONS_SINCE = (0, 6, 0)
+_OBJECTIONS_SINCE = SIGNED_REPORTS_SINCE = (0, 6, 0)
 # This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
 # again.
 _MAX_RESPONSE_BYTES = 8 << 20
@@ -61,6 +61,7 @@ class SyncResponse:
     objections: list[dict[str, Any]] = field(default_factory=list)
     epochs_wanted: list[str] = field(default_factory=list)
     not_frozen: bool = False
+    restore_question: int = 0
     urgent: bool = False
 
     def __bool__(self) -> bool:
@@ -74,7 +75,15 @@ class SyncResponse:
             name: value for name, value in vars(self).items() if name not in ("epochs_wanted", "urgent")
         }
         # Nodes of 0.1.0 do not know these fields, so they are omitted when empty.
-        newer = ("codes", "freezes", "policy_news", "erasures", "not_frozen", "objections")
+        newer = (
+            "codes",
+            "freezes",
+            "policy_news",
+            "erasures",
+            "not_frozen",
+            "objections",
+            "restore_question",
+        )
         return {name: value for name, value in fields.items() if value or name not in newer}
 
 
@@ -102,6 +111,9 @@ def build_sync_response(node: Node, cursor: SyncCursor, *, again: bool = False) 
         response.objections = rows.objections
         signatures = frozenset(each["signature"] for each in rows.objections)
         response.urgent |= throttle.should_record((node.pk, "objections"), signatures)
+    if node.restore_question and parse_version(node.software) >= SIGNED_REPORTS_SINCE:
+        response.restore_question = node.restore_question
+        response.urgent |= throttle.should_record((node.pk, "restore"), node.restore_question)
     return response
 
 

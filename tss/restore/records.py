@@ -14,7 +14,8 @@ from django.utils import timezone
 from mpc.certificate import Certificate
 from tss import freezes, history, webhook_events
 from tss.ceremonies import rounds
-from tss.documents import parse_manifest
+from tss.documents import parse_intent, parse_manifest
+from tss.errors import ItemRefused
 from tss.models import (
     COMPATIBLE_TYPES,
     Approval,
@@ -41,11 +42,13 @@ from wire.history.entry import CompletedRequest
 from wire.holders.manifest import Manifest, is_bound_group_id
 from wire.intents.intent import GOVERNANCE_TYPES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
 from wire.policy.required_approvals import SOURCE, TARGET, all_voters, required_votes
+from wire.policy.vault_policy import VaultPolicy
 from wire.votes.approval import APPROVE
 from wire.votes.passkey_approval import PasskeyApproval
 
 GROUP_TYPES = {"signing": GroupType.SIGNING, "recovery": GroupType.RECOVERY, "main": GroupType.MAIN}
 _REASON = "restored from a holder's node, because the coordinator's database was out of date"
+SIGNED_REASON = "a holder's node has signed it, but a restore of the database has lost the signature"
 _REQUEST_ID = re.compile(r"[0-9]{32}")
 # Real attempts have lower numbers.
 _FIRST_SPARE_ATTEMPT = 100
@@ -94,6 +97,22 @@ def record_request(actor: Actor, vault: Vault, completed: CompletedRequest) -> T
         freezes.lift_freezes(vault, completed.intent)
     notify_nodes.wake_holders(request)
     return request
+
+
+def record_sign(actor: Actor, vault: Vault, texts: dict[str, str], columns: dict[str, str]) -> TssRequest:
+    """Record a lost Sign request as Succeeded, without its votes and signatures. Raises ItemRefused.
+
+    The intent and the `columns` are from a verified note (`tss.notes`).
+    """
+    intent, roster = parse_intent(texts["intent"]), parse_manifest(texts["manifest"])
+    source, policy = parse_manifest(texts["source_manifest"]), VaultPolicy.parse(texts["policy"].encode())
+    if {roster.hash(), source.hash()} != {intent.target.manifest_hash} or policy.hash() != intent.policy_hash:
+        raise ItemRefused("documents_mismatch", "the documents do not match the intent")
+    if not vault.groups.filter(pk=intent.target.group_id).exists():
+        raise ItemRefused("not_yet", "the coordinator's database does not have the group that signed")
+    texts = texts | columns | {"state_reason": SIGNED_REASON}
+    lost = CompletedRequest(texts, intent, roster, source, policy, None, (), None, b"", {}, ())
+    return _create_request(actor, vault, lost)
 
 
 def record_set(request: TssRequest, certificate: Certificate, roster: str) -> ShareSet:

@@ -62,6 +62,7 @@ def replace_request(
             batch=batch,
             gas_for=() if call_off else intent.gas_for,
             replaces=request,
+            note_details=request.note_details,
             external_id=request.external_id,
             signed_call=signed_call,
         )

@@ -37,7 +37,7 @@ class ApiOperation:
     references_objects: the query or body contains ids, so 404 is possible even if the path has none.
     stream: the response is a stream of server-sent events.
     waits_until: the condition that a client can wait for with `Prefer: wait`.
-    uses_provider: the operation needs an RPC provider, and responds with 503 while that is unavailable.
+    uses_provider: the operation responds with 503 while an RPC provider is down or its vault is Restored.
     """
 
     scope: str | None

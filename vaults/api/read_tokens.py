@@ -36,10 +36,10 @@ _FIELD_NAMES = """
     decimals deposit_id description detail digest drill_overdue drill_timestamp end_timestamp ended entries
     epoch erased erasure error evidence expires_timestamp exported_timestamp external_id failed_node_ids
     fee_paid fees fills_gap final_block_number flags freezes from frozen gas_amount gas_from gas_transfer_id
-    groups has_more health held_deposits history hold_reason holders index internal internal_in internal_out
-    is_gas key_share_holder_group_id key_share_holders kind label last_block last_seen_timestamp leaves_out
-    level manifest_hash max_gas member_id members message min_amount mined_timestamp missing_rates name needed
-    network networks next next_block next_refresh_timestamp node node_ids nodes_to_upgrade nonce
+    groups has_more health held held_deposits history hold_reason holders index internal internal_in
+    internal_out is_gas key_share_holder_group_id key_share_holders kind label last_block last_seen_timestamp
+    leaves_out level manifest_hash max_gas member_id members message min_amount mined_timestamp missing_rates
+    name needed network networks next next_block next_refresh_timestamp node node_ids nodes_to_upgrade nonce
     not_creditable_reason not_erased notes objections of online opening outcome owner_id owner_name pagination
     participants path payments policy policy_hash position possible project_id proved proven provider_error
     queued rate reason receipts received recoverable refresh_every_days refusal_code replaced_by_hash

@@ -65,3 +65,7 @@ def rotating_window(items: Sequence[T], limit: int, now: int) -> list[T]:
         return list(items)
     start = now // _WINDOW_MS * limit % len(items)
     return [*items[start:], *items[:start]][:limit]
+
+
+# This limits the note that a node keeps with a Sign request, for a restore of the coordinator.
+MAX_NOTE = 1 << 15

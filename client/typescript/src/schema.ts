@@ -375,6 +375,8 @@ export type CoboTransaction = {
   failed_reason?: string;
   /** The fields depend on the type, as in Cobo's API */
   fee?: Record<string, unknown>;
+  /** After a restore, it waits until you repeat or cancel its order */
+  held?: boolean;
   initiator_type: string;
   /** As in a deposit of the native API */
   not_creditable_reason?: string;
@@ -530,7 +532,7 @@ export type Deposit = {
   /** Anybody can send, so never use this address as a recipient */
   from: string;
   /** Why a final deposit stays `Mined`: balance_too_low, not_in_final_block, wrong_decimals, unreadable,
-   * adjusted */
+   * adjusted, unknown_transfer */
   hold_reason: string | null;
   /** The sender is a watched address of the same vault */
   internal: boolean;
@@ -2168,6 +2170,8 @@ export type Transfer = {
   fee_paid: string | null;
   fills_gap: boolean;
   from: string;
+  /** After a restore, it waits until you repeat its creation or cancel it */
+  held: boolean;
   /** The transfer is a sweep's top-up, or was created with `is_gas` */
   is_gas: boolean;
   mined_timestamp: number | null;

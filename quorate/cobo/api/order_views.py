@@ -8,7 +8,7 @@ from uuid import UUID
 
 from django.http import HttpRequest
 
-from quorate.cobo import estimates, orders, selectors
+from quorate.cobo import estimates, orders, restore, selectors
 from quorate.cobo.api.transaction_views import TAG
 from quorate.cobo.drafts import BODIES, Draft
 from quorate.cobo.models import Entry, Order
@@ -36,7 +36,12 @@ class _OrderView(PreparingApiView[_Placement]):
     def place(self, request: ApiRequest) -> CoboSubmission:
         with translate_errors(request.organisation.pk, self.action):
             order, place = self.prepared()
-            return _respond(order.request_id, orders.place_once(order, place))
+            entry_id = orders.place_once(order, place)
+            self.after_placing(entry_id)
+            return _respond(order.request_id, entry_id)
+
+    def after_placing(self, entry_id: UUID) -> None:
+        """Act on the entry, which is new or was found again."""
 
 
 class _CreationView(_OrderView):
@@ -54,10 +59,14 @@ class _CreationView(_OrderView):
     def prepare(self, request: ApiRequest, **ids: str) -> _Placement:
         body = BODIES[self.type].from_json(request.body().fields())
         order = orders.build_order(request.credential.api_key, self.type, body)
+        self._release = partial(restore.release, order, body.description, request.credential.signed_request)
         if earlier := orders.find_earlier(order):
             return order, lambda: earlier
         draft = Draft.prepare(request.organisation, self.type, request.credential.signed_request)
         return order, partial(orders.submit, order, draft)
+
+    def after_placing(self, entry_id: UUID) -> None:
+        self._release(entry_id)
 
 
 class TransferView(_CreationView):
@@ -100,7 +109,7 @@ class ReplacementView(_OrderView):
 
 
 class CancelView(ApiView):
-    @ApiOperation("transaction.manage", "Cancel a transaction before it is signed", TAG)
+    @ApiOperation("transaction.manage", "Cancel a transaction before it is signed", TAG, uses_provider=True)
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
         entry = selectors.get_entry(request.organisation, ids["transaction_id"])
         with translate_errors(request.organisation.pk, "cancel"):

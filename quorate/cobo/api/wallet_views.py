@@ -57,7 +57,13 @@ class AddressListView(ApiView):
             rows = rows.filter(watched__address__in=[f"0x{each.hex()}" for each in wanted])
         return paginate(rows, request, total=rows.count(), shape=_serialize_address, order=CREATION_ORDER)
 
-    @ApiOperation("wallet.create_address", "Create addresses in a wallet", TAG, body=ref("CoboNewAddresses"))
+    @ApiOperation(
+        "wallet.create_address",
+        "Create addresses in a wallet",
+        TAG,
+        body=ref("CoboNewAddresses"),
+        uses_provider=True,
+    )
     def handle_post(self, request: ApiRequest, **ids: str) -> list[CoboAddress]:
         wallet = selectors.get_wallet(request.organisation, ids["wallet_id"])
         with as_api_errors():

@@ -89,6 +89,8 @@ _VAULTS = {
     "vault.sweep_started": "{actor} started a sweep of {asset} in {subject}",
     "vault.first_free_index_stated": "{actor} stated that {index} is the first free address of {subject}",
     "vault.address_watched": "{actor} began to watch the address with the index {index} of {subject}",
+    "vault.restored": "{actor} put {subject} into the state Restored",
+    "vault.restore_ended": "{actor} ended the state Restored of {subject}",
     "vault.allocation_stopped": "{actor} stopped the allocation of addresses of {subject}",
     "vault.deposit_settled": "{actor} settled a held deposit of {amount} {asset} in {subject} as “{state}”",
     "vault.balance_adjusted": "{actor} booked an adjustment of {amount} {asset} in {subject}",

@@ -14,7 +14,7 @@ from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.deposits import rescans
 from quorate.deposits.selectors import followed_chains
 from quorate.payments import addresses
-from quorate.payments.models import WatchedAddress
+from quorate.payments.models import MAX_SKIPPED, WatchedAddress
 from vaults.models import Vault
 from wire.codec.client_fields import MAX_EXTERNAL_ID
 
@@ -93,7 +93,7 @@ def state_first_free(request: HttpRequest, vault_id: str) -> HttpResponse:
         title="State the first free index",
         lead="Look up the highest index of an EVM address that you or your programs have ever given to a "
         f"payer, and enter a higher one. It must be at least {addresses.read_state(vault).lowest_free}. Up "
-        f"to {addresses.MAX_SKIPPED:,} addresses that you skip are watched for deposits too.",
+        f"to {MAX_SKIPPED:,} addresses that you skip are watched for deposits too.",
         caution="If the index is too low, two payers get the same address. It cannot be lowered afterwards.",
     )
 

@@ -28,6 +28,7 @@ class AddressesView(AddressListView):
         _TAG,
         body=ref("NewAddress"),
         description="A repeated `external_id` returns its address, with the label that it got first.",
+        uses_provider=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.AllocatedAddress:
         vault = require_vault(request, ids["vault_id"])

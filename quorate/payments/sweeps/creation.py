@@ -11,8 +11,9 @@ from foundation.runtime import db_clock
 from quorate.payments import accounts, addresses, fees, services
 from quorate.payments.accounts import Sender
 from quorate.payments.errors import NoProvider
-from quorate.payments.models import Sweep, SweepSender, WatchedAddress
+from quorate.payments.models import RestoreFinding, Sweep, SweepSender, WatchedAddress
 from quorate.payments.provider import has_provider
+from quorate.payments.restore.state import require_not_restored
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
@@ -46,6 +47,14 @@ def plan_sweep(vault: Vault, order: SweepRequest, actor: Actor, find_senders: Se
     if _find_existing(vault, order):
         return SweepPlan(vault, order)
     upgrades.require_finished(SWEEPS_SINCE, "A sweep")
+    require_not_restored(vault.pk)
+    # The exclusion lets SQLite use the partial index.
+    lost = vault.tss_requests.filter(external_id=order.external_id).exclude(external_id="")
+    if lost.filter(
+        transfer_attempts__finding=RestoreFinding.SIGNED, transfer_attempts__transfer__sweep_id__isnull=False
+    ).exists():
+        message = "external_id belongs to a sweep that a restore of the database has lost. Use a new id."
+        raise ServiceError(ErrorCode.DUPLICATE, message, "external_id")
     if not has_provider(order.chain_id):
         raise NoProvider(order.chain_id)
     first = {

@@ -15,6 +15,7 @@ from quorate.payments.models import OPEN_STATES, Attempt, Sweep, SweepSender
 from quorate.payments.preparation import MAX_ROWS
 from quorate.payments.provider import has_provider
 from quorate.payments.queue import ENDED_UNSIGNED
+from quorate.payments.restore.state import is_restored
 from quorate.payments.sweeps.batches import Batch
 from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
 from tss.models import TssRequest
@@ -55,6 +56,8 @@ pool = KeyedPool("sweeps", advance_next_sweep)
 def _advance(lease: Lease[Sweep]) -> str:
     """Take one step, and return what the sweep waits for, or "" if it has finished."""
     sweep = lease.row
+    if is_restored(sweep.vault_id):
+        return "The database was restored, and the vault waits for its nodes."
     _stop_if_refused_or_stuck(lease)
     pending = list(sweep.senders.filter(SweepSender.IS_PENDING).select_related("top_up")[:MAX_ROWS])
     if not pending:

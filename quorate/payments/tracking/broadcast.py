@@ -53,9 +53,9 @@ def send_due(account: Account, provider: RpcProvider, first_unused: int) -> Bloc
             if nonce < pending_count:
                 continue  # A transaction from elsewhere has this nonce, and waits in the mempool.
             if nonce in live:
-                return Blockage(
-                    nonce, f"Transfer {live[nonce][-1].transfer_id} is not approved and signed yet."
-                )
+                waiting = live[nonce][-1].transfer
+                status = "is held after a restore" if waiting.held else "is not approved and signed yet"
+                return Blockage(nonce, f"Transfer {waiting.pk} {status}.")
             return Blockage(nonce, f"No transfer has nonce {nonce}.", is_gap=True)
         # Every later attempt has outbid the earlier ones. If a speed-up is refused, the original is sent.
         newest = signed[-1]

@@ -9,7 +9,7 @@ from functools import partial
 from itertools import chain
 from typing import Any
 
-from quorate.payments.models import Transfer, TransferState
+from quorate.payments.models import Attempt, RestoreFinding, Transfer, TransferState
 from quorate.payments.provider import RpcProvider
 from quorate.payments.receipts import Receipt, read_receipts
 
@@ -19,11 +19,12 @@ _TRACER = {"tracer": "callTracer", "tracerConfig": {"onlyTopCall": True}}
 
 @dataclass(frozen=True)
 class Verdict:
-    """The values for a transfer's columns of the same names. `is_disputed` says why an outcome is unknown."""
+    """The values for a transfer's columns of the same names. The flags say why an outcome is unknown."""
 
     outcome: str
     amount_received: int | None = None
     is_disputed: bool = False
+    may_be_other: bool = False
 
 
 def judge(provider: RpcProvider, transfer: Transfer, receipt: Receipt) -> Verdict:
@@ -36,6 +37,8 @@ def judge(provider: RpcProvider, transfer: Transfer, receipt: Receipt) -> Verdic
         if earlier or any(each.succeeded for each in others):
             return Verdict(TransferState.MINED, earlier, is_disputed=True)
         return Verdict(TransferState.REVERTED)
+    if _may_be_other(transfer, receipt):
+        return Verdict(TransferState.MINED, may_be_other=True)
     if not (transfer.token and transfer.amount):
         return Verdict(TransferState.CONFIRMED)
     for each in chain([receipt], others):
@@ -57,6 +60,16 @@ def judge_again(provider: RpcProvider, transfer: Transfer) -> Verdict | None:
         # Another transaction has used the nonce, and it does not matter what that one did.
         return Verdict(transfer.outcome)
     return judge(provider, transfer, receipt)
+
+
+def _may_be_other(transfer: Transfer, receipt: Receipt) -> bool:
+    """Return whether the transaction may belong to an equal transfer that a restore has lost."""
+    attempts = Attempt.objects.filter(transfer=transfer, cancels=False).values_list(
+        "finding", "transaction_hash"
+    )
+    findings, hashes = zip(*attempts, strict=True)
+    is_own = receipt.transaction_hash in hashes or RestoreFinding.SIGNED in findings
+    return RestoreFinding.UNKNOWN in findings and not is_own
 
 
 def _sum_received(transfer: Transfer, receipt: Receipt) -> int:

@@ -2,7 +2,7 @@
 
 from quorate.payments import queue, replacement
 from quorate.payments.errors import ProviderUnavailable
-from quorate.payments.models import Account, Transfer
+from quorate.payments.models import Account, RestoreFinding, Transfer
 from quorate.payments.tracking.broadcast import Blockage
 from tss.models import State
 from vaults.errors import ServiceError
@@ -33,9 +33,12 @@ def _request_filler(account: Account, nonce: int) -> str:
     """Request a filler, or return why none was requested. Raises `ProviderUnavailable`."""
     earlier = list(queue.with_attempts(account.transfers.filter(nonce=nonce).order_by("created_at")))
     # A caller that names nonces may still send the missing one, or have calls behind it that depend on it.
-    if not earlier or not earlier[-1].nonce_allocated:
+    if not (earlier[-1].nonce_allocated if earlier else _was_lost(account, nonce)):
         return _MANUAL
-    if _was_declined(earlier[-1]) or sum(transfer.fills_gap for transfer in earlier) >= MAX_FILLERS:
+    if (
+        any(map(_was_declined, earlier[-1:]))
+        or sum(transfer.fills_gap for transfer in earlier) >= MAX_FILLERS
+    ):
         return f"Its gap filler was not approved. {_MANUAL}"
     try:
         replacement.fill_gap(replacement.prepare_gap_filler(account, nonce))
@@ -46,8 +49,14 @@ def _request_filler(account: Account, nonce: int) -> str:
     return ""
 
 
+def _was_lost(account: Account, nonce: int) -> bool:
+    """Return whether the coordinator allocated this nonce to a transfer that a restore has lost."""
+    later = account.transfers.filter(nonce__gt=nonce, nonce_allocated=True)
+    return later.filter(attempts__finding=RestoreFinding.SIGNED).exists()
+
+
 def _was_declined(transfer: Transfer) -> bool:
     declined = (State.REJECTED, State.CANCELLED)
     return transfer.fills_gap and any(
-        attempt.request.state in declined for attempt in transfer.attempts.all()
+        attempt.request.state in declined and not attempt.finding for attempt in transfer.attempts.all()
     )

@@ -14,6 +14,7 @@ from itertools import groupby
 from typing import Any
 
 from django.db.models import F, QuerySet
+from django.dispatch import Signal
 from django.utils import timezone
 
 from quorate.payments import balance_cache, lifecycle, queue
@@ -21,12 +22,15 @@ from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
 from quorate.payments.provider import Block, RpcProvider, parse_hash, parse_quantity
 from quorate.payments.receipts import Receipt, read_receipt, read_receipts
-from quorate.payments.tracking import broadcast, evidence, finality, outcomes
+from quorate.payments.tracking import attribution, broadcast, evidence, finality, outcomes
 from tss.requests.lifecycle import CANCELLABLE_STATES
 from tss.services import cancel_request
 from vaults.errors import ServiceError
 from wire.signing.transfer_request import EvmCall
 
+# This is sent with the arguments `account` and `nonce`. A receiver may return the number and hash of its
+# block.
+nonce_sought = Signal()
 # One step handles at most this many nonces, so that a long queue does not delay other accounts.
 STEP_SIZE = 50
 _UNIDENTIFIED = (
@@ -46,17 +50,22 @@ _NOT_INCLUDED = dict.fromkeys(("outcome", "included_hash", "block_hash"), "") | 
 
 @dataclass(frozen=True)
 class _Inclusion:
-    """The transaction that has used a nonce. `attempt` is None if the coordinator did not sign it."""
+    """The transaction that has used a nonce. Without a signed `attempt`, it has the provider's `fields`."""
 
     receipt: Receipt
     call: EvmCall
     attempt: Attempt | None
+    fields: Any = None
 
 
 class BlockTracker:
-    """One pass over an account's transfers, at the block `head`. Methods raise the provider's errors."""
+    """One pass over an account's transfers, at the block `head`. Methods raise the provider's errors.
 
-    def __init__(self, account: Account, provider: RpcProvider, head: Block) -> None:
+    If the vault `is_restored`, it follows only known transactions, and ends only the transfers that paid.
+    """
+
+    def __init__(self, account: Account, provider: RpcProvider, head: Block, *, is_restored: bool) -> None:
+        self._is_restored = is_restored
         self._account, self._provider, self._head = account, provider, head
         self._canonical_block = cache(provider.block)
 
@@ -108,6 +117,8 @@ class BlockTracker:
         self._cancel_useless_requests()
         outcomes.recheck_unknown(self._account, self._provider, self._is_still_included)
         known = self._included().exclude(outcome=TransferState.MINED)
+        if self._is_restored:
+            known = known.filter(outcome=TransferState.CONFIRMED)
         if not known.exists():
             return False
         concluded = 0
@@ -153,6 +164,8 @@ class BlockTracker:
 
     def _find_inclusion(self, transfers: Sequence[Transfer], signed: Sequence[Attempt]) -> _Inclusion | None:
         """Return the inclusion of the transaction that has used the nonce of these transfers."""
+        if self._is_restored:
+            return self._find_own(signed)
         try:
             own = self._find_own(signed)
         except ProviderUnavailable:
@@ -179,7 +192,7 @@ class BlockTracker:
         The search needs the state of past blocks. If the provider has pruned that, the transfer stays open.
         """
         try:
-            number = self._find_block_of_nonce(nonce)
+            number = self._find_scanned_block(nonce) or self._find_block_of_nonce(nonce)
             transaction = self._provider.read(
                 partial(_find_transaction, self._account.address, nonce),
                 "eth_getBlockByNumber",
@@ -198,7 +211,8 @@ class BlockTracker:
             return None
         # The provider may have lacked the receipt of our own transaction a moment ago.
         own = Attempt.objects.filter(transfer__account=self._account, transaction_hash=transaction[0]).first()
-        return _Inclusion(receipt, transaction[1], own)
+        own = own or attribution.recover_attempt(self._account, nonce, transaction[2])
+        return _Inclusion(receipt, transaction[1], own, transaction[2])
 
     def _read_receipt_in(self, block: Block, transaction_hash: str) -> Receipt | None:
         """Return the receipt of a transaction in this block, from whichever URL has it."""
@@ -206,6 +220,13 @@ class BlockTracker:
         if receipt and receipt.block_hash == block.hash:
             return receipt
         return next(read_receipts(self._provider, transaction_hash, block.hash), None)
+
+    def _find_scanned_block(self, nonce: int) -> int | None:
+        """Return the block in which the deposit scan has seen the nonce. This needs no past state."""
+        for _, found in nonce_sought.send(Account, account=self._account, nonce=nonce):
+            if found and (block := self._canonical_block(found[0])) and block.hash == found[1]:
+                return block.number
+        return None
 
     def _find_block_of_nonce(self, nonce: int) -> int:
         """Return the first block after which the account's transaction count exceeds `nonce`."""
@@ -225,10 +246,23 @@ class BlockTracker:
     def _record_inclusion(self, transfers: Sequence[Transfer], inclusion: _Inclusion, block: Block) -> None:
         """Record the outcome for each transfer that has the nonce. At most one of them was executed."""
         receipt, attempt = inclusion.receipt, inclusion.attempt
-        owner = attempt.transfer_id if attempt else self._find_owner(transfers[0].nonce, inclusion.call)
+        owner = (
+            attempt.transfer_id
+            if attempt
+            else attribution.find_owner(self._account, transfers[0].nonce, inclusion.call, inclusion.fields)
+        )
         is_empty = inclusion.call == (bytes.fromhex(self._account.address[2:]), 0, b"")
         for transfer in transfers:
             is_own = transfer.pk == owner
+            if (
+                transfer.held
+                and not is_own
+                and not transfer.attempts.exclude(state=AttemptState.VOID).exists()
+            ):
+                # It most likely ended as Cancelled after the backup, which Replaced would contradict.
+                reason = "No node signed the transfer, and another transaction has used its nonce."
+                lifecycle.change_transfer(transfer, to=TransferState.CANCELLED, reason=reason)
+                continue
             fields: dict[str, Any] = {
                 "included_hash": receipt.transaction_hash,
                 "block_number": block.number,
@@ -256,11 +290,6 @@ class BlockTracker:
             )
         balance_cache.invalidate(self._account)
 
-    def _find_owner(self, nonce: int, call: EvmCall) -> Any:
-        """Return the id of the transfer that a transaction with an unknown hash has executed, or None."""
-        started = self._account.transfers.filter(nonce=nonce, attempts__request__ceremonies__isnull=False)
-        return next((each.pk for each in started.order_by("created_at") if each.call == call), None)
-
 
 def _explain(transfers: Sequence[Transfer], reason: str) -> None:
     for transfer in transfers:
@@ -268,12 +297,12 @@ def _explain(transfers: Sequence[Transfer], reason: str) -> None:
             lifecycle.change_transfer(transfer, reason=reason)
 
 
-def _find_transaction(address: str, nonce: int, block: Any) -> tuple[str, EvmCall] | None:
-    """Return the hash and the call of the account's transaction with this nonce in a provider's block."""
+def _find_transaction(address: str, nonce: int, block: Any) -> tuple[str, EvmCall, Any] | None:
+    """Return the hash, the call and the fields of the account's transaction with this nonce in a block."""
     for each in block["transactions"] if block else ():
         if each["from"].lower() == address.lower() and parse_quantity(each["nonce"]) == nonce:
             to, data = (bytes.fromhex((each.get(name) or "0x")[2:]) for name in ("to", "input"))
-            return parse_hash(each["hash"]), EvmCall(to, parse_quantity(each["value"]), data)
+            return parse_hash(each["hash"]), EvmCall(to, parse_quantity(each["value"]), data), each
     return None
 
 

@@ -24,6 +24,9 @@ _NO_EVENT = (
     " the token refused it."
 )
 _DISPUTED = "One receipt says that the transaction failed, and another that it succeeded."
+_MAY_BE_OTHER = (
+    "A transaction with these terms was mined, but it may belong to a transfer that a restore has lost."
+)
 _UNKNOWN = (
     "Do not pay again: it may have been paid. Once the block is final, an administrator can settle the"
     " transfer in the web console."
@@ -39,6 +42,8 @@ def describe(transfer: Transfer, verdict: Verdict, transaction_hash: str) -> str
     """Return the reason that a transfer with this verdict has in its final state."""
     received = verdict.amount_received
     match verdict.outcome:
+        case TransferState.MINED if verdict.may_be_other:
+            return f"{_MAY_BE_OTHER} {_UNKNOWN}"
         case TransferState.MINED:
             return f"{_DISPUTED if verdict.is_disputed else _NO_EVENT} {_UNKNOWN}"
         case TransferState.REVERTED:

@@ -31,7 +31,7 @@ def follow_requests(account: Account) -> None:
     # A signed attempt has no bytes yet if it was migrated from release 0.2.0. A failed request may have been
     # retried by hand after its attempt was given up.
     unresolved = Attempt.objects.filter(
-        Q(state=AttemptState.PENDING) | Q(request__state=State.SUCCEEDED),
+        Q(state=AttemptState.PENDING) | Q(request__state=State.SUCCEEDED, finding=""),
         transfer__account=account,
         transfer__state__in=OPEN_STATES,
         signed="",
@@ -45,7 +45,7 @@ def follow_requests(account: Account) -> None:
         elif not will_be_retried(request):
             for attempt in attempts:
                 _record_unsigned(attempt, request)
-    unsigned = queue.unmined_transfers(account).filter(state=TransferState.AWAITING_APPROVAL)
+    unsigned = queue.unmined_transfers(account).filter(state=TransferState.AWAITING_APPROVAL, held=False)
     for transfer in unsigned.filter(attempts__state=AttemptState.VOID).distinct():
         _cancel_if_void(transfer)
 

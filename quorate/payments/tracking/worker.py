@@ -15,9 +15,10 @@ from foundation.runtime import db_clock
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, unleased
 from quorate.payments import queue
-from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.errors import ProviderUnavailable, VaultRestored
 from quorate.payments.models import Account, AttemptState, TransferState
 from quorate.payments.provider import RpcProvider, has_provider
+from quorate.payments.restore import state
 from quorate.payments.tracking import broadcast, gaps, outcomes, signing
 from quorate.payments.tracking.inclusion import STEP_SIZE, BlockTracker
 from tss.errors import StaleRowError
@@ -58,10 +59,17 @@ def _track(account: Account) -> timedelta | None:
     """Run all steps for an account, and return the pause before the next pass, or None if none is needed."""
     errors: list[ProviderUnavailable] = []
     has_more = False
+    state.notice_evidence()
+    is_restored = state.select_open().filter(vault=account.vault_id).exists()
     try:
-        signing.follow_requests(account)
         with _collect_outage(errors):
-            has_more = has_provider(account.chain_id) and _follow_chain(account, errors)
+            if not is_restored:
+                signing.follow_requests(account)
+            has_more = has_provider(account.chain_id) and _follow_chain(
+                account, errors, is_restored=is_restored
+            )
+    except VaultRestored:
+        return _SHORT
     except StaleRowError:
         return _NOW
     row = Account.objects.filter(pk=account.pk)
@@ -79,11 +87,13 @@ def _track(account: Account) -> timedelta | None:
 def _collect_outage(errors: list[ProviderUnavailable]) -> Iterator[None]:
     try:
         yield
+    except VaultRestored:
+        raise
     except ProviderUnavailable as error:
         errors.append(error)
 
 
-def _follow_chain(account: Account, errors: list[ProviderUnavailable]) -> bool:
+def _follow_chain(account: Account, errors: list[ProviderUnavailable], *, is_restored: bool) -> bool:
     """Run the steps that need the RPC provider, and return whether work is left over.
 
     A provider may fail only one method, so a step that fails adds to `errors` and the next one runs.
@@ -94,13 +104,15 @@ def _follow_chain(account: Account, errors: list[ProviderUnavailable]) -> bool:
     provider = RpcProvider(account.chain_id)
     head = provider.latest_block()
     mined_count = provider.transaction_count(account.address, head.number)
-    blocks, has_more = BlockTracker(account, provider, head), False
+    blocks, has_more = BlockTracker(account, provider, head, is_restored=is_restored), False
     with _collect_outage(errors):
         blocks.detect_reorgs()
     with _collect_outage(errors):
         has_more |= blocks.find_included(queue.first_unused_nonce(account, mined_count))
     with _collect_outage(errors):
         has_more |= blocks.confirm_final()
+    if is_restored:
+        return has_more
     if not has_more:
         outcomes.explain_overdue(account, head, STEP_SIZE)
     with _collect_outage(errors):

@@ -262,6 +262,7 @@ _PAGE_SESSIONS = "CREATE TABLE page_sessions (mac BLOB PRIMARY KEY, expires BIGI
 _BY_EXTERNAL_ID = "CREATE INDEX signed_requests_by_external_id ON signed_requests (external_id)"
 _IS_COMPLETE = "ALTER TABLE signed_requests ADD COLUMN is_complete BIGINT NOT NULL DEFAULT 0"
 _SWEEP_GAS = "ALTER TABLE signed_requests ADD COLUMN sweep_gas TEXT NOT NULL DEFAULT ''"
+_REQUEST_NOTE = "ALTER TABLE requests ADD COLUMN note TEXT NOT NULL DEFAULT ''"
 _IS_COBO = "ALTER TABLE signed_requests ADD COLUMN is_cobo BIGINT NOT NULL DEFAULT 0"
 _TRANSFER_HASH = "ALTER TABLE signed_requests ADD COLUMN transfer_hash TEXT NOT NULL DEFAULT ''"
 # This holds the attachments of vault policies (attachments.py). Older software refuses such policies.
@@ -359,6 +360,7 @@ STEPS = (
     SchemaStep("0.5.0", _PROVED_HISTORY, only_adds=True),
     SchemaStep("0.5.0", (_SWEEP_GAS,), only_adds=True),
     SchemaStep("0.5.0", (_IS_COBO,), only_adds=True),
+    SchemaStep("0.6.0", (_REQUEST_NOTE,), only_adds=True),
 )
 
 # This records the applied steps. `only_adds` (1 or 0) is stored for software that does not know the step.

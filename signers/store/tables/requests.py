@@ -48,7 +48,7 @@ class RequestRecord:
     entered. `result` is "" or `SUCCEEDED`. `received_at` is when the request was first presented, in Unix
     milliseconds. `retain_from` is the time from which the retention period counts: the request's expiry,
     `NEVER`, or 0 if compaction has yet to read it from the intent. With `ASK`, `message` is the warning
-    about missing "not frozen" statements, if any.
+    about missing "not frozen" statements, if any. `note` is `RequestDocuments.note`.
     """
 
     digest: str
@@ -69,6 +69,7 @@ class RequestRecord:
     result: str = ""
     received_at: int = 0
     retain_from: int = 0
+    note: str = ""
 
     @property
     def is_compacted(self) -> bool:
@@ -227,12 +228,17 @@ class RequestStore(Table):
             AND retain_from <= ? ORDER BY retain_from LIMIT ?"""
         return self._column(sql, expired_by, limit)
 
+    def compacted_until(self) -> int:
+        """Return when this node received the newest request that it has compacted, or 0."""
+        sql = "SELECT MAX(received_at) FROM requests WHERE attempt = ?"
+        return int(self._rows(sql, COMPACTED_ATTEMPT)[0][0] or 0)
+
     def set_retain_from(self, digest: str, time: int) -> None:
         self._execute("UPDATE requests SET retain_from = ? WHERE digest = ?", time, digest)
 
     def compact(self, record: RequestRecord) -> None:
         """Delete a request's texts and approvals, in the caller's transaction. Vetoes stay (R13)."""
-        emptied = dict.fromkeys((*_TEXTS, "proofs", "vault_id", "group_id", "message"), "")
+        emptied = dict.fromkeys((*_TEXTS, "proofs", "vault_id", "group_id", "message", "note"), "")
         marks = {"verdict": COMPACTED, "attempt": COMPACTED_ATTEMPT, "retain_from": 0}
         # After an UPDATE, SQLite would leave each shrunken row almost alone on its page.
         self._execute("DELETE FROM requests WHERE digest = ?", record.digest)

@@ -46,6 +46,11 @@ class SignedNonces(Table):
         source = f"requests WHERE digest <> ? AND digest IN ({subquery}) ORDER BY received_at, digest"
         return select(self._database, RequestRecord, source, digest, *conflict_keys)
 
+    def list_digests(self) -> list[str]:
+        """Return the digests of the signed requests that are not compacted yet, oldest first."""
+        sql = "SELECT digest FROM requests WHERE digest IN (SELECT digest FROM slots) ORDER BY received_at"
+        return self._column(sql)
+
     def keys_of(self, digest: str) -> list[str]:
         """Return the conflict keys for which this node signed in a request that is not compacted yet."""
         return self._column("SELECT slot FROM slots WHERE digest = ?", digest)

@@ -16,6 +16,7 @@ from signers.coordinator.responses import HistoryDocuments, UploadedRequest
 from signers.coordinator.transport import CoordinatorTransport, TransportError
 from signers.errors import sanitize
 from signers.store.store import NodeStore
+from signers.workflow.history import signed_report
 from signers.workflow.sync.outbox import CARD_DELIVERED, MAX_CALL_BYTES
 from wire.intents.intent import Intent
 from wire.node_api.node_api_limits import MAX_HISTORIC_REQUESTS
@@ -70,6 +71,15 @@ class RestoreUploader:
             log.warning("event=history_failed code=%s detail=%s", error.code, sanitize(error.message))
             return False
 
+    def answer(self, transport: CoordinatorTransport, question: int) -> None:
+        """Tell a restored coordinator what this node has signed. It asks again after a failure."""
+        try:
+            # The history comes first, because it names the groups whose holders must answer too.
+            self.upload_missing(transport)
+            signed_report.answer_question(self._store, transport, question)
+        except TransportError as error:
+            log.warning("event=report_failed code=%s detail=%s", error.code, sanitize(error.message))
+
     def upload_missing(self, transport: CoordinatorTransport, *, compare_all: bool = True) -> bool:
         """Upload the past requests that the coordinator lacks, and return whether it accepted any.
 
@@ -77,12 +87,13 @@ class RestoreUploader:
         ends the search. Raises TransportError.
         """
         self._deliver_again()
+        missing = []
         try:
             missing = self._find_missing(transport, compare_all)
+            signed_report.report_newest(self._store, transport)
         except TransportError as error:
-            if error.status != 404:
+            if error.status != 404:  # An older coordinator lacks one of these routes.
                 raise
-            return False  # An older coordinator has no such route.
         missing_at_first = len(missing)
         while missing:
             still_missing = self._upload(transport, missing)

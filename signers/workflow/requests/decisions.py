@@ -429,6 +429,7 @@ class RequestDecisions(NodePart):
                 message=refusal.message if refusal else note,
                 received_at=existing.received_at if existing and existing.manifest else self._store.now(),
                 retain_from=expires,
+                note=to_store.note or (existing.note if existing else ""),
             )
         )
         self._store_objections(digest)

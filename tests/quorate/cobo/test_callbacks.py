@@ -132,13 +132,18 @@ def test_the_backends_key_cannot_avoid_the_callback(backend, pipeline, capsys):
 @pytest.mark.variation
 @pytest.mark.parametrize("is_snapshot", [False, True])
 def test_a_restored_order_is_neither_failed_nor_paid(backend, receiver, monkeypatch, is_snapshot):
-    old, recent = backend.create(), backend.create()
+    old, recent = backend.create(), backend.create(request_id="recent")
     Order.objects.filter(entry=old).update(created_at=F("created_at") - worker.PATIENCE)
     if is_snapshot:
         call_command("cobo", "hold-orders")
     else:
         monkeypatch.setattr("quorate.payments.restore_guard.database_identity", lambda: "restored")
+        monkeypatch.setattr("quorate.payments.restore_guard._NAME", "another Redis")
+    backend.work()
+    assert backend.post().status == backend.api.post(f"/transactions/{old}/cancel").status == 503
+    call_command("restored", "end", "--vault", backend.vault.pk, "--reason", "The nodes are too old.")
     new = backend.create()
+    assert backend.create(request_id="recent") == recent
     backend.work()
     assert [backend.get(id)["status"] for id in (old, recent, new)] == [
         "Submitted",

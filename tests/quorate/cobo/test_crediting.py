@@ -35,7 +35,7 @@ def test_only_a_customers_money_is_creditable(backend, pipeline):
         pipeline.track()
         intent, transfer = parse_intent(request.intent), Transfer.objects.latest("created_at")
         assert verify(request.signed_request, intent, request.policy).requester
-        assert gas.find_gas_index(intent, 0) == transfer.gas_for
+        assert next(iter(intent.gas_for), None) == transfer.gas_for
         assert list_own_moves(intent) or not intent.gas_for, "a node would refuse the mark"
         assert backend.get(transfer.pk)["creditable"] is False
         parts = transfer.transaction_hash, "", transfer.account.address, transfer.recipient

@@ -13,7 +13,7 @@ from django.conf import settings
 from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
-from quorate.payments import accounts, metrics, provider, restore_guard
+from quorate.payments import accounts, metrics, provider
 from quorate.payments.models import Account, Attempt, Transfer
 from quorate.payments.tracking import worker
 from tests.fixture_cache import cached_setup
@@ -144,12 +144,13 @@ def _coordinator_with_book() -> tuple[SimulatedCoordinator, str]:
 
 @pytest.fixture
 def pipeline(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> Pipeline:
+    return connect_pipeline(*cached_setup(_coordinator_with_book), monkeypatch)
+
+
+def connect_pipeline(coordinator: Any, secret: str, monkeypatch: pytest.MonkeyPatch) -> Pipeline:
     throttle.reset()
     provider._endpoint.cache_clear()
-    coordinator, secret = cached_setup(_coordinator_with_book)
     made = Pipeline(coordinator, Client(secret), accounts.find_sender(coordinator.vault, None).address)
-    # Tests share the vault's id, so an earlier test's mark would look like a restored database.
-    monkeypatch.setattr(restore_guard, "_NAME", secrets.token_hex(8))
     client = httpx2.Client(transport=httpx2.MockTransport(made.chain.respond))
     monkeypatch.setattr(provider, "_client", lambda: client)
     # A paused URL would make a test depend on the clock. test_provider.py covers the pause.

@@ -42,6 +42,7 @@ class SentTransaction:
     hash: str
     sender: str
     fields: EvmTransaction
+    signature: bytes = bytes(64)
 
     @classmethod
     def parse(cls, raw: bytes) -> "SentTransaction":
@@ -57,7 +58,9 @@ class SentTransaction:
             signature, hash_message("keccak256", unsigned), hasher=None
         )
         sender = f"0x{evm_account(key.format()).hex()}"
-        return cls(f"0x{hash_message('keccak256', raw).hex()}", sender, EvmTransaction.parse(unsigned))
+        return cls(
+            f"0x{hash_message('keccak256', raw).hex()}", sender, EvmTransaction.parse(unsigned), signature
+        )
 
 
 @dataclass
@@ -188,6 +191,8 @@ class FakeChain:
                 "to": f"0x{each.fields.to.hex()}" if each.fields.to else None,
                 "value": hex(each.fields.value),
                 "input": f"0x{each.fields.data.hex()}",
+                "r": hex(int.from_bytes(each.signature[:32])),
+                "s": hex(int.from_bytes(each.signature[32:64])),
             }
             for each in self.blocks[number].transactions
         ]

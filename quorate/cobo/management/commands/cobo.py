@@ -9,8 +9,11 @@ from uuid import UUID
 from django.core.management.base import BaseCommand, CommandParser
 
 from mpc.xpub import HARDENED
-from quorate.cobo import callbacks, opt_in, orders, publishing, selectors, wallets
+from quorate.cobo import callbacks, opt_in, publishing, selectors, wallets
 from quorate.cobo.models import Callback
+from quorate.cobo.restore import select_waiting
+from quorate.payments.models import RestoreCause
+from quorate.payments.restore.state import enter_all
 from vaults.management import command_helpers as helpers
 from vaults.models import Organisation, Vault
 from vaults.scopes import has_scope
@@ -42,13 +45,16 @@ class Command(BaseCommand):
         restore.add_argument("--wallet", required=True, type=UUID, help="the wallet's id")
         restore.add_argument("--vault", required=True, help="the vault's id")
         restore.add_argument("--name", required=True, help="the wallet's name")
-        subcommands.add_parser("hold-orders", help="hold all Submitted transactions after a restore")
+        subcommands.add_parser(
+            "hold-orders", help="do the same as `restored enter`, which holds open transactions"
+        )
         for subparser in (values, callback, adopt, restore):
             subparser.add_argument("--organisation", default="", help="its id, if there are several")
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["act"] == "hold-orders":
-            helpers.print_json(self.stdout, held=orders.hold_waiting_orders())
+            enter_all(helpers.shell_actor(), RestoreCause.COMMAND)
+            helpers.print_json(self.stdout, held=select_waiting().count())
             return
         organisation = helpers.resolve_organisation(options["organisation"])
         acts = {

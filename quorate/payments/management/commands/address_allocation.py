@@ -6,7 +6,8 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from mpc.xpub import HARDENED
 from quorate.payments import addresses, restore_guard
-from quorate.payments.models import AddressCounter
+from quorate.payments.models import AddressCounter, RestoreCause
+from quorate.payments.restore import ending, state
 from vaults.management.command_helpers import (
     as_command_errors,
     find_by_id,
@@ -22,7 +23,7 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         actions = parser.add_subparsers(dest="action", required=True)
-        actions.add_parser("stop", help="stop it in all vaults, after a restore of the database")
+        actions.add_parser("stop", help="do the same as `restored enter`, which stops it in all vaults")
         actions.add_parser(
             "resume", help="state that a failover or a move of the database has lost no commit"
         )
@@ -44,6 +45,7 @@ class Command(BaseCommand):
         else:
             for counter in started:
                 addresses.stop_allocation(actor=shell_actor(), vault=counter.vault)
+            state.enter_all(shell_actor(), RestoreCause.COMMAND)
             print_json(self.stdout, stopped=len(started))
 
     def _start(self, vault_id: str, index: int) -> None:
@@ -60,6 +62,7 @@ class Command(BaseCommand):
                     " resumed. State the first free index of each vault with the action start."
                 )
         with as_command_errors():
+            ending.dismiss_move(shell_actor())
             for each in counters:
                 addresses.state_first_free_index(actor=shell_actor(), vault=each.vault, index=each.next_index)
         print_json(self.stdout, resumed=len(counters))

@@ -1,0 +1,56 @@
+"""Orders that a restore has interrupted. They wait until the client repeats or cancels them."""
+
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+from django.db.models import QuerySet
+
+from foundation.runtime import db_clock
+from quorate.cobo import callbacks, statuses
+from quorate.cobo.models import Entry, Order
+from quorate.cobo.publishing import publish
+from quorate.payments import restore_guard
+from quorate.payments.models import VaultRestore
+from quorate.payments.restore.release import release_repeated
+from quorate.payments.restore.state import require_not_restored
+from vaults.actors import Actor
+from wire.signing.signed_request import SignedHttpRequest
+
+# This is the `database_identity` of a held order. Release 0.5.0 wrote "", and holds for either value.
+HELD = "held"
+
+
+def select_waiting() -> "QuerySet[Order]":
+    return Order.objects.filter(entry__status=statuses.AWAITING_CALLBACK.name)
+
+
+def hold_orders(restore: VaultRestore, **_: Any) -> None:
+    """Hold the vault's orders that wait for their callback. This receives a Django signal."""
+    # An order without `look_at` is held already, perhaps since a restore that no node was asked about.
+    waiting = select_waiting().filter(entry__wallet__vault=restore.vault_id, look_at__isnull=False)
+    waiting.update(database_identity=HELD, look_at=db_clock.now_for_write())
+
+
+@transaction.atomic
+def release(repeated: Order, description: str, signed_call: SignedHttpRequest, entry_id: UUID) -> None:
+    """Let a held transaction go on if an order has repeated it. Raises ServiceError."""
+    if not repeated._state.adding:
+        return  # The order was stored, so it is the first one.
+    entry = Entry.objects.get(pk=entry_id)
+    if entry.transfer:
+        release_repeated([entry.transfer], Actor.of_api_key(repeated.api_key), description, signed_call)
+    elif entry.status == statuses.AWAITING_CALLBACK.name and entry.type != "MessageSign":
+        require_not_restored(entry.wallet.vault_id)
+        order = Order.objects.select_for_update().get(entry=entry)
+        entry.refresh_from_db()
+        # The order has no nonce, so it is safe only if the nodes' answers show that it was never signed.
+        unknown = entry.wallet.vault.restores.filter(is_incomplete=True, entered_at__gt=order.created_at)
+        is_held = (entry.status, order.database_identity) == (statuses.AWAITING_CALLBACK.name, HELD)
+        if is_held and not unknown.exists():
+            order.api_key, order.signed_call = repeated.api_key, signed_call.to_json()
+            order.callback_url = callbacks.find_url(repeated.api_key) or order.callback_url
+            order.callback_status, order.database_identity = "", restore_guard.database_identity()
+            order.created_at = order.look_at = db_clock.now()
+            order.save()
+            publish(entry, statuses.AWAITING_CALLBACK)

@@ -1,0 +1,58 @@
+"""The coordinator's own evidence of lost commits: a counter in the database, and its mark outside it.
+
+The counter grows after each commit whose loss could cost money, and once a minute. It stops while it is
+behind its mark, so that later commits cannot hide a restore.
+"""
+
+from datetime import timedelta
+
+from django.db import transaction
+from django.db.models import F
+from django.utils import timezone
+
+from quorate.payments import restore_guard
+from quorate.payments.models import CommitCounter, RestoreCause
+from tss.models import TssRequest
+
+_INTERVAL = timedelta(minutes=1)
+
+
+def load_counter() -> CommitCounter:
+    if counter := CommitCounter.objects.first():
+        return counter
+    # This may be the backup of an older release, which is known to be complete only up to its last request.
+    newest = TssRequest.objects.order_by("-pk").values_list("updated_at", flat=True).first()
+    values = {"counted_at": newest or timezone.now(), "database_identity": restore_guard.copy_identity()}
+    return CommitCounter.objects.get_or_create(pk=1, defaults=values)[0]
+
+
+def find_evidence() -> RestoreCause | None:
+    """Return why the database must be an older copy, or None. A failover alone is no evidence."""
+    counter = load_counter()
+    mark = restore_guard.read_mark(counter.key)
+    # The row is read again, so that a commit since the first reading does not look like a restore.
+    if mark > counter.count and mark > load_counter().count:
+        return RestoreCause.LOST_COMMITS
+    if counter.database_identity != (identity := restore_guard.copy_identity()):
+        if not mark or mark < counter.count:
+            return RestoreCause.MOVED
+        CommitCounter.objects.update(database_identity=identity)
+    return None
+
+
+def count_on_commit() -> None:
+    """Make the loss of the current transaction noticeable."""
+    transaction.on_commit(_count, robust=True)
+
+
+def count_if_due() -> None:
+    counter = load_counter()
+    if not counter.count or timezone.now() - counter.counted_at > _INTERVAL:
+        count_on_commit()
+
+
+def _count() -> None:
+    if find_evidence() is None:
+        CommitCounter.objects.update(count=F("count") + 1, counted_at=timezone.now())
+        counter = load_counter()
+        restore_guard.raise_mark(counter.key, counter.count)

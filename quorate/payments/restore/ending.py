@@ -1,0 +1,119 @@
+"""The end of the state "Restored": by a worker once nothing is unknown, or by an administrator."""
+
+from contextlib import suppress
+from datetime import timedelta
+
+from django.db import transaction
+from django.dispatch import Signal
+from django.utils import timezone
+
+from foundation.runtime.keyed_pool import KeyedPool
+from quorate.payments import restore_guard
+from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.models import (
+    CommitCounter,
+    RestoreCause,
+    RestoreFinding,
+    Sweep,
+    SweepSender,
+    VaultRestore,
+)
+from quorate.payments.restore import detection, progress, rebuild, state
+from tss.errors import StaleRowError
+from tss.representation import milliseconds
+from vaults.actors import Actor
+from vaults.errors import ServiceError, wrong_state
+from vaults.models import Node
+from vaults.services import lock_vault
+from vaults.text_validation import validate_name
+
+# This is sent with the argument `restore` in the transaction that ends the state, before the vault is locked.
+restore_ending = Signal()
+MAX_REASON = 500
+_PAUSE = timedelta(seconds=30)
+
+
+def has_due_restore() -> bool:
+    return state.select_open().filter(look_at__lte=timezone.now()).exists()
+
+
+def advance_next_restore(_key: object = None) -> bool:
+    """End the next due vault's state or record what it waits for. Return whether there was such a vault."""
+    due = state.select_open().filter(look_at__lte=timezone.now()).order_by("look_at")
+    restore = due.select_related("vault").first()
+    if restore is None:
+        return False
+    row = state.select_open().filter(pk=restore.pk)
+    if not row.filter(look_at=restore.look_at).update(look_at=timezone.now() + _PAUSE):
+        return True
+    quorums = progress.list_quorums(restore)
+    silent = Node.objects.filter(pk__in=[node_id for each in quorums for node_id in each.problems])
+    state.ask_nodes(silent.filter(restore_question__lt=milliseconds(restore.entered_at)))
+    try:
+        waits_for = progress.explain_silence(restore, quorums) or progress.explain_unknown_nonces(restore)
+        if not waits_for:
+            _end(state.ACTOR, restore, RestoreFinding.UNSIGNED)
+    except ServiceError as error:
+        waits_for = error.message
+    row.update(waits_for=waits_for)
+    return True
+
+
+pool = KeyedPool("restores", advance_next_restore)
+
+
+def end_by_hand(*, actor: Actor, restore: VaultRestore, reason: str) -> None:
+    """End the state although something is unknown. Raises ServiceError 2006 or 2029.
+
+    The caller must have checked that the actor is an administrator.
+    """
+    reason = validate_name(reason, field="reason", max_length=MAX_REASON)
+    silence = progress.explain_silence(restore, progress.list_quorums(restore))
+    with suppress(ProviderUnavailable):
+        restore.waits_for = f"{silence} {progress.explain_unknown_nonces(restore)}".strip()
+    _end(actor, restore, RestoreFinding.UNKNOWN if silence else RestoreFinding.UNREPORTED, reason)
+
+
+@transaction.atomic
+def dismiss_move(actor: Actor) -> None:
+    """Record the operator's word that a move of the database has lost no commit. Raises ServiceError 2029."""
+    if detection.find_evidence() == RestoreCause.LOST_COMMITS:
+        raise wrong_state(
+            "The database has lost commits, so state the first free index of each vault instead."
+        )
+    CommitCounter.objects.update(database_identity=restore_guard.copy_identity())
+    for restore in state.select_open().filter(cause=RestoreCause.MOVED):
+        lock_vault(restore.vault)
+        if rebuild.select_reported(restore.vault).exists():
+            raise wrong_state(f"The database has lost signatures of the vault {restore.vault_id}.")
+        CommitCounter.objects.update(restored_at=None)
+        _close(actor, restore, "The move of the database has lost no commit.")
+
+
+def _end(actor: Actor, restore: VaultRestore, finding: RestoreFinding, reason: str = "") -> None:
+    """Apply the nodes' reports. `finding` is what the absence of a report means for an open request."""
+    vault, restore.is_incomplete = restore.vault, finding != RestoreFinding.UNSIGNED
+    try:
+        with transaction.atomic():
+            # Workers lock their orders and sweeps before the vault.
+            restore_ending.send(VaultRestore, restore=restore)
+            sweeps = Sweep.objects.filter(vault=vault, look_at__isnull=False)
+            list(sweeps.select_for_update().order_by("pk"))
+            lock_vault(vault)
+            _close(actor, restore, reason)
+            rebuild.hold_transfers(rebuild.withdraw_requests(vault, finding) | rebuild.apply_reports(vault))
+            senders = SweepSender.objects.filter(SweepSender.IS_PENDING, sweep__in=sweeps)
+            senders.update(skip_reason="The sweep stopped, because the database was restored.")
+    except StaleRowError:
+        raise wrong_state("A transfer has changed in the meantime. Try again.") from None
+
+
+def _close(actor: Actor, restore: VaultRestore, reason: str) -> None:
+    row = state.select_open().filter(pk=restore.pk, entered_at=restore.entered_at)
+    unknown = restore.waits_for if restore.is_incomplete else ""
+    if not row.update(ended_at=timezone.now(), is_incomplete=restore.is_incomplete, waits_for=unknown):
+        raise wrong_state("The vault's state has changed in the meantime. Look at it again.")
+    detail = {"reason": reason, "unknown": unknown[:2000]}
+    actor.record_audit_event(
+        "vault.restore_ended", f"vault:{restore.vault_id}", detail, restore.vault.organisation_id
+    )

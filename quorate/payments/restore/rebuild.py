@@ -1,0 +1,220 @@
+"""The transfers of a restored vault, brought in line with the nodes' reports. The vault must be locked.
+
+Nodes keep no complete signature, so a reported attempt is `LOST` until the tracker finds it in a block.
+Nothing is signed because of a report: a node that lies can only keep a transfer open.
+"""
+
+from collections.abc import Collection
+from dataclasses import replace
+from uuid import UUID, uuid5
+
+from django.db.models import Q, QuerySet
+
+from chains.addresses import evm_checksum_address
+from quorate.payments import accounts, lifecycle, queue, services
+from quorate.payments.models import (
+    OPEN_STATES,
+    Account,
+    Attempt,
+    AttemptState,
+    ReportedRequest,
+    RestoreFinding,
+    SweepSender,
+    Transfer,
+    TransferState,
+)
+from quorate.payments.preparation import PreparedRow, TransferOrder, describe_payment
+from quorate.payments.provider import has_provider
+from quorate.payments.restore.details import TransferDetails, parse_details
+from quorate.payments.restore.state import ACTOR
+from quorate.payments.wakeups import wake_account
+from tss.documents import parse_intent
+from tss.models import State, TssRequest
+from tss.requests.lifecycle import CANCELLABLE_STATES, transition
+from tss.restore.records import SIGNED_REASON
+from tss.sync.notify_nodes import wake_holders
+from vaults import policies
+from vaults.errors import wrong_state
+from vaults.models import Vault
+from wire.signing.conflict_keys import EvmPayment, evm_payments
+from wire.signing.transfer_request import EvmCall
+
+_NEXT_STEP = (
+    "Repeat its creation or resume it in the web console if it should still be paid, or else cancel it."
+)
+_HELD_UNSIGNED = (
+    "The database was restored. No node signed this transfer, but it may have been cancelled since the"
+    f" backup. {_NEXT_STEP}"
+)
+_HELD_SIGNED = (
+    "The database was restored. This transfer may be signed, so do not pay it under another id. It"
+    f" continues if its transaction is found in a block. {_NEXT_STEP}"
+)
+_HELD_CANCELLING = (
+    "The database was restored, and has lost the signed cancellation of this transfer. If neither"
+    " transaction is found in a block, cancel the transfer again."
+)
+
+
+def select_reported(vault: Vault) -> "QuerySet[TssRequest]":
+    return vault.tss_requests.filter(pk__in=ReportedRequest.objects.values("request")).order_by("pk")
+
+
+def withdraw_requests(vault: Vault, finding: RestoreFinding) -> set[UUID]:
+    """End the unreported requests of open transfers, and return the ids of the transfers to hold.
+
+    Nodes that saw such a request end would refuse it, so a released transfer gets a new one.
+    """
+    attempts = Attempt.objects.filter(
+        transfer__vault=vault, transfer__state__in=OPEN_STATES, state=AttemptState.PENDING
+    )
+    requests = TssRequest.objects.filter(pk__in=attempts.values("request")).exclude(state=State.SUCCEEDED)
+    if requests.filter(state=State.RUNNING).exists():
+        raise wrong_state("The signing of a transfer has not ended yet.")
+    # A transfer that is held from an earlier restore may have been released and signed since the backup.
+    if finding != RestoreFinding.UNSIGNED:
+        held = Attempt.objects.filter(
+            transfer__vault=vault, transfer__held=True, finding=RestoreFinding.UNSIGNED
+        )
+        held.update(state=AttemptState.LOST, finding=finding)
+    undecided = set[UUID]()
+    for request in requests.exclude(pk__in=select_reported(vault)).order_by("pk"):
+        own = attempts.filter(request=request)
+        is_void = finding == RestoreFinding.UNSIGNED and not request.ceremonies.exists()
+        if not (is_void and request.state in (State.REJECTED, State.CANCELLED)):
+            undecided.update(own.values_list("transfer", flat=True))
+        own.update(state=AttemptState.VOID if is_void else AttemptState.LOST, finding=finding)
+        if request.state in CANCELLABLE_STATES:
+            wake_holders(request)
+            transition(request=request, to=State.CANCELLED, actor=ACTOR, reason="the database was restored")
+        else:
+            TssRequest.objects.filter(pk=request.pk).update(retryable=False)
+    return undecided
+
+
+def apply_reports(vault: Vault) -> set[UUID]:
+    """Give the reported requests their attempts and transfers, and return the ids of those transfers."""
+    transfer_ids = set[UUID]()
+    for request in select_reported(vault):
+        attempts = Attempt.objects.filter(request=request)
+        if not attempts.exists():
+            details = parse_details(request.note_details)
+            for position, each in enumerate(evm_payments(parse_intent(request.intent))):
+                _rebuild_attempt(request, position, each, details[each.item.path, each.transaction.nonce])
+        elif request.state == State.SUCCEEDED:
+            continue  # The backup had all messages of the ceremony, so the signature is not lost.
+        else:
+            wake_holders(request)
+            transition(request=request, to=State.SUCCEEDED, actor=ACTOR, reason=SIGNED_REASON, proven=True)
+            attempts.filter(signed="").update(state=AttemptState.LOST)
+            attempts.update(finding=RestoreFinding.SIGNED)
+        transfer_ids.update(attempts.values_list("transfer", flat=True))
+    ReportedRequest.objects.filter(request__vault=vault).delete()
+    return transfer_ids
+
+
+def hold_transfers(ids: Collection[UUID]) -> None:
+    """Hold those of the transfers that have no transaction to broadcast, and wake their accounts."""
+    for transfer_id in sorted(ids):
+        transfer = queue.with_attempts(Transfer.objects.select_related("account")).get(pk=transfer_id)
+        if reason := _explain_hold(transfer):
+            lifecycle.change_transfer(transfer, reason=reason, held=True)
+        wake_account(transfer.account)
+
+
+def _explain_hold(transfer: Transfer) -> str:
+    """Return why the transfer must wait for a decision, or "" if the tracker can go on or end it."""
+    attempts = [each for each in transfer.attempts.all() if each.state != AttemptState.VOID]
+    if transfer.state != TransferState.AWAITING_APPROVAL or transfer.outcome or transfer.fills_gap:
+        return ""
+    # A later transfer got the nonce only because this one had been given up.
+    later = transfer.account.transfers.filter(nonce=transfer.nonce, created_at__gt=transfer.created_at)
+    if later.exists() or any(each.state != AttemptState.LOST for each in attempts):
+        return ""
+    if not attempts:
+        return "" if transfer.sweep_id else _HELD_UNSIGNED
+    return _HELD_CANCELLING if attempts[-1].cancels else _HELD_SIGNED
+
+
+def _rebuild_attempt(
+    request: TssRequest, position: int, payment: EvmPayment, details: TransferDetails
+) -> None:
+    vault, unsigned = request.vault, payment.transaction
+    sender = accounts.Sender(evm_checksum_address(payment.account), payment.item.path)
+    account = accounts.lock_account(vault, unsigned.chain_id or 0, sender)
+    call = EvmCall(unsigned.to, unsigned.value, unsigned.data)
+    cancels = call == (payment.account, 0, b"") and not details.is_empty
+    transfer = _find_transfer(account, details, None if cancels else call)
+    is_new = transfer is None
+    if transfer is None:
+        transfer = _create_transfer(request, account, payment, details, cancels=cancels)
+    attempt = services.build_attempt(
+        transfer,
+        request,
+        unsigned,
+        position,
+        services.AttemptDetails(0, None),
+        withheld=not has_provider(account.chain_id),
+    )
+    attempt.state, attempt.finding, attempt.created_at = (
+        AttemptState.LOST,
+        RestoreFinding.SIGNED,
+        request.created_at,
+    )
+    attempt.save()
+    if is_new:
+        lifecycle.announce(transfer, [attempt], "created", ACTOR)
+
+
+def _find_transfer(account: Account, details: TransferDetails, call: EvmCall | None) -> Transfer | None:
+    """Return the transfer to which a reported transaction belongs. `call` is None for a cancellation."""
+    is_same = Q(pk__in=[details.id, _derive_spare_id(details)])
+    if details.external_id:
+        is_same |= Q(external_id=details.external_id)
+    for transfer in account.transfers.filter(is_same):
+        if call not in (None, transfer.call) or not (transfer.is_open or transfer.outcome):
+            continue
+        if transfer.nonce == details.nonce:
+            return transfer
+        # The client repeated its id before the restore was noticed, and the repetition is not signed.
+        if not (transfer.outcome or transfer.attempts.exclude(state=AttemptState.VOID).exists()):
+            lifecycle.change_transfer(transfer, nonce=details.nonce)
+            return transfer
+    return None
+
+
+def _create_transfer(
+    request: TssRequest, account: Account, payment: EvmPayment, details: TransferDetails, *, cancels: bool
+) -> Transfer:
+    vault, unsigned = account.vault, payment.transaction
+    call = EvmCall(unsigned.to, unsigned.value, unsigned.data)
+    order = TransferOrder(call, description=request.description)
+    # If only its cancellation was signed, the transfer was not paid, and its id stays free.
+    if not cancels:
+        order = replace(
+            order, sweep_id=UUID(details.sweep_id) if details.sweep_id else None, gas_for=details.gas_for
+        )
+        is_taken = Q(pk=details.id) | (Q(external_id=details.external_id) & ~Q(external_id=""))
+        if other := vault.transfers.filter(is_taken).first():
+            text = f"This was signed for transfer {other.pk} before a restore. Check whether both were paid."
+            order = replace(order, description=text, transfer_id=_derive_spare_id(details))
+        else:
+            order = replace(order, external_id=details.external_id, transfer_id=UUID(details.id))
+    paid = describe_payment(call, policies.current_policy(vault).book, account.chain_id)
+    row = PreparedRow(order, unsigned, paid)
+    transfer = services.build_transfer(account, row, fills_gap=details.fills_gap or cancels)
+    transfer.nonce_allocated, transfer.created_at = details.nonce_allocated, request.created_at
+    # Receivers of `transfer_changed` may refuse version 0, but this transfer exists whatever they say.
+    transfer.version = 1
+    transfer.save(force_insert=True)
+    senders = SweepSender.objects.filter(sweep=transfer.sweep_id)
+    if transfer.gas_for is None:
+        senders.filter(address=account.address, transfer=None).update(transfer=transfer, skip_reason="")
+    else:
+        senders.filter(index=transfer.gas_for, top_up=None).update(top_up=transfer, is_gas_decided=True)
+    return transfer
+
+
+def _derive_spare_id(details: TransferDetails) -> UUID:
+    """Return the id for a rebuilt transfer that cannot have its own."""
+    return uuid5(UUID(details.id), f"{details.path} {details.nonce}")

@@ -1,0 +1,136 @@
+"""Entering the state "Restored", and asking whether a vault is in it."""
+
+import logging
+from datetime import datetime
+from typing import Any
+from uuid import UUID, uuid4
+
+from django.db import transaction
+from django.db.models import F, QuerySet
+from django.utils import timezone
+
+from foundation.events import renumbering
+from quorate.payments import restore_guard
+from quorate.payments.errors import VaultRestored
+from quorate.payments.models import AddressCounter, CommitCounter, RestoreCause, VaultRestore
+from quorate.payments.restore import detection
+from quorate.payments.wakeups import may_sign_transfers
+from tss.ceremonies.supervisor import fail_ceremony
+from tss.models import Ceremony, CeremonyState, TssRequest
+from tss.representation import milliseconds
+from tss.sync.notify_nodes import wake_nodes
+from vaults.actors import Actor
+from vaults.models import Node, Vault
+
+logger = logging.getLogger(__name__)
+
+ACTOR = Actor.system("restore")
+
+
+def select_open() -> "QuerySet[VaultRestore]":
+    return VaultRestore.objects.filter(ended_at=None)
+
+
+def is_restored(vault_id: UUID) -> bool:
+    """Return whether the vault is in the state, or will be as soon as a worker has seen the evidence."""
+    # The evidence comes first, because entering the state removes it.
+    return detection.find_evidence() is not None or select_open().filter(vault=vault_id).exists()
+
+
+def require_not_restored(vault_id: UUID) -> None:
+    if is_restored(vault_id):
+        raise VaultRestored
+
+
+def must_wait(request: TssRequest, **_: Any) -> bool:
+    """Return whether the request would sign a transfer of a restored vault. This receives a Django signal."""
+    return (
+        may_sign_transfers(request) and is_restored(request.vault_id) and request.transfer_attempts.exists()
+    )
+
+
+def notice_evidence() -> None:
+    """Enter the state if the coordinator has its own evidence. Workers call this before they emit events."""
+    if detection.find_evidence():
+        with transaction.atomic():
+            _lock_counter()
+            if cause := detection.find_evidence():
+                enter_all(ACTOR, cause)
+
+
+@transaction.atomic
+def notice_lost_commit(time: datetime, **_: Any) -> None:
+    """Enter the state because a node has proved a lost commit of this time. This receives a Django signal."""
+    counter = _lock_counter()
+    # Otherwise a node could stop all transfers again and again with what an earlier restore has lost.
+    if counter.restored_at is None or time > counter.restored_at:
+        enter_all(ACTOR, RestoreCause.LOST_COMMITS)
+    select_open().filter(complete_until__gt=time).update(complete_until=time)
+
+
+@transaction.atomic
+def enter_all(actor: Actor, cause: RestoreCause) -> int:
+    """Put all vaults into the state, and return their number."""
+    counter = _lock_counter()
+    count = enter(actor, cause, Vault.objects.all(), counter.counted_at)
+    # The new key starts a new mark. The old mark stays as evidence against all older backups.
+    restore_guard.raise_mark(counter.key, counter.count + 1)
+    counter.key, counter.count = uuid4(), 0
+    counter.database_identity, counter.restored_at = restore_guard.copy_identity(), timezone.now()
+    counter.save()
+    ask_nodes(Node.objects.all())
+    return count
+
+
+@transaction.atomic
+def enter(actor: Actor, cause: RestoreCause, vaults: "QuerySet[Vault]", complete_until: datetime) -> int:
+    """Put these vaults into the state, and return their number. Earlier answers of nodes no longer count."""
+    _lock_counter()
+    renumbering.skip_lost_numbers()
+    now = timezone.now()
+    values = {"cause": cause, "entered_at": now, "look_at": now}
+    for vault in (rows := list(vaults.order_by("pk"))):
+        if not select_open().filter(vault=vault).update(**values):
+            VaultRestore.objects.create(vault=vault, complete_until=complete_until, **values)
+        actor.record_audit_event(
+            "vault.restored", f"vault:{vault.pk}", {"cause": cause.value}, vault.organisation_id
+        )
+    for counter in AddressCounter.objects.filter(vault__in=vaults).select_for_update().order_by("pk"):
+        _stop_allocation(counter, cause)
+    transaction.on_commit(_stop_ceremonies, robust=True)
+    logger.warning(
+        "%d vaults are Restored, and their transfers wait for the nodes. %s", len(rows), cause.label
+    )
+    return len(rows)
+
+
+def ask_nodes(nodes: "QuerySet[Node]") -> None:
+    ids = list(nodes.values_list("pk", flat=True))
+    nodes.update(restore_question=milliseconds(timezone.now()))
+    wake_nodes(ids)
+
+
+def _lock_counter() -> CommitCounter:
+    detection.load_counter()
+    return CommitCounter.objects.select_for_update().get()
+
+
+def _stop_allocation(counter: AddressCounter, cause: RestoreCause) -> None:
+    # After a move, the changed identity stops the allocation, so that the operator can still resume it.
+    if cause != RestoreCause.MOVED:
+        counter.database_identity = ""
+    # A payment from a lost address must not look like a deposit from outside.
+    counter.watch_until(restore_guard.read_mark(counter.vault_id))
+    counter.save()
+
+
+def _stop_ceremonies() -> None:
+    """Fail the unfinished signing of transfers. The next attempt waits like any other (`must_wait`)."""
+    running = Ceremony.objects.filter(
+        state=CeremonyState.OPEN,
+        round__lt=F("rounds"),
+        vault__in=select_open().values("vault"),
+        request__transfer_attempts__isnull=False,
+    )
+    for ceremony in set(running):
+        fail_ceremony(ceremony, actor=ACTOR, reason="the database was restored", blamed=[], offline=True)

@@ -1,0 +1,34 @@
+"""The note that nodes keep with a transaction's Sign request, and hand back after a database restore.
+
+It has the columns that the intent lacks, and is authenticated together with the intent's digest under
+SECRET_KEY. A valid note therefore proves that this coordinator has committed exactly that request.
+"""
+
+from django.core.signing import BadSignature, Signer
+
+from tss.errors import ItemRefused
+from tss.models import TssRequest
+from wire.node_api.node_api_limits import MAX_NOTE
+
+NO_DETAILS = "[]"
+
+
+def seal_note(request: TssRequest) -> str:
+    """Return the note of a request that has `note_details`."""
+    columns = {"note_details": request.note_details, "external_id": request.external_id}
+    signer = _build_signer(request.digest)
+    note = signer.sign_object(columns | {"signed_request": request.signed_request}, compress=True)
+    # Without the client's signed request, a later speed-up only lacks a verified requester.
+    return note if len(note) <= MAX_NOTE else signer.sign_object(columns, compress=True)
+
+
+def open_note(digest: str, note: str) -> dict[str, str]:
+    """Return the columns in the note of the intent with this hex digest. Raises ItemRefused."""
+    try:
+        return dict(_build_signer(digest).unsign_object(note))
+    except BadSignature:
+        raise ItemRefused("bad_note", "the request has no note that this coordinator wrote for it") from None
+
+
+def _build_signer(digest: str) -> Signer:
+    return Signer(salt=f"quorate/request-note/1/{digest}")
