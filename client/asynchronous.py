@@ -1,6 +1,7 @@
 """The asyncio client. Its methods are documented on the synchronous classes in `client/blocking.py`."""
 
 import asyncio
+from collections.abc import Iterable
 from types import TracebackType
 from typing import Any, Self, TypeVar, Unpack
 
@@ -30,6 +31,7 @@ from .responses import (
     ResponseBody,
     TransferData,
 )
+from .statements import DailyRate, StatementParams, get_statement, list_movements, save_rates
 from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
 from .sweeps import NewSweepParams, Sweep, get_sweep, start_sweep
 from .transfers import (
@@ -89,6 +91,9 @@ class AsyncQuorate:
 
     async def sweep(self, id: str, *, timeout: float = 0) -> Sweep:
         return await self.run(get_sweep(id, timeout))
+
+    async def save_rates(self, rates: Iterable[DailyRate]) -> int:
+        return await self.run(save_rates(rates))
 
     async def deposit(self, id: str) -> Deposit:
         return await self.run(get_deposit(id))
@@ -169,6 +174,14 @@ class AsyncVault:
 
     async def total_balances(self, *, chain_id: int | None = None) -> list[TotalBalances]:
         return await self._client.run(self._deposits.totals(chain_id))
+
+    async def statement(self, **params: Unpack[StatementParams]) -> ResponseBody:
+        return await self._client.run(get_statement(self.id, params))
+
+    async def statement_movements(
+        self, *, limit: int | None = None, **params: Unpack[StatementParams]
+    ) -> list[ResponseBody]:
+        return await self._client.run(list_movements(self.id, params, limit))
 
     async def address_balances(
         self, *, limit: int | None = None, **filters: Unpack[BalanceFilters]

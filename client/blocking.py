@@ -1,6 +1,7 @@
 """The synchronous API client, with its `Quorate`, `Vault`, `Request` and `Transfer` classes."""
 
 import time
+from collections.abc import Iterable
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack
 
@@ -30,6 +31,7 @@ from .responses import (
     ResponseBody,
     TransferData,
 )
+from .statements import DailyRate, StatementParams, get_statement, list_movements, save_rates
 from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
 from .sweeps import NewSweepParams, Sweep, get_sweep, start_sweep
 from .transfers import (
@@ -112,6 +114,10 @@ class Quorate:
     def sweep(self, id: str, *, timeout: float = 0) -> Sweep:
         """Fetch the sweep with this id when it has finished, or after `timeout` seconds at the latest."""
         return self.run(get_sweep(id, timeout))
+
+    def save_rates(self, rates: Iterable[DailyRate]) -> int:
+        """Save daily rates for the organisation's statements, and return their number."""
+        return self.run(save_rates(rates))
 
     def deposit(self, id: str) -> Deposit:
         """Fetch the current state of the deposit with this id."""
@@ -217,6 +223,16 @@ class Vault:
     def total_balances(self, *, chain_id: int | None = None) -> list[TotalBalances]:
         """Return the total of each asset over all watched addresses, with one entry for each chain."""
         return self._client.run(self._deposits.totals(chain_id))
+
+    def statement(self, **params: Unpack[StatementParams]) -> ResponseBody:
+        """Return each asset's balances and totals for a period. Amounts are exact decimal strings."""
+        return self._client.run(get_statement(self.id, params))
+
+    def statement_movements(
+        self, *, limit: int | None = None, **params: Unpack[StatementParams]
+    ) -> list[ResponseBody]:
+        """Return the movements of a period, the oldest first: all, or at most `limit`."""
+        return self._client.run(list_movements(self.id, params, limit))
 
     def address_balances(
         self, *, limit: int | None = None, **filters: Unpack[BalanceFilters]

@@ -103,6 +103,12 @@ class QuorateAdminSite(AdminSite):
                 name="vault_addresses",
             ),
             path("vault/<id:vault_id>/transfers/", page(vault_pages.transactions), name="transfers"),
+            path("vault/<id:vault_id>/statement/", page(vault_pages.statement), name="vault_statement"),
+            path(
+                "vault/<id:vault_id>/statement.csv",
+                page(vault_pages.statement_csv),
+                name="vault_statement_csv",
+            ),
             path("vault/<id:vault_id>/balances/", page(vault_pages.overview_live), name="balances"),
             path("deposit/<id:deposit_id>/", page(deposit_page.deposit_page), name="deposit"),
             path("transfer/<id:transfer_id>/", page(transfer_pages.transfer_page), name="transfer"),

@@ -17,6 +17,7 @@ from quorate.dashboard.payments import (
     settlement_form,
 )
 from quorate.dashboard.requests import request_actions, sign_forms
+from quorate.dashboard.statements import rates_form
 from quorate.dashboard.vaults import (
     history_forms,
     key_import_export,
@@ -60,6 +61,7 @@ urlpatterns = [
     path(f"{_ORGANISATION}log/export/", audit_log.export, name="log_export"),
     path(f"{_ORGANISATION}payments/", payments_csv.export_payments, name="payments"),
     path(f"{_ORGANISATION}payments/export/", export_form.choose_export, name="payments_form"),
+    path(f"{_ORGANISATION}rates/", rates_form.upload_rates, name="rates"),
     path(f"{_VAULT}pay/", pay_form.pay, name="pay"),
     path(f"{_VAULT}payout/", payout_form.pay_batch, name="payout"),
     path(f"{_VAULT}sweep/", sweep_form.sweep, name="sweep"),

@@ -47,8 +47,8 @@ def dashboard_view(site: AdminSite, view: Callable[..., Any]) -> Callable[..., H
             result = view(request, viewer, **arguments)
         except Http404 as missing:
             status, result = 404, ("dashboard/not_found.html", {"title": "Not found", "what": str(missing)})
-        if isinstance(result, HttpResponse):
-            return result
+        if not isinstance(result, tuple):
+            return result  # type: ignore[no-any-return]
         template, context = result
         return TemplateResponse(request, template, {**site.each_context(request), **context}, status=status)
 

@@ -88,6 +88,8 @@ PAGES: dict[str, tuple[int, ...]] = {
     # It has no key yet.
     "GET admin/vault/<id:vault_id>/addresses.json": (302, 404, 404, 404, 404),
     "GET admin/vault/<id:vault_id>/transfers/": HERE,
+    "GET admin/vault/<id:vault_id>/statement/": HERE,
+    "GET admin/vault/<id:vault_id>/statement.csv": HERE,
     "GET admin/vault/<id:vault_id>/balances/": HERE,
     "GET admin/deposit/<id:deposit_id>/": HERE,
     # There is no such transfer. tests/quorate/dashboard/payments/test_transfers.py tries an existing one.

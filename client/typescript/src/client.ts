@@ -68,6 +68,11 @@ export class Quorate {
     return this.get(`/deposits/${pathId(id)}`);
   }
 
+  /** Save daily rates for the organisation's statements, and return their number. */
+  async saveRates(rates: api.NewRates["rates"]): Promise<number> {
+    return (await this.post<api.SavedRates>("/rates", { rates })).saved;
+  }
+
   async #vaultById(id: string): Promise<api.Vault> {
     const vault = await this.get<api.Vault>(`/wallets/mpc/vaults/${id}`);
     if (vault.vault_id !== id) {

@@ -98,6 +98,18 @@ export class Vault {
     return (await this.#get<api.Totals>("/balances/total", query)).data;
   }
 
+  /** Return each asset's balances and totals for a period. */
+  statement(query: api.Queries["/vaults/{vault_id}/statement"]): Promise<api.Statement> {
+    return this.#get("/statement", query);
+  }
+
+  /** Return the movements of a period, the oldest first: all, or at most `limit`. */
+  statementMovements(
+    query: Omit<api.Queries["/vaults/{vault_id}/statement/movements"], "after">,
+  ): Promise<api.StatementMovement[]> {
+    return this.#connection.list(`${this.#path}/statement/movements`, query);
+  }
+
   /** Return the watched addresses that hold something, with one entry for each asset. */
   async addressBalances(filters: Filters<"/vaults/{vault_id}/balances/addresses"> = {}): Promise<api.AddressBalance[]> {
     const rows = await this.#connection.list<api.AddressBalance>(`${this.#path}/balances/addresses`, filters);

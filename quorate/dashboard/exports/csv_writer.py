@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from datetime import datetime
 from decimal import Decimal
 from itertools import islice
+from tempfile import TemporaryFile
 from typing import Any
 
 from asgiref.sync import sync_to_async
@@ -65,12 +66,24 @@ def read_by_id(rows: "QuerySet[Any]") -> Iterator[Any]:
 
 def csv_response(name: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> HttpResponse:
     """Stream the rows as the download `name`.csv, in UTF-8 with the byte order mark that Excel needs."""
+    return _download(name, _format_lines(columns, rows))
 
-    def lines() -> Iterator[str]:
-        yield "\ufeff" + _format_row(columns)
-        yield from map(_format_row, rows)
 
-    response = _IncrementalResponse(lines(), content_type="text/csv; charset=utf-8")
+def csv_file_response(name: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> HttpResponse:
+    """Return `csv_response` after reading all rows, so that a slow download holds no transaction open."""
+    file = TemporaryFile()  # noqa: SIM115 - the response closes it
+    file.writelines(line.encode() for line in _format_lines(columns, rows))
+    file.seek(0)
+    return _download(name, file)
+
+
+def _format_lines(columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> Iterator[str]:
+    yield "\ufeff" + _format_row(columns)
+    yield from map(_format_row, rows)
+
+
+def _download(name: str, lines: Iterable[str | bytes]) -> HttpResponse:
+    response = _IncrementalResponse(lines, content_type="text/csv; charset=utf-8")
     response.headers["Content-Disposition"] = f'attachment; filename="{name}.csv"'
     return response  # type: ignore[return-value]
 

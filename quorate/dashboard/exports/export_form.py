@@ -6,13 +6,13 @@ from django import forms
 from django.http import HttpRequest, HttpResponse, QueryDict
 
 from quorate.dashboard.forms.base import MemberContext, form_view, require_member
-from quorate.dashboard.forms.date_range import DateRangeForm
+from quorate.dashboard.forms.date_range import StrictDateRangeForm
 from vaults.models import Organisation, Vault
 
 EXPORT_SCOPE = "mpc_key_group.read"
 
 
-class ExportForm(DateRangeForm):
+class ExportForm(StrictDateRangeForm):
     vault = forms.ModelChoiceField(
         label="Vault", required=False, queryset=Vault.objects.none(), empty_label="All vaults"
     )
@@ -20,18 +20,8 @@ class ExportForm(DateRangeForm):
 
     def __init__(self, query: QueryDict, organisation: Organisation) -> None:
         super().__init__(query)
-        self._query = query
         field: Any = self.fields["vault"]
         field.queryset = Vault.objects.filter(organisation=organisation).order_by("name")
-
-    def clean(self) -> dict[str, Any]:
-        # A file does not show that a filter was dropped, so its sums would be trusted.
-        for name, values in self._query.lists():
-            if name not in self.fields and any(values):
-                raise forms.ValidationError(f"The export has no filter “{name}”. Use the fields below.")
-            if len(set(values)) > 1:
-                self.add_error(name, "This filter was given more than once. Choose one value.")
-        return super().clean()
 
 
 @form_view

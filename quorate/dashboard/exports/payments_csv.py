@@ -4,6 +4,7 @@ import heapq
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
+from itertools import islice
 from operator import itemgetter
 from typing import Any
 
@@ -22,6 +23,7 @@ from quorate.dashboard.forms.base import form_view, require_member
 from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.payments import payment_status
 from quorate.dashboard.payments.transfer_details import coin_symbol
+from quorate.deposits.matching import find_watched
 from quorate.payments.models import Attempt
 from quorate.payments.selectors import has_attempt
 from tss.approval_cache import get_approvals
@@ -37,6 +39,7 @@ from wire.signing.conflict_keys import evm_payments, payload_conflict_keys
 from wire.signing.transfer_request import COIN_DECIMALS, format_amount
 from wire.summaries.effects import describe_effect
 
+_ROWS_PER_LOOKUP = 200
 # Spreadsheets refer to columns by position, so new columns go at the end.
 _COLUMNS = (
     "time (UTC)",
@@ -85,13 +88,22 @@ def export_payments(request: HttpRequest, organisation_id: str) -> HttpResponse:
     if not form.is_valid():
         return render_export_form(ctx, form)
     merged = heapq.merge(
-        _payment_rows(ctx.organisation, form.cleaned_data),
+        _mark_internal(_payment_rows(ctx.organisation, form.cleaned_data)),
         *deposit_rows.list_streams(ctx.organisation, form.cleaned_data),
         key=itemgetter("time (UTC)"),
         reverse=True,
     )
     rows = ([row.get(column, "") for column in _COLUMNS] for row in merged)
     return csv_response(f"payments-{timezone.now():%Y-%m-%d}", _COLUMNS, rows)
+
+
+def _mark_internal(rows: Iterator[dict[str, Any]]) -> Iterator[dict[str, Any]]:
+    """Mark the payments to the vault's own addresses. Others stay empty, because "no" selects deposits."""
+    while chunk := list(islice(rows, _ROWS_PER_LOOKUP)):
+        keys = [(row["vault id"], row.get("address", "").lower()) for row in chunk]
+        own = {(each.vault_id, each.address) for each in find_watched({address for _, address in keys})}
+        for row, key in zip(chunk, keys, strict=True):
+            yield row | {"internal": "yes" if key in own else ""}
 
 
 def _payment_rows(organisation: Organisation, filters: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
@@ -125,6 +137,7 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
     common: dict[str, Any] = {
         "time (UTC)": request.created_at,
         "vault": request.vault.name,
+        "vault id": request.vault_id,
         "state": payment_status.SIGNED.label if status.meaning else label_for(request.state),
         "asked by": request.requester_member.name if request.requester_member else "a service account",
         "approved by": ", ".join(names.get(node_id, node_id) for node_id in approved),

@@ -25,6 +25,21 @@ class DateRangeForm(forms.Form):
         return self.cleaned_data
 
 
+class StrictDateRangeForm(DateRangeForm):
+    """A filter form for a file, which refuses unknown and repeated filters."""
+
+    data: QueryDict
+
+    def clean(self) -> dict[str, Any]:
+        # A file does not show that a filter was dropped, so its sums would be trusted.
+        for name, values in self.data.lists():
+            if name not in self.fields and any(values):
+                raise forms.ValidationError(f"This form has no filter “{name}”. Use its fields.")
+            if len(set(values)) > 1:
+                self.add_error(name, "This filter was given more than once. Choose one value.")
+        return super().clean()
+
+
 def in_period(column: str, values: Mapping[str, Any]) -> Q:
     """Return the condition that a time is on one of the form's days. A cast to a date would use no index."""
     condition = Q()

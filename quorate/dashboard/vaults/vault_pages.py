@@ -13,6 +13,7 @@ from quorate.dashboard.deposits import deposit_addresses, watched_addresses
 from quorate.dashboard.display import diagrams
 from quorate.dashboard.payments import payment_history, transfer_pages, vault_balances
 from quorate.dashboard.permissions import Viewer
+from quorate.dashboard.statements import statement_page
 from quorate.dashboard.vaults import group_page, loss_tolerance, policy_overview, vault_health
 from quorate.dashboard.vaults.freeze_panel import load_freeze_panel
 from quorate.dashboard.vaults.history_panel import load_history_panel
@@ -31,6 +32,7 @@ from vaults.selectors import signing_groups
 _TABS = {
     "overview": "Overview",
     "transactions": "Transactions",
+    "statement": "Statement",
     "receive": "Receive",
     "holders": "Key holders",
     "policy": "Policy",
@@ -125,6 +127,20 @@ def transactions(request: HttpRequest, viewer: Viewer, vault_id: str) -> Templat
         "may_be_incomplete": page.may_be_incomplete,
         "older": query.urlencode() if page.next else "",
     }
+
+
+def statement(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndContext:
+    """Show a vault's balances and movements in a period."""
+    vault = get_vault_or_404(viewer, vault_id)
+    context = statement_page.load_context(vault, request.GET)
+    return "dashboard/vault_statement.html", _tab_context(viewer, vault, "statement") | context
+
+
+def statement_csv(request: HttpRequest, viewer: Viewer, vault_id: str) -> HttpResponse:
+    """Return the statement as a file, or lead to the page that says why there is none."""
+    vault = get_vault_or_404(viewer, vault_id)
+    page = f"{reverse('admin:vault_statement', args=[vault.pk])}?{request.GET.urlencode()}"
+    return statement_page.export_csv(vault, request.GET) or HttpResponseRedirect(page)
 
 
 def receive(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndContext:

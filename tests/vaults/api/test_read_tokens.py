@@ -25,12 +25,13 @@ from vaults.models import ReadToken, Vault
 # This list is independent of the product's.
 OPEN = re.compile(
     r"/v2/((deposits|transfers|requests|nodes|vaults)(/\*)?|sweeps/\*|nodes/\*/requests"
-    r"|requests/\*/(abilities|explain|timeline)"
+    r"|requests/\*/(abilities|explain|timeline)|vaults/\*/statement(/movements)?"
     r"|vaults/\*/(addresses/allocated|backups|balances(/total|/addresses)?|deposits|policy|requests|transfers)"
     r"|wallets/mpc/vaults(/\*(/(key_share_holder_groups|key_share_holders|tss_requests)(/\*)?)?)?)"
 )
 QUERIES = {
     "mpc/vaults": "vault_type=Org-Controlled",
+    **dict.fromkeys(("statement", "movements"), "first_day=2026-01-01&last_day=2026-01-31"),
     "tss_requests": "key_share_holder_group_id={key_share_holder_group_id}",
 }
 ROUTES = {
