@@ -65,6 +65,7 @@ nav:
       - console/balances.md
       - console/address-book.md
       - console/paying.md
+      - console/statements.md
       - console/reviewing.md
       - console/search.md
       - console/key-changes.md
@@ -97,6 +98,7 @@ nav:
       - api/transfers.md
       - api/deposits.md
       - api/sweeps.md
+      - api/statements.md
       - api/moving-from-cobo.md
       - api/ethereum.md
       - api/solana.md

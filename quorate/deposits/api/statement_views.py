@@ -78,7 +78,7 @@ def _parse_report(request: ApiRequest, vault_id: str) -> Report:
     def parse_bound(day_name: str, time_name: str, days_later: int) -> datetime:
         day, timestamp = request.query_value(day_name), request.query_value(time_name)
         if bool(day) == bool(timestamp):
-            raise invalid(day_name, f"or {time_name} must be given, but not both")
+            raise invalid(day_name, f"must be given, or else {time_name}, but not both")
         if timestamp:
             return parse_time(time_name, timestamp)
         return start_of_day(rates.parse_day(day, day_name) + timedelta(days_later), zone)

@@ -49,7 +49,7 @@ class RateList:
 
     def add(self, fields: Mapping[str, str], units: int) -> None:
         """Add the rate of a date, asset and currency. `units` has `RATE_DECIMALS`. Raises `WireError`."""
-        if not re.fullmatch("[!-~]{1,16}", fields["asset"]):
+        if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,15}(?<!\.)", fields["asset"]):
             raise WireError("asset", "must be a symbol as in the address book, such as ETH")
         key = parse_day(fields["date"], "date"), fields["asset"].upper(), parse_currency(fields["currency"])
         rate = format_amount(units, RATE_DECIMALS)

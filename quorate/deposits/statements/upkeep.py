@@ -1,12 +1,13 @@
 """The deposit worker's part of statements: it dates the rows of older releases, and caches daily sums."""
 
+import logging
 from collections import defaultdict
 from collections.abc import Sequence
-from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import groupby
 from operator import attrgetter
+from time import monotonic
 from typing import Any
 
 from foundation.runtime import db_clock
@@ -25,20 +26,28 @@ from quorate.payments.queue import COIN
 from vaults import upgrades
 from wire.software_version import parse_version
 
+logger = logging.getLogger("quorate.deposits")
+
 # These limit one pass, so that new blocks do not wait.
 _STEP_ROWS, _STEP_VAULTS, _STEP_ENTRIES = 64, 10, 2000
 _FINALITY_WAIT = timedelta(minutes=1)
+# A provider may never give an old block, so each process pauses its requests for the chain after a failure.
+_RETRY_S = 60
+_failed_at: dict[int, float] = {}
 
 
 def run_step(chain: LeasedChain) -> bool:
     """Do some of the chain's work, and return whether more is due."""
     if not upgrades.is_finished(STATEMENTS_SINCE):
         return False
-    has_more = False
-    for step in (_date_outflows, _date_readings):
-        # Statements report that rows are left. A missing old block is no failure of the scan.
-        with suppress(ProviderUnavailable):
-            has_more |= step(chain)
+    has_more, failed_at = False, _failed_at.get(chain.chain_id)
+    if failed_at is None or monotonic() >= failed_at + _RETRY_S:
+        try:
+            has_more = _date_outflows(chain) | _date_readings(chain)
+        except ProviderUnavailable as error:
+            # This is no failure of the scan.
+            logger.warning("older records cannot be dated for statements: %s", error.message)
+            _failed_at[chain.chain_id] = monotonic()
     due = VaultScan.objects.filter(chain_id=chain.chain_id, sum_at__lte=db_clock.now_for_write())
     for scan in due.order_by("sum_at")[:_STEP_VAULTS]:
         with chain.writing():
@@ -135,16 +144,13 @@ def _date_readings(chain: LeasedChain) -> bool:
     undated = BalanceReading.objects.filter(chain_id=chain.chain_id, vault_id=None)
     rows = list(undated.prefetch_related("address")[:_STEP_ROWS])
     numbers = {row.block_number for row in rows if row.unrecorded and not row.mined_at}
-    times = (
-        {each.number: each.time for each in chain.map(chain.provider.block, numbers) if each}
-        if numbers
-        else {}
-    )
+    blocks = chain.map(lambda number: read_transactions(chain.provider, number), numbers)
+    times = {each.header.number: each.header.time for each in blocks}
     for row in rows:
         row.mined_at = row.mined_at or times.get(row.block_number)
         with chain.writing():
             update_unrecorded(find_opening(row), row)
-    return any(row.vault_id or row.block_number not in numbers for row in rows)
+    return bool(rows)
 
 
 def prepare_rollback(target: str, **_: Any) -> None:

@@ -4,6 +4,7 @@ import asyncio
 import os
 import subprocess
 import sys
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
@@ -119,6 +120,14 @@ def test_both_python_clients_reach_every_endpoint(exchange, kind, index):
         assert balances[own.address] == deposit.amount
         (total,) = result(vault.total_balances(chain_id=1))
         assert next(each.balance for each in total.assets if each.asset == "ETH") >= deposit.amount
+        day = datetime.fromtimestamp(deposit.mined_timestamp // 1000, UTC).date()
+        assert result(quorate.save_rates([{"date": day, "asset": "ETH", "currency": "USD", "rate": 2}])) == 1
+        period = {"first_day": day, "last_day": day, "currency": "USD"}
+        assert (
+            Decimal(result(vault.statement(**period))["networks"][0]["assets"][0]["receipts"]["value"]) >= 2
+        )
+        movements = result(vault.statement_movements(**period))
+        assert [each["value"] for each in movements if each["address"] == own.address] == ["2"]
         payment = {"to": evm_address(exchange.xpub, 2), "asset": "ETH"}
         (swept,) = result(vault.sweep(chain_id=1, senders=[own.address], external_id=kind, **payment))
         assert swept.transfer.sender == own.address

@@ -5,6 +5,7 @@ import pytest
 from foundation.runtime import db_clock
 from quorate.deposits import rescans
 from quorate.deposits.models import BalanceReading, DayTotals, Outflow, VaultScan
+from quorate.deposits.statements import upkeep
 from quorate.payments import accounts
 from quorate.payments.models import WatchedAddress
 from tests.chains.evm_builders import abi_call
@@ -50,7 +51,8 @@ def check_every_block(exchange, first):
             assert [figures.get((each, name), 0) for each in ("ETH", "USDC")] == read_balances(block), number
 
 
-def test_statements_equal_the_chain_at_every_block(exchange):
+def test_statements_equal_the_chain_at_every_block(exchange, monkeypatch):
+    monkeypatch.setattr(upkeep, "_failed_at", {})
     exchange.use_signing_address()
     own, first = exchange.address, int(exchange.chain.ask("eth_blockNumber"), 16) + 1
     main, late = (accounts.sender_at(exchange.vault, index).address for index in (0, 5000))
@@ -122,6 +124,7 @@ def test_statements_equal_the_chain_at_every_block(exchange):
     assert exchange.scan() == ""
     assert b"still being read" in exchange.api.get(f"{exchange.path}/statement", ALWAYS).body
     exchange.distortions = {}
+    monkeypatch.setattr(upkeep, "_RETRY_S", 0)
     mine_later(exchange)
     assert exchange.api.get(f"{exchange.path}/statement/movements", ALWAYS).json == movements
     assert read_statement(exchange)[1] == figures

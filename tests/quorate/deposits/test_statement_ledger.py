@@ -97,9 +97,19 @@ def test_what_an_older_release_wrote_after_a_rollback_is_dated_from_its_transfer
     rows.outflow(2, 103, first_nonce=0, last_nonce=0)
     account = Account.objects.create(vault=rows.vault, chain_id=CHAIN, address=OWN, path=[])
     Transfer.objects.create(
-        organisation=rows.organisation, vault=rows.vault, account=account, nonce=0,
-        nonce_allocated=True, recipient=OUTSIDE, value=100, amount=100, decimals=18,
-        outcome="Confirmed", fee_paid=3, block_hash=block_hash(2), mined_at=at("01-12"),
+        organisation=rows.organisation,
+        vault=rows.vault,
+        account=account,
+        nonce=0,
+        nonce_allocated=True,
+        recipient=OUTSIDE,
+        value=100,
+        amount=100,
+        decimals=18,
+        outcome="Confirmed",
+        fee_paid=3,
+        block_hash=block_hash(2),
+        mined_at=at("01-12"),
     )
     with pytest.raises(ServiceError, match="upgrade finish"):
         books.figures()
@@ -139,5 +149,4 @@ def test_ten_times_the_history_reads_at_most_twice_the_rows(books, monkeypatch):
 
     small = count_rows(range(-200, 200))
     for before, after in zip(small, count_rows(range(-2000, -200), range(200, 2000)), strict=True):
-        print("ROWS", before.total(), after.total())
         assert after.total() <= 2 * before.total(), after.most_common(2)

@@ -127,6 +127,7 @@ def test_a_file_of_rates_is_read_as_a_spreadsheet_saves_it():
         ("01/03/2026,ETH,EUR,2", "written like 2026-01-31"),
         ("2026-03-01,ETH,EUR,2.100", "ambiguous"),
         ("2026-03-01,ETH,EUR,2,100.50", "put it in quotes"),
+        ("2026-03-01,ETH.,EUR,2", "must be a symbol"),
         ("2026-03-01,ETH,EUR", "must be a number"),
         ("2026-03-01,ETH,EUR,2\n2026-03-01,eth,EUR,3", "Row 3.*already has the rate 2"),
         ("", "1 to 5,000 rows"),
