@@ -63,6 +63,8 @@ def transfer_actions(viewer: Viewer, transfer: Transfer) -> tuple[ActionLink, ..
         return (ActionLink("Settle", reverse("desk:settle_transfer", args=[transfer.pk])),)
     if transfer.organisation_id not in viewer.works_in or not is_unmined(transfer):
         return ()
+    if transfer.held:
+        return (ActionLink("Resume or cancel", reverse("desk:held_transfer", args=[transfer.pk])),)
     attempts = [each for each in transfer.attempts.all() if each.state != AttemptState.VOID]
     links: list[ActionLink] = []
     if pending := next((each for each in attempts if each.state == AttemptState.PENDING), None):

@@ -13,6 +13,7 @@ from quorate.dashboard.payments import (
     fee_bump_forms,
     pay_form,
     payout_form,
+    restore_pages,
     rpc_keys,
     settlement_form,
 )
@@ -64,6 +65,7 @@ urlpatterns = [
     path(f"{_ORGANISATION}rates/", rates_form.upload_rates, name="rates"),
     path(f"{_VAULT}pay/", pay_form.pay, name="pay"),
     path(f"{_VAULT}payout/", payout_form.pay_batch, name="payout"),
+    path(f"{_VAULT}restore/", restore_pages.restore_page, name="restore"),
     path(f"{_VAULT}sweep/", sweep_form.sweep, name="sweep"),
     path(f"{_VAULT}sweep/<str:sweep_id>/", sweep_form.sweep_progress, name="sweep_progress"),
     path(f"{_VAULT}addresses/new/", address_forms.allocate, name="new_address"),
@@ -106,6 +108,7 @@ urlpatterns = [
     path("request/<id:request_id>/replace/", fee_bump_forms.replace, name="stuck"),
     path("transfer/<id:transfer_id>/replace/", fee_bump_forms.replace_transfer, name="replace_transfer"),
     path("transfer/<id:transfer_id>/fill-gap/", fee_bump_forms.fill_gap, name="fill_gap"),
+    path("transfer/<id:transfer_id>/held/", restore_pages.decide_held, name="held_transfer"),
     path("transfer/<id:transfer_id>/settle/", settlement_form.settle, name="settle_transfer"),
     path("deposit/<id:deposit_id>/settle/", settlement_forms.settle, name="settle_deposit"),
 ]

@@ -10,6 +10,7 @@ from foundation.runtime import db_clock
 from quorate.payments import selectors
 from quorate.payments.models import OPEN_STATES, Account, Transfer
 from quorate.payments.provider import configured_chains
+from quorate.payments.restore.state import select_open
 
 
 def collect() -> Iterator[Metric]:
@@ -34,6 +35,13 @@ def collect() -> Iterator[Metric]:
         "quorate_transfers_not_final",
         "Transfers that were mined more than TRANSFER_FINAL_S ago and are not final.",
         _count_by_chain(selectors.overdue_transfers()),
+    )
+    held = _count_by_chain(open_rows.filter(held=True))
+    yield _by_chain("quorate_transfers_held", "Transfers that wait for a decision after a restore.", held)
+    yield GaugeMetricFamily(
+        "quorate_vaults_restored",
+        "Vaults that wait for their nodes after a restore.",
+        value=select_open().count(),
     )
     failing = Account.objects.filter(look_at__isnull=False, failures__gt=0)
     yield _by_chain(

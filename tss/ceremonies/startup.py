@@ -121,9 +121,7 @@ def start_approved(start: StartContext) -> datetime | None:
     # Holders of the losing side may report a later epoch until the settlement has dropped their set.
     is_behind = vault.is_behind and not (intent.history and intent.history.settles)
     rivals = list_contradicting(request)
-    is_blocked = any(each.blocks(request) for each in rivals)
-    if intent.sign is not None:
-        is_blocked |= any(waits for _, waits in sign_request_starting.send(TssRequest, request=request))
+    is_blocked = any(each.blocks(request) for each in rivals) or waits_for_restore(request)
     if is_behind or is_blocked or (is_busy and waits_for_share_changes(intent)):
         return vault.now + timedelta(seconds=_WAIT_S)
     if stalled is not None:
@@ -133,6 +131,11 @@ def start_approved(start: StartContext) -> datetime | None:
     else:
         _apply_governance_change(request, rivals)
     return None
+
+
+def waits_for_restore(request: TssRequest) -> bool:
+    is_sign = request.type == RequestType.SIGN
+    return is_sign and any(waits for _, waits in sign_request_starting.send(TssRequest, request=request))
 
 
 def waits_for_share_changes(intent: Intent) -> bool:

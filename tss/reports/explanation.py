@@ -209,6 +209,10 @@ def _explain_approved(request: TssRequest) -> _StateExplanation:
     if startup.waits_for_share_changes(intent) and (running := share_changes.first()):
         message = f"request {running.request_id} is changing the vault's key shares and must finish first"
         waiting.append(_build_reason("vault_busy", message, request_id=running.request_id))
+    if startup.waits_for_restore(request):
+        message = "the database was restored, and the vault's nodes must first say what they have signed"
+        advice = "Keep the holders' nodes running. The vault's page shows what is open."
+        return f"The request is approved, but {message}.", [_build_reason("database_behind", message)], advice
     behind, stalled = _find_database_behind(request), _find_stalled(request)
     waiting += behind + stalled
     names = get_voter_names(request)

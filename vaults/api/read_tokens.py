@@ -43,7 +43,7 @@ _FIELD_NAMES = """
     not_creditable_reason not_erased notes objections of online opening outcome owner_id owner_name pagination
     participants path payments policy policy_hash position possible project_id proved proven provider_error
     queued rate reason receipts received recoverable refresh_every_days refusal_code replaced_by_hash
-    replacement_tss_node_id replaces request_id rescan resembles retired retry retryable root_pubkey
+    replacement_tss_node_id replaces request_id rescan resembles restored retired retry retryable root_pubkey
     root_pubkeys round same_ceremony scanned_timestamp senders session_id settled_by shares shares_ahead
     shares_behind shares_being_replaced shares_without_backup side signer signing_group_id software
     source_key_share_holder_group start_timestamp state state_reason status summary sweep_id

@@ -2346,6 +2346,8 @@ export type VaultStatus = {
   history?: VaultHistory;
   name: string;
   project_id: string | null;
+  /** Whether transfers wait for the nodes after a restore of the database */
+  restored: boolean;
   root_pubkeys: Array<RootPubkey>;
   /** The group that signs, if exactly one can */
   signing_group_id?: string;

@@ -33,6 +33,7 @@ class VaultStatus(Vault):
     can_sign: Annotated[
         bool, doc("Whether the nodes could sign now. `health` also covers requesters and ECDSA")
     ]
+    restored: Annotated[bool, doc("Whether transfers wait for the nodes after a restore of the database")]
     freezes: Annotated[list[VaultFreeze], doc("The freezes in force, oldest first")]
     bans: list[NodeBan]
     backups: VaultBackups

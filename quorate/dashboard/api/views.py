@@ -7,6 +7,7 @@ from django.db.models import Exists, OuterRef, Q, QuerySet, prefetch_related_obj
 from quorate.dashboard import selectors
 from quorate.dashboard.api import responses
 from quorate.dashboard.vaults import vault_health
+from quorate.payments.restore.state import select_open
 from tss.freezes import list_active_freezes
 from tss.models import OPEN_STATES, Ban, State, Voter
 from tss.nodes.backup_status import serialize_backup_status
@@ -69,6 +70,7 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
     prefetch_related_objects(vaults, "root_keys", "freezes", "groups")
     health, waiting = vault_health.assess(vaults), selectors.count_awaiting_approval(vaults)
     ready = selectors.find_ready_to_sign(Vault.objects.filter(pk__in=health))
+    restored = set(select_open().filter(vault__in=vaults).values_list("vault", flat=True))
     rows = Ban.objects.filter(holder__group__vault__in=vaults, holder__group__retired_at=None).order_by("pk")
     bans = rows.values_list("holder__group__vault", "holder__group", "holder__node", "peer__node")
     return [
@@ -76,6 +78,7 @@ def _serialize_vaults(vaults: Sequence[Vault]) -> list[responses.VaultStatus]:
             **vault_with_signing_group(vault),
             "health": {"level": state.level, "label": state.label, "message": state.sentence},
             "can_sign": vault.pk in ready,
+            "restored": vault.pk in restored,
             "freezes": [
                 {"tss_node_id": each.card.node_id, "reason": each.reason, "created_timestamp": each.time}
                 for each in list_active_freezes(vault.pk)

@@ -34,6 +34,7 @@ NOT_BROADCAST = Status(
 )
 SIGNED = Status("Signed", "running", "No RPC provider has accepted the transaction yet.")
 _SIGNING_FAILED = Status("Signing failed", "failed", "A holder may have a signature all the same.")
+_HELD = Status("Held", "unsent")
 _UNKNOWN_OUTCOME = Status("Mined, outcome unknown", "unsent", "The transaction is in a block.")
 TRANSFER_STATUSES: dict[str, Status] = {
     TransferState.AWAITING_APPROVAL: Status(
@@ -79,6 +80,8 @@ def prefetch_transfers() -> "Prefetch[str]":
 
 def transfer_status(transfer: Transfer) -> Status:
     """Return the status of a transfer. Prefetch `attempts` for a list."""
+    if transfer.held:
+        return _HELD
     attempts = transfer.attempts.all()
     if transfer.state == TransferState.SIGNED and all(each.withheld for each in attempts):
         return NOT_BROADCAST
@@ -104,6 +107,8 @@ def request_status(request: TssRequest) -> Status:
 
 def signed_attempt_status(attempt: Attempt) -> Status:
     """Return the status of a transfer whose attempt is signed, even if no worker has recorded that yet."""
+    if attempt.transfer.held:
+        return _HELD
     if attempt.transfer.state in (TransferState.AWAITING_APPROVAL, TransferState.SIGNED):
         return NOT_BROADCAST if attempt.withheld else SIGNED
     return _state_status(attempt.transfer)

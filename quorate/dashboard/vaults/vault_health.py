@@ -7,7 +7,10 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
+from django.db.models import Exists, OuterRef, Q
+
 from mpc.session import MAX_PAIRED
+from quorate.payments.models import OPEN_STATES, Transfer, VaultRestore
 from tss.nodes import backup_status
 from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
@@ -55,6 +58,16 @@ NO_BOOK = Health(
     "Nothing can be signed until a node uploads the address book, or the holders approve a new one.",
     "admin:vault_policy",
     "See the policy",
+)
+_RESTORE_PAGE = ("desk:restore", "See what is open")
+RESTORED = Health(
+    "bad",
+    "Restored",
+    "The database was restored, so transfers wait until the nodes have answered.",
+    *_RESTORE_PAGE,
+)
+HELD = Health(
+    "bad", "Transfers held", "Some transfers must be resumed or cancelled after a restore.", *_RESTORE_PAGE
 )
 OFFLINE = Health("bad", "Cannot sign now", "Too few key holders are online to sign a payment.", *_HOLDERS_TAB)
 PARTLY = Health("warn", "A group cannot sign", "Only some of the Signing groups can sign now.", *_HOLDERS_TAB)
@@ -120,7 +133,7 @@ class HolderBackup:
 
 
 def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
-    """Return the health of each vault by its id, in at most five queries. Prefetch `root_keys`."""
+    """Return the health of each vault by its id, in at most six queries. Prefetch `root_keys`."""
     without_book = find_vaults_without_book(vaults)
     signing = load_readiness(vaults)
     groups: defaultdict[uuid.UUID, defaultdict[uuid.UUID, list[Any]]] = defaultdict(lambda: defaultdict(list))
@@ -128,6 +141,9 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     for holder in holders.select_related("group", "node").defer("group__manifest", "node__holder_card"):
         groups[holder.group.vault_id][holder.group_id].append(holder)
     requesters = Requesters(vaults)
+    held = Transfer.objects.filter(vault=OuterRef("vault"), state__in=OPEN_STATES, outcome="", held=True)
+    restores = VaultRestore.objects.filter(Q(ended_at=None) | Exists(held), vault__in=vaults).order_by("pk")
+    restored = {each.vault_id: HELD if each.ended_at else RESTORED for each in restores}
 
     def assess_one(vault: Vault) -> Health:
         if any(group.is_frozen for group in signing.get(vault.pk, ())):
@@ -138,6 +154,8 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_BOOK
         if not vault.root_keys.all():
             return NO_KEY
+        if vault.pk in restored:
+            return restored[vault.pk]
         if exported_at(vault):
             return EXPORTED
         signers = signing.get(vault.pk, ())

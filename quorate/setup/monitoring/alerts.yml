@@ -228,6 +228,20 @@ groups:
         annotations:
           summary: No deposit address is allocated since a restore or failover. See `quorate manage address_allocation`.
           runbook_url: docs/operators/alerts.md#quorateallocationstopped
+      - alert: QuorateVaultRestored
+        expr: quorate_vaults_restored > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Transfers wait for the nodes after a restore. See `quorate manage restored status`.
+          runbook_url: docs/operators/alerts.md#quoratevaultrestored
+      - alert: QuorateTransferHeld
+        expr: quorate_transfers_held > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Transfers must be resumed or cancelled after a restore. See the vault's Overview tab.
+          runbook_url: docs/operators/alerts.md#quoratetransferheld
       - alert: QuorateTransferStuck
         expr: quorate_transfers_stuck > 0
         for: 5m

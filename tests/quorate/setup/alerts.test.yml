@@ -282,3 +282,27 @@ tests:
             exp_annotations:
               summary: The RPC provider gave no traces of some blocks, so payments from contracts may be missing.
               runbook_url: docs/operators/alerts.md#quoratetracesmissing
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_vaults_restored{instance="stuck"}', values: "1x70"}
+      - {series: 'quorate_vaults_restored{instance="healthy"}', values: "0x70"}
+    alert_rule_test:
+      - alertname: QuorateVaultRestored
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: warning}
+            exp_annotations:
+              summary: Transfers wait for the nodes after a restore. See `quorate manage restored status`.
+              runbook_url: docs/operators/alerts.md#quoratevaultrestored
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_transfers_held{instance="stuck"}', values: "1x70"}
+      - {series: 'quorate_transfers_held{instance="healthy"}', values: "0x70"}
+    alert_rule_test:
+      - alertname: QuorateTransferHeld
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {instance: stuck, severity: warning}
+            exp_annotations:
+              summary: Transfers must be resumed or cancelled after a restore. See the vault's Overview tab.
+              runbook_url: docs/operators/alerts.md#quoratetransferheld
