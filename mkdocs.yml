@@ -55,6 +55,7 @@ nav:
       - operators/alerts.md
       - operators/retention.md
       - operators/failures.md
+      - operators/restore.md
       - operators/upgrading.md
       - operators/rolling-upgrades.md
       - operators/upgrading-older-releases.md

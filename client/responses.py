@@ -211,6 +211,11 @@ class TransferData:
         return self.state in ("Confirmed", "Reverted", "Replaced", "Cancelled")
 
     @property
+    def held(self) -> bool:
+        """Return whether the transfer waits after a restore, until you repeat its creation or cancel it."""
+        return bool(self.answer.get("held"))
+
+    @property
     def reason(self) -> str:
         """Return why the transfer is in its state, and which earlier nonce it waits for."""
         delay = self.answer["waits_for"]

@@ -6,7 +6,7 @@ class PaymentsConfig(AppConfig):
 
     def ready(self) -> None:
         from quorate.payments import addresses, token_decimals, wakeups
-        from quorate.payments.restore import state
+        from quorate.payments.restore import rollback, state
         from quorate.payments.sweeps.rollback import check_rollback
         from tss.signals import (
             keys_generated,
@@ -18,6 +18,7 @@ class PaymentsConfig(AppConfig):
         from vaults.signals import upgrade_reopening
 
         upgrade_reopening.connect(check_rollback)
+        upgrade_reopening.connect(rollback.check_rollback)
         sign_request_ended.connect(wakeups.wake_accounts_of_request)
         keys_generated.connect(addresses.start_allocation)
         tokens_proposed.connect(token_decimals.check_proposed_tokens)

@@ -627,6 +627,20 @@ class MailboxTransport:
     def pair(self, proposal_hash, message):
         return self._mailbox.pairing.exchange(self._node_id, message)
 
+    def history(self, digests, requests):
+        return ()
+
+    def report_signed(self, body):
+        """Ask for every request, and check that a node hands back only the texts of those that it listed."""
+        texts = {each.intent.digest().hex(): each.texts() for each in self._mailbox.requests}
+        if "request" in body:
+            [digest] = body["digests"]
+            assert digest in self._listed
+            assert body["request"].items() <= (texts[digest] | {"note": ""}).items()
+        else:
+            self._listed = body["digests"]
+        return tuple(texts)
+
     def not_frozen(self, messages):
         """Keep the messages, and deliver only those that `relay_not_frozen` has chosen."""
         self.sent_not_frozen += messages

@@ -108,7 +108,7 @@ def decide_held(request: HttpRequest, transfer_id: str) -> HttpResponse:
     return ctx.render_form(
         form,
         title="Resume or cancel a held transfer",
-        lead="Look the transfer up in your own records first. It keeps its nonce, so it is paid at most once.",
+        lead="Look the transfer up in your own records first. It keeps its nonce, so it pays at most once.",
         about=f"{line.title} to {line.name or transfer.recipient} on {line.chain}{own_id}.",
         caution=transfer.state_reason,
         button="Confirm",

@@ -41,7 +41,14 @@ def list_commands():
 
 def list_advice():
     """Yield the holders' pages of the manual, and every string of the running node except docstrings."""
-    for pattern in ("holders/*.md", "concepts/*.md", "console/*.md", "**/failures.md", "**/security.md"):
+    for pattern in (
+        "holders/*.md",
+        "concepts/*.md",
+        "console/*.md",
+        "**/failures.md",
+        "**/restore.md",
+        "**/security.md",
+    ):
         yield from (path.read_text("utf-8") for path in (ROOT / "docs").glob(pattern))
     for folder in ("workflow", "checks", "store"):
         for path in (ROOT / "signers" / folder).rglob("*.py"):

@@ -6,6 +6,9 @@ from django.urls import reverse
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.payments.conftest import read_gauge
 from tests.tss.request_helpers import create_member
+from tests.tss.simulation import SYSTEM
+from vaults import upgrades
+from vaults.errors import ServiceError
 
 pytestmark = pytest.mark.paired
 
@@ -26,6 +29,7 @@ def test_an_administrator_ends_the_state_and_an_operator_decides(site):
     wanted = site.pipeline.create(external_id="wanted")
     site.back_up()
     lost = site.send("lost", amount="2")
+    site.chain.mempool.clear()
     site.restore()
     site.answer("Alice")
     ada, olga = map(recently_logged_in, ("ada", "olga"))
@@ -45,6 +49,8 @@ def test_an_administrator_ends_the_state_and_an_operator_decides(site):
     assert read_gauge("quorate_transfers_held")["1"] == 2
     assert "Resume or cancel" in read("admin:transfer", lost.pk)
     assert "external id lost" in read("desk:held_transfer", lost.pk)
+    with pytest.raises(ServiceError, match="after a restore"):
+        upgrades.reopen(SYSTEM, "0.5.0")
     rebuilt = site.pipeline.newest_request(lost)
     assert "Held" in read("admin:request", rebuilt.pk)
     for path in ("", "/explain", "/timeline"):

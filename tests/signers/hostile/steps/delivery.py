@@ -48,6 +48,13 @@ def report(scene: Scene, which: int, to: str, state: str) -> None:
         scene.report([back(requests, which)], to, state)
 
 
+@step(to=some_people)
+def claim_restore(scene: Scene, to: str) -> None:
+    """Ask what the nodes have signed. The model ignores this, because no node may forget anything for it."""
+    for name in to:
+        scene.coordinator.deliver(name, restore_question=1)
+
+
 @step(which=recent, to=some_people)
 def claim_success(scene: Scene, which: int, to: str) -> None:
     if requests := _with_outcomes(scene):
