@@ -12,6 +12,7 @@ import ssl
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
+from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 
@@ -52,11 +53,16 @@ class WebhookClient:
         self._connection: _PinnedConnection | None = None
 
     def post(self, body: bytes, headers: Mapping[str, str]) -> WebhookResponse:
-        """Send one POST and return the result. Network and server failures are returned, never raised."""
+        """Send a POST and return the result. Network and server failures are returned, never raised."""
         started_at = time.monotonic()
         deadline = started_at + self._timeout
         try:
             status, text, retry_after = self._send(body, headers, deadline)
+            # The sample receiver of Cobo's Go SDK needs these names. They are sent only after its refusal,
+            # because some WSGI servers join the values of both spellings, which breaks the signature.
+            aliases = {name.replace("-", "_"): headers[name] for name in headers if name.startswith("BIZ-")}
+            if status == HTTPStatus.UNAUTHORIZED and aliases:
+                status, text, retry_after = self._send(body, {**headers, **aliases}, deadline)
         except (OSError, HTTPException, ForbiddenUrlError, _ResponseTooLargeError, ValueError) as error:
             self.close()
             return WebhookResponse(

@@ -87,10 +87,7 @@ class WebhookSigner:
 def cobo_headers(response_key: SigningKey, body: bytes, now: datetime) -> dict[str, str]:
     """Return the signature headers in Cobo's format, which webhooks and callbacks share."""
     timestamp = str(int(now.timestamp() * 1000))
-    headers = {"BIZ-TIMESTAMP": timestamp, "BIZ-RESP-SIGNATURE": sign_response(response_key, body, timestamp)}
-    # The sample receiver of Cobo's Go SDK reads the names with underscores, and the other samples with
-    # dashes.
-    return headers | {name.replace("-", "_"): value for name, value in headers.items()}
+    return {"BIZ-TIMESTAMP": timestamp, "BIZ-RESP-SIGNATURE": sign_response(response_key, body, timestamp)}
 
 
 def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[EndpointSecrets, ...]:

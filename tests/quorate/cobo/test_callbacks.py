@@ -48,8 +48,6 @@ def test_each_kind_of_transaction_waits_for_a_signed_callback(backend, receiver)
         (sent,) = receiver.received[done:]
         verify(ApiReply(200, {name.lower(): value for name, value in sent.headers.items()}, sent.body))
         assert json.loads(sent.body) == submitted
-        for name in ("BIZ-TIMESTAMP", "BIZ-RESP-SIGNATURE"):
-            assert sent.headers[name.replace("-", "_")] == sent.headers[name]
         backend.sign()
         backend.pipeline.settle()
         backend.work()
@@ -183,3 +181,10 @@ def test_a_key_that_starts_sweeps_still_pays_only_through_the_callback(backend, 
     assert (pipeline.post().status, backend.post().json["status"]) == (403, "Submitted")
     ApiKey.objects.update(scopes=["mpc_key_group.create"])
     assert customers.post().status == 201
+
+
+def test_a_callback_that_reads_underscores_can_approve(backend, receiver):
+    receiver.answer = lambda sent: ReceiverReply(200 if "BIZ_RESP_SIGNATURE" in sent.headers else 401)
+    backend.create()
+    backend.work()
+    assert list_messages(backend) == [("Approved", "ok")]
