@@ -13,7 +13,7 @@ sign_request_ended = Signal()
 tokens_proposed = Signal()
 # This is sent with the argument `vault_id` in the transaction that stores keys that nobody has used before.
 keys_generated = Signal()
-# This is sent with the argument `request` before a Sign request starts. It waits if a receiver returns True.
+# This is sent with the argument `request` before a Sign starts or expires, which a result of True delays.
 sign_request_starting = Signal()
 # This is sent with the argument `time` if a node proves that the database lacks a commit of that time.
 lost_commit_proved = Signal()
@@ -23,3 +23,8 @@ def send_on_commit_if_sign(request: TssRequest) -> None:
     """Send `sign_request_ended` after the commit, if the request that has just ended is a Sign request."""
     if request.type == RequestType.SIGN:
         transaction.on_commit(lambda: sign_request_ended.send(TssRequest, request=request), robust=True)
+
+
+def waits_for_restore(request: TssRequest) -> bool:
+    is_sign = request.type == RequestType.SIGN
+    return is_sign and any(waits for _, waits in sign_request_starting.send(TssRequest, request=request))

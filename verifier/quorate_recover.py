@@ -349,7 +349,7 @@ def open_backup(path: Path | bytes | int, name: str) -> Iterator[IO[bytes]]:
             require(is_usable, name, f"does not directly contain exactly one backup: {UNPACK}")
             # zipfile does not limit what the other methods unpack.
             if found[0].compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
-                raise NotImplementedError
+                raise RuntimeError("unsupported compression method")
             with kit.open(found[0]) as backup:
                 yield backup
         except RuntimeError:

@@ -17,7 +17,7 @@ from quorate.payments.restore.state import require_not_restored
 from vaults.actors import Actor
 from wire.signing.signed_request import SignedHttpRequest
 
-# This is the `database_identity` of a held order. Release 0.5.0 wrote "", and holds for either value.
+# This is the `database_identity` of a held order that its repetition may release.
 HELD = "held"
 
 

@@ -17,10 +17,10 @@ from quorate.cobo.drafts import Draft
 from quorate.cobo.errors import cobo_errors
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.publishing import publish
-from quorate.cobo.restore import HELD
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.lifecycle import ACTOR
 from quorate.payments.restore.state import require_not_restored
+from quorate.payments.restore_guard import copy_identity
 from quorate.payments.tracking.signing import will_be_retried
 from quorate.webhooks.delivery_worker import lease_seconds
 from tss.models import OPEN_STATES, State
@@ -92,7 +92,9 @@ def _advance(lease: Lease[Order]) -> None:
 def _pass_callback(lease: Lease[Order]) -> None:
     order, entry = lease.row, lease.row.entry
     require_not_restored(entry.wallet.vault_id)
-    if order.database_identity in ("", HELD):
+    # The state may have ended since the order was read. A dump of 0.5.0 has no other sign of its age.
+    order.refresh_from_db(fields=["database_identity"])
+    if not order.database_identity or copy_identity(order.database_identity) != copy_identity():
         # The order may have been paid after the backup, and `Failed` would make the client pay again.
         with _unchanged_entry(lease):
             publish(entry, statuses.RESTORED)

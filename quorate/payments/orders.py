@@ -8,7 +8,6 @@ from quorate.payments.accounts import Sender
 from quorate.payments.models import Transfer
 from quorate.payments.preparation import PreparedTransfers, TransferOrder, prepare_transfers
 from quorate.payments.restore.release import release_repeated
-from quorate.payments.restore.state import require_not_restored
 from quorate.payments.whole_balance import resolve_amount
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -42,8 +41,6 @@ class OrderedTransfers:
         except ServiceError:
             if existing := services.find_existing(*account, self.orders):
                 return existing
-            # The lost first request may have spent the funds.
-            require_not_restored(self.vault.pk)
             raise
 
     def create(

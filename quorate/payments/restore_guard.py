@@ -41,19 +41,24 @@ def database_identity() -> str:
         return str(cursor.fetchone()[0])
 
 
-def copy_identity() -> str:
-    """Return `database_identity` without the timeline, so that a failover does not change it."""
-    cluster, *rest = database_identity().split("/")
+def copy_identity(identity: str = "") -> str:
+    """Return this or the current identity without the timeline, so that a failover does not change it."""
+    cluster, *rest = (identity or database_identity()).split("/")
     return "/".join([cluster, *rest[1:]])
 
 
 def read_mark(key: UUID) -> int:
     """Return the highest value that the counter is known to have had, or 0 if the mark is unavailable."""
+    return try_read_mark(key) or 0
+
+
+def try_read_mark(key: UUID) -> int | None:
+    """Return the mark, 0 if there is none, or None if it cannot be read."""
     with suppress(redis.RedisError, OSError):
         if connection.vendor == "postgresql":
             return int(_redis().hget(f"quorate:{_NAME}", str(key)) or 0)
         return max((int(each.name) for each in _folder(key).glob("[0-9]*")), default=0)
-    return 0
+    return None
 
 
 def raise_mark(key: UUID, count: int) -> None:

@@ -107,12 +107,14 @@ def create_transfers(
     target_group_id: str = "",
     signed_call: SignedHttpRequest | None = None,
     fills_gap: bool = False,
+    origin: str = "",
 ) -> list[Transfer]:
     """Create one transfer for each prepared row, and one Sign request for all of them.
 
     If transfers with the rows' external ids exist, they are returned and nothing is created. `description` is
     that of the request. Raises ServiceError like `create_request`, 2029 for insufficient funds or a nonce
-    that is taken, and 2040 for an external id that was used for something else.
+    that is taken, and 2040 for an external id that was used for something else. See `TransferDetails` for
+    `origin`.
     """
     try:
         # The events share their round trips, so that the account is locked only briefly.
@@ -128,6 +130,7 @@ def create_transfers(
                 external_id=prepared.rows[0].order.external_id if signed_call else "",
                 signed_call=signed_call,
                 fills_gap=fills_gap,
+                origin=origin,
             )
     except (IntegrityError, ServiceError):
         # A repeated transfer violates the unique external id, or lacks the nonce or the funds before that.
@@ -155,6 +158,7 @@ def request_transfers(
     external_id: str,
     signed_call: SignedHttpRequest | None,
     fills_gap: bool = False,
+    origin: str = "",
 ) -> list[Transfer]:
     """Create the transfers of one or more accounts, with one Sign request. Raises like `create_request`."""
     rows = [(each.account, each.prepared, row) for each in reserved for row in each.prepared.rows]
@@ -168,6 +172,7 @@ def request_transfers(
         external_id=external_id,
         signed_call=signed_call,
         transfers=transfers,
+        origin=origin,
     )
     Transfer.objects.bulk_create(transfers)
     for position, (transfer, (_, prepared, row)) in enumerate(zip(transfers, rows, strict=True)):
@@ -192,6 +197,7 @@ def create_sign_request(
     signed_call: SignedHttpRequest | None = None,
     replaces: TssRequest | None = None,
     transfers: Sequence[Transfer] = (),
+    origin: str = "",
 ) -> TssRequest:
     """Create the Sign request for these transactions of `transfers`. The approval covers the nonces."""
     # A cancellation has no value, and is no gas.
@@ -205,7 +211,7 @@ def create_sign_request(
             description=description,
             batch=build_batch(transactions),
             gas_for=tuple(each.gas_for for each in paying if each.gas_for is not None),
-            note_details=encode_details(transfers),
+            note_details=encode_details(transfers, origin),
             replaces=replaces,
             external_id=external_id,
             signed_call=signed_call,

@@ -4,3 +4,9 @@ from django.apps import AppConfig
 class RpcConfig(AppConfig):
     name = "quorate.rpc"
     verbose_name = "JSON-RPC"
+
+    def ready(self) -> None:
+        from quorate.payments.restore.rebuild import transfer_rebuilt
+        from quorate.rpc.deduplication import record_rebuilt_payment
+
+        transfer_rebuilt.connect(record_rebuilt_payment)

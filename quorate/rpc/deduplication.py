@@ -4,12 +4,14 @@ JSON-RPC has no payment id, so a repeated request can only be recognised by its 
 the client has learned about the earlier one. docs/api/ethereum.md lists the rules for users.
 """
 
+from typing import Any
+
 from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
 from quorate.payments.accounts import Sender, contract_address
-from quorate.payments.models import OPEN_STATES, Transfer, TransferState
+from quorate.payments.models import OPEN_STATES, Attempt, Transfer, TransferState
 from quorate.payments.preparation import TransferOrder
 from quorate.rpc.context import RETRY_HINT, RpcContext, join_cutoff
 from quorate.rpc.errors import FORBIDDEN, PENDING, DeferredError, RpcError
@@ -80,6 +82,28 @@ def record_new_payment(context: RpcContext, sender: Sender, order: TransferOrder
         has_idempotency_key=bool(context.idempotency_key),
         chain_id=context.chain_id,
         sender=sender.address,
+    )
+
+
+def encode_origin(context: RpcContext, sender: Sender, order: TransferOrder) -> str:
+    return f"{payment_hash(context, sender, order)} {'key' if context.idempotency_key else ''}"
+
+
+def record_rebuilt_payment(attempt: Attempt, origin: str, **_: Any) -> None:
+    """Remember a rebuilt transfer as if its client had got no response. This receives a Django signal."""
+    transfer, (call_hash, key) = attempt.transfer, origin.split(" ")
+    unclosed = Asked.objects.filter(vault=transfer.vault, closed_at=None, call_hash=call_hash)
+    unclosed.filter(created_at__lt=attempt.created_at).update(closed_at=timezone.now())
+    Asked.objects.create(
+        vault=transfer.vault,
+        request=attempt.request,
+        transfer=transfer,
+        call_hash=call_hash,
+        has_idempotency_key=bool(key),
+        chain_id=transfer.account.chain_id,
+        sender=transfer.account.address,
+        created_at=attempt.created_at,
+        closed_at=timezone.now() if unclosed.exists() else None,
     )
 
 

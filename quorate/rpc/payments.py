@@ -14,6 +14,7 @@ from quorate.payments.models import Attempt, AttemptState, Transfer, TransferSta
 from quorate.payments.preparation import prepare_transfers
 from quorate.payments.provider import RpcProvider
 from quorate.payments.representation import find_delay
+from quorate.payments.restore.state import require_not_restored
 from quorate.rpc import deduplication, named_nonces, transactions, waiting
 from quorate.rpc.context import (
     RETRY_HINT,
@@ -71,6 +72,11 @@ class PendingPayment(PendingResult):
         if has_hash and not attempt.withheld and find_delay(transfer):
             return self._return_hash(transfer)
         Asked.objects.filter(transfer=transfer).update(waiting_until=None)
+        if transfer.held:
+            message = (
+                f"Transfer {transfer.pk} is held after a restore. Resume or cancel it in the web console."
+            )
+            raise RpcError(PENDING, message)
         if attempt.state == AttemptState.LOST or (attempt.signed and attempt.withheld):
             raise RpcError(FORBIDDEN, f"Transfer {transfer.pk} is not final. {transfer.state_reason}")
         if attempt.request.state == State.SUCCEEDED:
@@ -87,6 +93,7 @@ class PendingPayment(PendingResult):
         """Join or create the transfer, unless that depends on a concurrent request."""
         try:
             with self._context.auditing_denials():
+                require_not_restored(self._context.key.vault_id)
                 transfer = self._join() or self._create()
         except DeferredError as error:
             self._deferred = error
@@ -190,6 +197,7 @@ class PendingPayment(PendingResult):
                     actor=context.actor,
                     description=context.description,
                     target_group_id=context.signing_group_id(),
+                    origin=deduplication.encode_origin(context, self._sender, self._order),
                 )
                 deduplication.record_new_payment(context, self._sender, self._order, transfer)
             self._mark_waiting(transfer)
@@ -203,7 +211,9 @@ class PendingPayment(PendingResult):
         """Return the current transfer, and the attempt whose hash the client should get."""
         # One query reads both. With two, a broadcast attempt could meet a transfer that lacks its hash.
         attempts = Attempt.objects.filter(transfer=transfer, cancels=False)
-        first, *later = attempts.select_related("request", "transfer__account")
+        rows = list(attempts.select_related("request", "transfer__account"))
+        # A resumed transfer continues with an attempt from after the restore.
+        first, *later = [each for each in rows if each.signed or not each.finding] or rows
         # A speed-up that is not broadcast yet counts only for the client that named its fees.
         wanted = (
             each

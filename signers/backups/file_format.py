@@ -311,7 +311,7 @@ def _unpack(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
             raise NodeError("not_a_backup", f"{name} does not directly contain exactly one backup: {_UNPACK}")
         # zipfile does not limit what the other methods unpack.
         if found[0].compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
-            raise NotImplementedError
+            raise RuntimeError("unsupported compression method")
         with kit.open(found[0]) as backup:
             yield backup
     except RuntimeError:

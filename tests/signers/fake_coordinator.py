@@ -591,6 +591,7 @@ class MailboxTransport:
         self._mailbox = mailbox
         self._node_id = node_id
         self.sent_not_frozen, self.waiting_not_frozen = [], []
+        self.reported = set()
 
     def sync(self, body: dict[str, Any], wait_ms: int) -> NodeSyncResponse:
         assert 0 <= wait_ms <= 25_000
@@ -635,10 +636,10 @@ class MailboxTransport:
         texts = {each.intent.digest().hex(): each.texts() for each in self._mailbox.requests}
         if "request" in body:
             [digest] = body["digests"]
-            assert digest in self._listed
+            assert digest in self.reported
             assert body["request"].items() <= (texts[digest] | {"note": ""}).items()
         else:
-            self._listed = body["digests"]
+            self.reported.update(body["digests"])
         return tuple(texts)
 
     def not_frozen(self, messages):

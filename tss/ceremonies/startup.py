@@ -37,7 +37,7 @@ from tss.requests.preconditions import find_unsatisfiable_reason
 from tss.requests.replaced_nodes import recount_votes
 from tss.requests.stalled import Stall, list_contradicting
 from tss.requests.writes import defer_insert
-from tss.signals import sign_request_starting
+from tss.signals import waits_for_restore
 from tss.sync import notify_nodes, push_events
 from tss.vault_state import VaultState, read_vault_state
 from vaults import services as vaults
@@ -131,11 +131,6 @@ def start_approved(start: StartContext) -> datetime | None:
     else:
         _apply_governance_change(request, rivals)
     return None
-
-
-def waits_for_restore(request: TssRequest) -> bool:
-    is_sign = request.type == RequestType.SIGN
-    return is_sign and any(waits for _, waits in sign_request_starting.send(TssRequest, request=request))
 
 
 def waits_for_share_changes(intent: Intent) -> bool:

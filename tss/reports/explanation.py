@@ -30,6 +30,7 @@ from tss.representation import milliseconds, tallies_or_empty
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.requests.stalled import list_contradicting
 from tss.responses import Explanation, RetryPlan, WaitReason, WaitReasonDetails
+from tss.signals import waits_for_restore
 from tss.sync import node_capacity, reported_epochs
 from tss.vote_tally import find_missing_signatures
 from vaults.models import Node
@@ -209,7 +210,7 @@ def _explain_approved(request: TssRequest) -> _StateExplanation:
     if startup.waits_for_share_changes(intent) and (running := share_changes.first()):
         message = f"request {running.request_id} is changing the vault's key shares and must finish first"
         waiting.append(_build_reason("vault_busy", message, request_id=running.request_id))
-    if startup.waits_for_restore(request):
+    if waits_for_restore(request):
         message = "the database was restored, and the vault's nodes must first say what they have signed"
         advice = "Keep the holders' nodes running. The vault's page shows what is open."
         return f"The request is approved, but {message}.", [_build_reason("database_behind", message)], advice

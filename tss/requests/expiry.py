@@ -12,6 +12,7 @@ from tss.requests.locking import retry_on_conflict
 from tss.requests.preconditions import find_unsatisfiable_reason, is_past_commit_point
 from tss.requests.replaced_nodes import recount_votes, update_exclusions
 from tss.requests.writes import batched_request_writes
+from tss.signals import waits_for_restore
 from tss.sync import notify_nodes
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
@@ -38,6 +39,7 @@ def expire_if_overdue(fresh: TssRequest) -> bool:
         fresh.state not in CANCELLABLE_STATES
         or timezone.now() < fresh.expires_at
         or is_past_commit_point(fresh)
+        or waits_for_restore(fresh)
     ):
         return False
     missing_votes = "" if fresh.state == State.APPROVED else " before enough holders had approved"

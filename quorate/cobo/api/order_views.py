@@ -14,6 +14,7 @@ from quorate.cobo.drafts import BODIES, Draft
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.opt_in import show_status, translate_errors
 from quorate.cobo.responses import CoboFeeEstimate, CoboSubmission
+from quorate.payments.restore.state import refusals_postponed
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import ApiOperation, ref
 from wire.codec.client_fields import ClientFields
@@ -62,7 +63,8 @@ class _CreationView(_OrderView):
         self._release = partial(restore.release, order, body.description, request.credential.signed_request)
         if earlier := orders.find_earlier(order):
             return order, lambda: earlier
-        draft = Draft.prepare(request.organisation, self.type, request.credential.signed_request)
+        with refusals_postponed(request.organisation.vaults.all()):
+            draft = Draft.prepare(request.organisation, self.type, request.credential.signed_request)
         return order, partial(orders.submit, order, draft)
 
     def after_placing(self, entry_id: UUID) -> None:
@@ -88,7 +90,7 @@ class ContractCallView(_CreationView):
 class MessageSignView(_CreationView):
     type = "MessageSign"
 
-    @_operation(orders.SCOPES[type], "Sign a message", body=ref("CoboMessage"), uses_provider=False)
+    @_operation(orders.SCOPES[type], "Sign a message", body=ref("CoboMessage"))
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
         return self.place(request)
 

@@ -17,6 +17,7 @@ from quorate.payments.orders import OrderedTransfers, Plan
 from quorate.payments.preparation import PreparedTransfers
 from quorate.payments.provider import configured_chains, has_provider
 from quorate.payments.representation import serialize_balances, serialize_transfer
+from quorate.payments.restore.state import refusals_postponed
 from tss.api import filters
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
@@ -50,8 +51,10 @@ class VaultTransferListView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
         return _list_transfers(request, selectors.select_transfers(request.organisation).filter(vault=vault))
 
     def prepare(self, request: ApiRequest, **ids: str) -> tuple[OrderedTransfers, Plan]:
-        ordered = bodies.parse_transfer(request, require_vault(request, ids["vault_id"]))
-        return ordered, ordered.plan()
+        vault = require_vault(request, ids["vault_id"])
+        with refusals_postponed([vault]):
+            ordered = bodies.parse_transfer(request, vault)
+            return ordered, ordered.plan()
 
     @ApiOperation(
         _WRITE_SCOPE,
@@ -92,8 +95,9 @@ class TransferEstimateView(PreparingApiView[responses.TransferEstimate]):
 
 class TransferBatchView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
     def prepare(self, request: ApiRequest, **ids: str) -> tuple[OrderedTransfers, Plan]:
-        with bodies.naming_rows():
-            ordered = bodies.parse_batch(request, require_vault(request, ids["vault_id"]))
+        vault = require_vault(request, ids["vault_id"])
+        with refusals_postponed([vault]), bodies.naming_rows():
+            ordered = bodies.parse_batch(request, vault)
             return ordered, ordered.plan()
 
     @ApiOperation(

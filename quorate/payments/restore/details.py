@@ -23,9 +23,11 @@ class TransferDetails(NamedTuple):
     nonce_allocated: bool
     # This tells a transfer of nothing to its own address from a cancellation.
     is_empty: bool
+    # By this, a caller that has no external ids recognises a repeated request.
+    origin: str
 
 
-def encode_details(transfers: Iterable[Transfer]) -> str:
+def encode_details(transfers: Iterable[Transfer], origin: str) -> str:
     rows = [
         TransferDetails(
             id=str(each.pk),
@@ -37,6 +39,7 @@ def encode_details(transfers: Iterable[Transfer]) -> str:
             fills_gap=each.fills_gap,
             nonce_allocated=each.nonce_allocated,
             is_empty=(each.to, each.value, each.data) == (each.account.address, 0, ""),
+            origin=origin,
         )
         for each in transfers
     ]

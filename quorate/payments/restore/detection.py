@@ -52,7 +52,8 @@ def count_if_due() -> None:
 
 
 def _count() -> None:
-    if find_evidence() is None:
+    # While the mark cannot be read, a restored counter could overtake it.
+    if restore_guard.try_read_mark(load_counter().key) is not None and find_evidence() is None:
         CommitCounter.objects.update(count=F("count") + 1, counted_at=timezone.now())
         counter = load_counter()
         restore_guard.raise_mark(counter.key, counter.count)

@@ -77,7 +77,8 @@ def end_by_hand(*, actor: Actor, restore: VaultRestore, reason: str) -> None:
 @transaction.atomic
 def dismiss_move(actor: Actor) -> None:
     """Record the operator's word that a move of the database has lost no commit. Raises ServiceError 2029."""
-    if detection.find_evidence() == RestoreCause.LOST_COMMITS:
+    proved = state.select_open().filter(cause=RestoreCause.LOST_COMMITS)
+    if detection.find_evidence() == RestoreCause.LOST_COMMITS or proved.exists():
         raise wrong_state(
             "The database has lost commits, so state the first free index of each vault instead."
         )

@@ -1,14 +1,15 @@
 """The transfers of a restored vault, brought in line with the nodes' reports. The vault must be locked.
 
 Nodes keep no complete signature, so a reported attempt is `LOST` until the tracker finds it in a block.
-Nothing is signed because of a report: a node that lies can only keep a transfer open.
+Nothing is signed because of a report, and only the chain gives a reported transfer its final state.
 """
 
 from collections.abc import Collection
 from dataclasses import replace
-from uuid import UUID, uuid5
+from uuid import UUID, uuid4, uuid5
 
 from django.db.models import Q, QuerySet
+from django.dispatch import Signal
 
 from chains.addresses import evm_checksum_address
 from quorate.payments import accounts, lifecycle, queue, services
@@ -27,11 +28,13 @@ from quorate.payments.preparation import PreparedRow, TransferOrder, describe_pa
 from quorate.payments.provider import has_provider
 from quorate.payments.restore.details import TransferDetails, parse_details
 from quorate.payments.restore.state import ACTOR
+from quorate.payments.tracking.inclusion import NOT_INCLUDED
 from quorate.payments.wakeups import wake_account
 from tss.documents import parse_intent
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES, transition
 from tss.restore.records import SIGNED_REASON
+from tss.services import cancel_request
 from tss.sync.notify_nodes import wake_holders
 from vaults import policies
 from vaults.errors import wrong_state
@@ -39,6 +42,8 @@ from vaults.models import Vault
 from wire.signing.conflict_keys import EvmPayment, evm_payments
 from wire.signing.transfer_request import EvmCall
 
+# This is sent with the arguments `attempt` and `origin` for a transfer that has a `TransferDetails.origin`.
+transfer_rebuilt = Signal()
 _NEXT_STEP = (
     "Repeat its creation or resume it in the web console if it should still be paid, or else cancel it."
 )
@@ -95,6 +100,10 @@ def withdraw_requests(vault: Vault, finding: RestoreFinding) -> set[UUID]:
 def apply_reports(vault: Vault) -> set[UUID]:
     """Give the reported requests their attempts and transfers, and return the ids of those transfers."""
     transfer_ids = set[UUID]()
+    # Before the restore was noticed, the tracker may have taken a transfer's own transaction for another.
+    unpaid = (TransferState.REPLACED, TransferState.CANCELLED)
+    for transfer in vault.transfers.filter(state__in=OPEN_STATES, outcome__in=unpaid):
+        lifecycle.change_transfer(transfer, **NOT_INCLUDED)
     for request in select_reported(vault):
         attempts = Attempt.objects.filter(request=request)
         if not attempts.exists():
@@ -127,6 +136,9 @@ def _explain_hold(transfer: Transfer) -> str:
     attempts = [each for each in transfer.attempts.all() if each.state != AttemptState.VOID]
     if transfer.state != TransferState.AWAITING_APPROVAL or transfer.outcome or transfer.fills_gap:
         return ""
+    # These transfers would pay an id a second time.
+    if has_provider(transfer.account.chain_id) and any(each.withheld for each in attempts):
+        return ""
     # A later transfer got the nonce only because this one had been given up.
     later = transfer.account.transfers.filter(nonce=transfer.nonce, created_at__gt=transfer.created_at)
     if later.exists() or any(each.state != AttemptState.LOST for each in attempts):
@@ -154,7 +166,7 @@ def _rebuild_attempt(
         unsigned,
         position,
         services.AttemptDetails(0, None),
-        withheld=not has_provider(account.chain_id),
+        withheld=transfer.pk == _derive_spare_id(details) or not has_provider(account.chain_id),
     )
     attempt.state, attempt.finding, attempt.created_at = (
         AttemptState.LOST,
@@ -164,6 +176,8 @@ def _rebuild_attempt(
     attempt.save()
     if is_new:
         lifecycle.announce(transfer, [attempt], "created", ACTOR)
+    if details.origin:
+        transfer_rebuilt.send(Transfer, attempt=attempt, origin=details.origin)
 
 
 def _find_transfer(account: Account, details: TransferDetails, call: EvmCall | None) -> Transfer | None:
@@ -176,11 +190,35 @@ def _find_transfer(account: Account, details: TransferDetails, call: EvmCall | N
             continue
         if transfer.nonce == details.nonce:
             return transfer
-        # The client repeated its id before the restore was noticed, and the repetition is not signed.
-        if not (transfer.outcome or transfer.attempts.exclude(state=AttemptState.VOID).exists()):
-            lifecycle.change_transfer(transfer, nonce=details.nonce)
+        if transfer.state in (TransferState.AWAITING_APPROVAL, TransferState.SIGNED) and not (
+            transfer.outcome or call is None or _is_repetition_safe(transfer)
+        ):
+            _undo_repetition(transfer, details.nonce)
             return transfer
     return None
+
+
+def _is_repetition_safe(transfer: Transfer) -> bool:
+    """Return whether the nodes had shown, before the transfer was created, that its id was never signed."""
+    last = transfer.vault.restores.order_by("pk").last()
+    return bool(last and last.ended_at and not last.is_incomplete and last.ended_at < transfer.created_at)
+
+
+def _undo_repetition(transfer: Transfer, nonce: int) -> None:
+    """Move a transfer to the nonce with which its id was signed before the client repeated it.
+
+    The attempts of the repetition go to a transfer without an id, and are never broadcast.
+    """
+    repetition = Transfer.objects.get(pk=transfer.pk)
+    repetition.pk, repetition.external_id, repetition.held = uuid4(), "", False
+    repetition.description = f"This repeated transfer {transfer.pk} after a restore, and must not be paid."
+    repetition.save(force_insert=True)
+    for attempt in transfer.attempts.filter(request__state__in=CANCELLABLE_STATES):
+        cancel_request(actor=ACTOR, request=attempt.request)
+    transfer.attempts.update(transfer=repetition, withheld=True)
+    transfer.nonce, transfer.state, transfer.transaction_hash = nonce, TransferState.AWAITING_APPROVAL, ""
+    transfer.version += 1
+    transfer.save()
 
 
 def _create_transfer(

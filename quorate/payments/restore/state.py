@@ -1,6 +1,8 @@
 """Entering the state "Restored", and asking whether a vault is in it."""
 
 import logging
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from datetime import datetime
 from typing import Any
 from uuid import UUID, uuid4
@@ -12,7 +14,7 @@ from django.utils import timezone
 from foundation.events import renumbering
 from quorate.payments import restore_guard
 from quorate.payments.errors import VaultRestored
-from quorate.payments.models import AddressCounter, CommitCounter, RestoreCause, VaultRestore
+from quorate.payments.models import AddressCounter, Attempt, CommitCounter, RestoreCause, VaultRestore
 from quorate.payments.restore import detection
 from quorate.payments.wakeups import may_sign_transfers
 from tss.ceremonies.supervisor import fail_ceremony
@@ -20,7 +22,9 @@ from tss.models import Ceremony, CeremonyState, TssRequest
 from tss.representation import milliseconds
 from tss.sync.notify_nodes import wake_nodes
 from vaults.actors import Actor
+from vaults.errors import ServiceError
 from vaults.models import Node, Vault
+from wire.codec.fields import WireError
 
 logger = logging.getLogger(__name__)
 
@@ -42,11 +46,25 @@ def require_not_restored(vault_id: UUID) -> None:
         raise VaultRestored
 
 
+@contextmanager
+def refusals_postponed(vaults: Iterable[Vault]) -> Iterator[None]:
+    """Raise `VaultRestored` in place of a new transfer's refusal while one of these vaults is restored.
+
+    The database may lack the sender or the token of a paid transfer, whose refusal would cause a refund.
+    """
+    try:
+        yield
+    except (ServiceError, WireError):
+        if detection.find_evidence() or select_open().filter(vault__in=vaults).exists():
+            raise VaultRestored from None
+        raise
+
+
 def must_wait(request: TssRequest, **_: Any) -> bool:
     """Return whether the request would sign a transfer of a restored vault. This receives a Django signal."""
-    return (
-        may_sign_transfers(request) and is_restored(request.vault_id) and request.transfer_attempts.exists()
-    )
+    if not (may_sign_transfers(request) and is_restored(request.vault_id)):
+        return False
+    return Attempt.objects.filter(request__in=[request.pk, request.replaces_id]).exists()
 
 
 def notice_evidence() -> None:
@@ -65,7 +83,11 @@ def notice_lost_commit(time: datetime, **_: Any) -> None:
     # Otherwise a node could stop all transfers again and again with what an earlier restore has lost.
     if counter.restored_at is None or time > counter.restored_at:
         enter_all(ACTOR, RestoreCause.LOST_COMMITS)
-    select_open().filter(complete_until__gt=time).update(complete_until=time)
+    # Nodes keep uploading the plain Sign requests that an earlier restore has lost.
+    earlier = VaultRestore.objects.filter(ended_at__isnull=False, entered_at__gt=time).values("vault")
+    affected = select_open().exclude(vault__in=earlier)
+    affected.filter(complete_until__gt=time).update(complete_until=time)
+    affected.filter(cause=RestoreCause.MOVED).update(cause=RestoreCause.LOST_COMMITS)
 
 
 @transaction.atomic
@@ -88,10 +110,12 @@ def enter(actor: Actor, cause: RestoreCause, vaults: "QuerySet[Vault]", complete
     _lock_counter()
     renumbering.skip_lost_numbers()
     now = timezone.now()
-    values = {"cause": cause, "entered_at": now, "look_at": now}
+    values = {"entered_at": now, "look_at": now}
+    # A move is the weakest cause, and the only one that the operator can dismiss.
+    select_open().filter(vault__in=vaults, cause=RestoreCause.MOVED).update(cause=cause)
     for vault in (rows := list(vaults.order_by("pk"))):
         if not select_open().filter(vault=vault).update(**values):
-            VaultRestore.objects.create(vault=vault, complete_until=complete_until, **values)
+            VaultRestore.objects.create(vault=vault, cause=cause, complete_until=complete_until, **values)
         actor.record_audit_event(
             "vault.restored", f"vault:{vault.pk}", {"cause": cause.value}, vault.organisation_id
         )

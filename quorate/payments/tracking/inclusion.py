@@ -43,7 +43,7 @@ _NO_RECEIPT = (
 )
 # A provider may need this long after a block until it serves the block's transactions and receipts.
 _INDEXING_TIME = timedelta(minutes=2)
-_NOT_INCLUDED = dict.fromkeys(("outcome", "included_hash", "block_hash"), "") | dict.fromkeys(
+NOT_INCLUDED = dict.fromkeys(("outcome", "included_hash", "block_hash"), "") | dict.fromkeys(
     ("block_number", "mined_at", "fee_paid", "gas_used", "amount_received", "checked_at")
 )
 
@@ -157,7 +157,7 @@ class BlockTracker:
             reason=f"A chain reorganisation removed block {transfer.block_number}, which had used the nonce.",
             event="reorged",
             rows=partial(broadcast.send_again_soon, transfer),
-            **_NOT_INCLUDED,
+            **NOT_INCLUDED,
         )
         balance_cache.invalidate(self._account)
         return False

@@ -20,7 +20,7 @@ from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.scene import ALL_ROUNDS, Scene
 from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search, mark_unproved
-from tests.signers.hostile.steps import cobo, pairing, rule_bounds
+from tests.signers.hostile.steps import cobo, delivery, pairing, rule_bounds
 from tests.signers.hostile.steps.choices import RULES_FILES
 from tests.signers.hostile.themes import THEMES
 from tests.signers.hostile.vault import StandingVault, standing_vault
@@ -93,6 +93,13 @@ def test_r35_no_changed_or_repeated_withdrawal_of_cobos_api_is_signed(standing: 
         with closing(Scene(standing, RULES_FILES[rules], Counter(), "")) as scene:
             cobo.withdraw(scene, cobo.CHANGES, ("spare", *cobo.COPIES))
             assert scene.counts["Cobo shares by rule"] == shares
+
+
+def test_a_claimed_restore_gets_only_what_was_signed(standing: StandingVault) -> None:
+    with closing(Scene(standing, RULES_FILES["cobo"], Counter(), "")) as scene:
+        cobo.withdraw(scene, [], ["spare"])
+        delivery.claim_restore(scene, "abcde")
+        assert sum(len(scene.world.nodes[name].transport.reported) for name in "abcde") == 2
 
 
 @pytest.mark.variation

@@ -78,8 +78,8 @@ def test_an_id_of_another_tenant_in_any_path_returns_the_same_404_as_an_unknown_
 @pytest.mark.parametrize("path", LISTS)
 def test_lists_show_own_objects_only(tenant: Tenant, other_tenant: Tenant, path: str) -> None:
     mine, theirs = ids_of(tenant), ids_of(other_tenant)
-    required = {"vaults": "vault_type=Org-Controlled", "check_address_validity": "chain_id=ETH&address=1"}
-    reply = tenant.client.get(path, "" if path == "/vaults" else required.get(path.rpartition("/")[2], ""))
+    required = {"mpc/vaults": "vault_type=Org-Controlled", "check_address_validity": "chain_id=ETH&address=1"}
+    reply = tenant.client.get(path, "".join(query for end, query in required.items() if path.endswith(end)))
     assert reply.status == 200
     text = reply.body.decode()
     for name, value in theirs.items():

@@ -89,7 +89,7 @@ class Site:
         return self.chain.paid_to(RECIPIENT) / ETHER
 
     def states(self):
-        rows = Transfer.objects.exclude(fills_gap=True)
+        rows = Transfer.objects.exclude(external_id="")
         return {each.external_id: "held" if each.held else each.state for each in rows}
 
     def events(self, transfer=None):

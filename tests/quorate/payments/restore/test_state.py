@@ -1,6 +1,7 @@
 """What begins and ends the state Restored, and what a single node cannot make the coordinator believe."""
 
 import json
+from unittest.mock import patch
 
 import pytest
 from django.core.management import CommandError, call_command
@@ -88,6 +89,8 @@ def test_later_commits_do_not_hide_lost_ones_and_streams_cross_the_gap(site):
     site.cancel(site.pipeline.create())
     seen = event_feed.newest_sequence()
     site.restore(command=False)
+    with patch.object(restore_guard, "try_read_mark", return_value=None):
+        detection.count_on_commit()
     detection.count_on_commit()
     assert site.is_restored
     site.answer()
@@ -113,6 +116,10 @@ def test_a_failover_is_no_evidence_and_a_move_is_unless_the_mark_agrees(site, mo
     assert becomes("moved/2/5/8")
     call_command("address_allocation", "resume")
     assert (site.is_restored, site.states()) == (False, {"open": "AwaitingApproval"})
+    call_command("restored", "enter")
+    assert becomes("moved/2/5/9")
+    call_command("address_allocation", "resume")
+    assert site.is_restored, "a move must not hide the restore before it"
 
 
 def test_allocation_needs_the_end_of_the_state_and_the_first_free_index(site):

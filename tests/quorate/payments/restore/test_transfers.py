@@ -1,6 +1,7 @@
 """After a restore, no transfer pays twice, and no final status is contradicted."""
 
 import pytest
+from django.utils import timezone
 
 from quorate.cobo import callbacks
 from quorate.cobo.models import Callback
@@ -13,12 +14,17 @@ from quorate.payments import addresses
 from quorate.payments.errors import VaultRestored
 from quorate.payments.lifecycle import change_transfer
 from quorate.payments.models import Attempt, Transfer
+from quorate.rpc import rpc_keys
 from tests.quorate.cobo.backend import Backend
 from tests.quorate.deposits.recorded import deposit, record_block
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER
+from tests.quorate.rpc.conftest import VaultRpcClient
 from tests.tss.simulation import SYSTEM
 from tss.documents import parse_intent
+from tss.models import TssRequest
+from tss.services import expire_overdue
+from vaults.models import Node
 from wire.signing.signed_request import verify
 
 pytestmark = pytest.mark.paired
@@ -32,8 +38,11 @@ def test_paid_transfers_come_back_and_are_not_paid_again(site):
     before = site.pipeline.get(lost)
     site.restore()
 
+    TssRequest.objects.update(expires_at=timezone.now())
+    expire_overdue()
     site.pipeline.track()
-    assert site.states() == {"open": "AwaitingApproval"}
+    assert site.states() == {"open": site.pipeline.newest_request().state} == {"open": "AwaitingApproval"}
+    assert site.pipeline.post(asset="LOST").status == 503
     assert site.cancel(waiting).error[:2] == (503, 90001)
     for id, amount in (("open", "1"), ("lost", "60"), ("new", "1")):
         assert site.pipeline.post(external_id=id, amount=amount).error[:2] == (503, 90001)
@@ -150,6 +159,59 @@ def test_an_id_that_was_repeated_before_anybody_noticed_is_not_paid_again(site):
     assert site.is_restored
     site.answer()
     assert (site.states(), site.paid) == ({"lost": "Confirmed"}, 1)
+
+
+@pytest.mark.parametrize("is_signed", [False, True])
+def test_a_late_node_stops_the_repetition_of_a_paid_id(site, is_signed):
+    site.back_up()
+    site.pay("lost")
+    site.restore()
+    site.end_by_hand()
+    request = site.pipeline.newest_request(site.pipeline.create(external_id="lost"))
+    if is_signed:
+        Node.objects.update(restore_question=0)
+        assert site.holders.run(request).state == "Succeeded"
+    site.nodes["Bob"].restore_uploader.upload_missing(site.nodes["Bob"].transport)
+    site.holders.run(request)
+    site.pipeline.settle()
+    assert (site.states(), site.paid) == ({"lost": "Confirmed"}, 1)
+
+
+def test_a_speed_up_that_looked_like_another_transaction_is_matched_again(site):
+    transfer = site.pipeline.create(external_id="paid")
+    site.back_up()
+    site.sign()
+    site.pipeline.api.post(f"/transfers/{transfer.pk}/speed_up")
+    site.sign()
+    site.chain.mine()
+    site.restore(command=False, keeps_mark=False)
+    site.pipeline.track()
+    assert site.pipeline.get(transfer)["outcome"] == "Replaced"
+    site.nodes["Bob"].restore_uploader.upload_missing(site.nodes["Bob"].transport)
+    site.answer()
+    site.pipeline.settle()
+    assert site.states() == {"paid": "Confirmed"}
+
+
+def test_a_repeated_json_rpc_request_joins_its_lost_transfer(site, monkeypatch):
+    def send():
+        return tool.ask(
+            "eth_sendTransaction", {"from": site.pipeline.sender, "to": RECIPIENT, "value": hex(ETHER)}
+        )
+
+    monkeypatch.setattr("quorate.rpc.waiting.MAX_WAIT_S", 0.0)
+    tool = VaultRpcClient(
+        site.holders, site.chain, rpc_keys.create_key(actor=SYSTEM, vault=site.vault, name="script")
+    )
+    site.back_up()
+    send()
+    site.sign()
+    site.restore()
+    assert "restored" in send()[1]
+    site.answer()
+    assert "is held" in send()[1]
+    site.pipeline.settle()
+    assert [send()] == [each.hash for each in site.chain.mined()]
 
 
 def test_what_is_unknown_stays_unknown_until_a_late_node_answers(site):

@@ -108,8 +108,8 @@ def test_r5_introductions_are_kept_only_while_their_request_is_stored(
     # No such request is open.
     assert waiting() == []
     texts = ("request", "vault", "group", *[""] * 6, "ask", "", "")
-    marks = ", ".join("?" * 19)
-    database.execute(f"INSERT INTO requests VALUES ({marks})", (digest, *texts, 0, "open", 0, "", 1, 0))  # noqa: S608
+    marks = ", ".join("?" * 20)
+    database.execute(f"INSERT INTO requests VALUES ({marks})", (digest, *texts, 0, "open", 0, "", 1, 0, ""))  # noqa: S608
     assert waiting() == [word]
     unsent.mark_delivered(unsent.of_kind(INTRODUCTION))
     assert waiting() == []
