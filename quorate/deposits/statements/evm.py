@@ -186,7 +186,7 @@ def _convert(rows: Sequence[Any]) -> Iterator[Entry]:
     `Deposit.internal` would miss a sender that was watched only later.
     """
     senders = {(row.block_number, row.token, row.address.address) for row in rows if isinstance(row, Outflow)}
-    moves = defaultdict(list)
+    moves: dict[tuple[int, str, str], list[Deposit]] = defaultdict(list)
     for row in rows:
         if isinstance(row, Outflow):
             yield from _split_outflow(row, moves[row.block_number, row.token, row.address.address])
