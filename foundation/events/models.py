@@ -96,6 +96,9 @@ class WebhookEndpoint(Leased):
     secret_generation = models.PositiveIntegerField(default=1)
     previous_secret_until = models.DateTimeField(null=True, blank=True)
     failing_since = models.DateTimeField(null=True, blank=True)
+    # Cobo's headers are sent in both spellings at once. That ends with the first refusal, and is never so for
+    # an endpoint from before 0.6.0, because some servers join the two values.
+    gets_both_spellings = models.BooleanField(default=True, db_default=False)
     disabled_reason = models.CharField(max_length=200, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
     updated_at = models.DateTimeField(default=timezone.now)

@@ -23,7 +23,7 @@ from foundation.runtime import db_clock
 from foundation.runtime.leases import Lease, LeaseLost
 from quorate.webhooks import representation
 from quorate.webhooks.delivery_results import AttemptResult, record_attempts
-from quorate.webhooks.http_client import WebhookClient, WebhookResponse
+from quorate.webhooks.http_client import WebhookClient, WebhookResponse, add_underscores
 from quorate.webhooks.signing import WebhookSigner, build_signer
 from quorate.webhooks.ssrf import ForbiddenUrlError, parse_target
 
@@ -91,6 +91,8 @@ def _deliver_batches(lease: Lease[WebhookEndpoint]) -> None:
             return
         connection.close()
         attempts = _send_batch(endpoint, batch)
+        if endpoint.gets_both_spellings and attempts[-1].response.status and not attempts[-1].success:
+            lease.fenced_row().update(gets_both_spellings=False)
         record_attempts(lease, attempts)
         if attempts[-1].response.milliseconds > _SLOW_MS:
             return
@@ -125,7 +127,7 @@ def _attempt_delivery(
         "User-Agent": USER_AGENT,
         **signer.headers(event_id=str(delivery.event.event_id), body=body, now=timezone.now()),
     }
-    response = client.post(body, headers)
+    response = client.post(body, add_underscores(headers) if endpoint.gets_both_spellings else headers)
     return AttemptResult(delivery, headers, response, signer.mask_secrets(response.body))
 
 

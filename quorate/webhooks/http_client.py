@@ -39,6 +39,14 @@ class WebhookResponse:
     milliseconds: int = 0
 
 
+def add_underscores(headers: Mapping[str, str]) -> dict[str, str]:
+    """Add Cobo's headers in the spelling that the sample receiver of its Go SDK reads."""
+    return {
+        **headers,
+        **{name.replace("-", "_"): headers[name] for name in headers if name.startswith("BIZ-")},
+    }
+
+
 class WebhookClient:
     """An HTTP client for one target, which reuses its connection for as long as the server allows.
 
@@ -58,11 +66,8 @@ class WebhookClient:
         deadline = started_at + self._timeout
         try:
             status, text, retry_after = self._send(body, headers, deadline)
-            # The sample receiver of Cobo's Go SDK needs these names. They are sent only after its refusal,
-            # because some WSGI servers join the values of both spellings, which breaks the signature.
-            aliases = {name.replace("-", "_"): headers[name] for name in headers if name.startswith("BIZ-")}
-            if status == HTTPStatus.UNAUTHORIZED and aliases:
-                status, text, retry_after = self._send(body, {**headers, **aliases}, deadline)
+            if status == HTTPStatus.UNAUTHORIZED and (both := add_underscores(headers)) != headers:
+                status, text, retry_after = self._send(body, both, deadline)
         except (OSError, HTTPException, ForbiddenUrlError, _ResponseTooLargeError, ValueError) as error:
             self.close()
             return WebhookResponse(
