@@ -33,6 +33,7 @@ class VaultSweepsView(PreparingApiView[SweepPlan]):
         _TAG,
         (EXPECTED_GROUP_PARAMETER,),
         body=ref("NewSweep"),
+        uses_provider=True,
         description="Give `senders`, `min_amount` or both. A repeated `external_id` returns the same sweep."
         " The scope `mpc_key_group.create` allows this too.",
     )

@@ -44,6 +44,8 @@ def test_paid_transfers_come_back_and_are_not_paid_again(site):
     assert site.states() == {"open": site.pipeline.newest_request().state} == {"open": "AwaitingApproval"}
     assert site.pipeline.post(asset="LOST").status == 503
     assert site.cancel(waiting).error[:2] == (503, 90001)
+    sweep = {"chain_id": 1, "asset": "ETH", "to": site.pipeline.sender, "min_amount": "1", "external_id": "s"}
+    assert site.pipeline.api.post(f"{site.pipeline.path}/sweeps", sweep).error[:2] == (503, 90001)
     for id, amount in (("open", "1"), ("lost", "60"), ("new", "1")):
         assert site.pipeline.post(external_id=id, amount=amount).error[:2] == (503, 90001)
 
