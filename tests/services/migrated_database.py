@@ -21,7 +21,7 @@ def restore(url: str) -> None:
     """Fill the empty database at `url` with the result of all migrations, if the run shares a dump."""
     # A server that was unpacked without root may lack the client programs.
     if DUMP_VARIABLE in os.environ and (programs.postgres().folder / "pg_dump").exists():
-        _run("pg_restore", "--single-transaction", "--dbname", url, str(_provide_dump()))
+        run_client("pg_restore", "--single-transaction", "--dbname", url, str(_provide_dump()))
 
 
 def _provide_dump() -> Path:
@@ -32,12 +32,14 @@ def _provide_dump() -> Path:
             with temporary_database() as url:
                 migrate = (sys.executable, "manage.py", "migrate", "--verbosity=0", "--skip-checks")
                 subprocess.run(migrate, cwd=ROOT, env=os.environ | {"DATABASE_URL": url}, check=True)
-                dump.write_bytes(_run("pg_dump", "--format=custom", url))
+                dump.write_bytes(run_client("pg_dump", "--format=custom", url))
     return dump
 
 
-def _run(program: str, *arguments: str) -> bytes:
+def run_client(program: str, *arguments: str, stdin: bytes = b"") -> bytes:
+    """Run one of Postgres's client programs, and return its output."""
+    command = programs.postgres().command(program, *arguments)
     # CalledProcessError would show the URL, which has a password.
-    done = subprocess.run(programs.postgres().command(program, *arguments), capture_output=True, check=False)
+    done = subprocess.run(command, input=stdin, capture_output=True, check=False)
     assert done.returncode == 0, done.stderr.decode()
     return done.stdout

@@ -1,0 +1,273 @@
+"""One run of the campaign: random business, a dump, more business, a restore, and the work after it."""
+
+import itertools
+import random
+from dataclasses import dataclass
+from datetime import timedelta
+from decimal import Decimal
+from enum import IntEnum
+
+from django.utils import timezone
+
+from quorate.payments.addresses import FIRST_INDEX
+from quorate.payments.models import Sweep
+from quorate.payments.restore.state import is_restored
+from tests.live.restore import oracle
+from tests.live.restore.backend import FINAL_STATES, Backend
+from tests.live.restore.books import REFUNDED
+from tests.live.restore.chain import CONFIRMATIONS, Movement
+from tests.live.restore.installation import OWN_ADDRESSES
+from tests.quorate.cobo.backend import succeeded
+from tests.tss.real_nodes import NAMES
+
+_MAX_SYNCS, _MAX_FINAL_ROUNDS = 25, 10
+
+
+class Stage(IntEnum):
+    """How far a new payment gets before the next thing happens, if nothing holds it up."""
+
+    CREATED, SIGNING, SIGNED, BROADCAST, MINED, FINAL = range(6)
+
+
+@dataclass(frozen=True)
+class Conditions:
+    """The circumstances of a run. Any twelve consecutive seeds have each combination of the first three."""
+
+    has_requesters: bool
+    runs_command: bool
+    sleepers: int
+    has_callback: bool
+    loses_redis: bool
+    loses_mempool: bool
+    scan_mode: str
+
+    @classmethod
+    def of_seed(cls, seed):
+        rng = random.Random(f"conditions {seed}")
+        flags = [rng.random() < 0.5 for _ in range(3)]
+        return cls(seed % 2 == 0, seed % 4 < 2, seed % 3, *flags, rng.choice(("selective", "full")))
+
+
+class Scenario:
+    def __init__(self, seed, installation, chain, callback_url, log):
+        self._rng, self._conditions = random.Random(seed), Conditions.of_seed(seed)
+        self._installation, self._chain, self._log = installation, chain, log
+        self._backend = backend = Backend(installation, chain, log)
+        self._serials = itertools.count(1)
+        keys = [backend.native.public_key, backend.cobo.public_key]
+        installation.write_rules(keys if self._conditions.has_requesters else [])
+        if self._conditions.has_callback:
+            installation.manage("cobo", "callback", "--url", callback_url)
+        self._adopt_addresses(0, OWN_ADDRESSES - 1)
+
+    def run(self):
+        """Return the faults that the run has found."""
+        rng, installation = self._rng, self._installation
+        self._open_exchange()
+        self._do_business(rng.randint(1, 4))
+        begun = self._withdraw()
+        self._pass_time(rng.choice((Stage.SIGNING, *Stage)))
+        unsigned = self._withdraw()
+        self._log("DUMP")
+        installation.dump()
+        # A node that sleeps through a cancellation cannot refuse the payment afterwards. While two nodes
+        # sleep, nothing is signed.
+        self._put_to_sleep(rng.choices((0, 1, 2), weights=(3, 3, 1))[0])
+        if rng.random() < 0.5:
+            self._backend.cancel(unsigned)
+        rng.choice((self._backend.submit, self._backend.speed_up, self._backend.cancel))(begun)
+        self._do_business(rng.randint(4, 7))
+        # The last payment is anywhere between its approval and the mempool.
+        self._withdraw()
+        self._pass_time(rng.randint(Stage.SIGNING, Stage.BROADCAST))
+        self._restore()
+        self._do_business(rng.randint(1, 3))
+        self._settle()
+        assert not is_restored(installation.vault.pk), "Two of the three nodes cover every signing quorum."
+        # Neither a node that wakes up late nor an old signature may change a final status.
+        self._put_to_sleep(0)
+        self._broadcast_old_signatures()
+        self._repeat_ids()
+        self._backend.add_customer()
+        self._deposit()
+        return [
+            *self._settle(),
+            *oracle.find_faults(self._backend, self._chain),
+            *oracle.find_statement_faults(self._backend, self._chain, rng),
+        ]
+
+    def _open_exchange(self):
+        backend, chain = self._backend, self._chain
+        self._opened_at, self._first_block = timezone.now() - timedelta(minutes=1), chain.height
+        for _ in range(2):
+            backend.add_customer()
+        # The second customer has no coins, so a sweep of the token must send gas.
+        first, second = backend.customers
+        for address, asset in itertools.product([*backend.own, first], chain.assets):
+            chain.deposit(address, asset, 500)
+        chain.deposit(second, chain.assets[-1], 500)
+        self._mine()
+
+    def _restore(self):
+        backend, installation, conditions = self._backend, self._installation, self._conditions
+        self._log("RESTORE")
+        installation.restore(loses_redis=conditions.loses_redis)
+        if conditions.loses_mempool:
+            self._chain.empty_mempool()
+        if conditions.runs_command:
+            installation.manage("restored", "enter")
+        self._put_to_sleep(conditions.sleepers)
+        # The backend, the workers and the nodes come back in any order.
+        steps = [self._repeat_ids, backend.add_customer, self._mine, self._mine, installation.sync_nodes]
+        for step in self._rng.sample(steps, len(steps)):
+            step()
+        if conditions.sleepers > 1:
+            self._do_business(2)
+            assert is_restored(installation.vault.pk), "One node cannot know what the other two have signed."
+            installation.asleep.remove(self._rng.choice(sorted(installation.asleep)))
+        if self._rng.random() < 0.5:
+            self._broadcast_old_signatures()
+        self._pass_time()
+        self._repair_addresses()
+        self._repeat_ids()
+
+    def _repair_addresses(self):
+        backend, installation = self._backend, self._installation
+        self._log("The operator repairs the addresses.")
+        last = max(backend.customers.values())
+        installation.manage(
+            "address_allocation", "start", "--vault", installation.vault.pk, "--index", last + 1
+        )
+        installation.run_workers()
+        self._adopt_addresses(FIRST_INDEX, last, "--deposits-since", self._opened_at.isoformat())
+        body = {"chain_id": self._chain.id, "from_block": self._first_block}
+        succeeded(backend.native.post(f"{backend.path}/deposits/rescan", body))
+
+    def _adopt_addresses(self, first, last, *more):
+        wallet = "--wallet", self._backend.wallet_id, "--chain", "ETH"
+        self._installation.manage("cobo", "adopt-addresses", *wallet, "--first", first, "--last", last, *more)
+
+    def _put_to_sleep(self, count):
+        self._installation.asleep = set(self._rng.sample(NAMES, count))
+        self._log(f"Asleep: {sorted(self._installation.asleep)}")
+
+    def _do_business(self, count):
+        actions = [self._deposit, self._add_customer, self._sweep, self._sweep, self._send_gas]
+        actions += [self._withdraw, self._withdraw, self._speed_up, self._cancel, self._cancel]
+        for action in self._rng.sample(actions, count):
+            action()
+            self._pass_time(self._rng.choice(list(Stage)))
+
+    def _new_amount(self):
+        return self._rng.randint(1, 4) + Decimal(next(self._serials)) / 1000
+
+    def _pick_customer(self):
+        return self._rng.choice(list(self._backend.customers))
+
+    def _deposit(self, to=None):
+        deposit = to or self._pick_customer(), self._rng.choice(self._chain.assets), self._new_amount()
+        self._log(f"Deposit {deposit}")
+        self._chain.deposit(*deposit)
+
+    def _add_customer(self):
+        self._backend.add_customer()
+        self._deposit(list(self._backend.customers)[-1])
+
+    def _sweep(self):
+        self._backend.sweep(self._rng.choice(self._chain.assets))
+        self._installation.run_workers()
+
+    def _pay(self, *terms, **options):
+        movement = Movement(self._rng.choice(self._backend.hot), *terms)
+        return self._backend.pay(movement, uses_cobo=self._rng.random() < 0.5, **options)
+
+    def _send_gas(self):
+        self._pay(self._pick_customer(), self._chain.coin, self._new_amount() / 1000, is_gas=True)
+
+    def _withdraw(self):
+        to = self._rng.choice((self._chain.payee, self._pick_customer()))
+        return self._pay(to, self._rng.choice(self._chain.assets), self._new_amount())
+
+    def _speed_up(self):
+        self._change_withdrawal(self._backend.speed_up, Stage.BROADCAST)
+
+    def _cancel(self):
+        self._change_withdrawal(
+            self._backend.cancel,
+            self._rng.choice((Stage.CREATED, Stage.SIGNING, Stage.BROADCAST, Stage.BROADCAST)),
+        )
+
+    def _change_withdrawal(self, change, stage):
+        payment = self._withdraw()
+        self._pass_time(stage)
+        if payment.transfer_id:
+            change(payment)
+
+    def _repeat_ids(self):
+        """Repeat requests like a queue that has lost its acknowledgements, except those of refunds."""
+        for payment in self._backend.payments.values():
+            if self._rng.random() < 0.6 and self._backend.outcome(payment) != REFUNDED:
+                self._backend.submit(payment)
+
+    def _broadcast_old_signatures(self):
+        self._log("Somebody broadcasts all signed transactions.")
+        for signed in self._backend.native_books.signed:
+            self._chain.offer(signed)
+
+    def _pass_time(self, stage=Stage.FINAL):
+        self._log(f"Time passes until {Stage(stage).name}.")
+        if stage >= Stage.SIGNING:
+            self._installation.ask_callbacks()
+            self._installation.sync_nodes(self._rng.randint(1, 7) if stage == Stage.SIGNING else _MAX_SYNCS)
+        if stage >= Stage.BROADCAST:
+            self._work()
+        if stage >= Stage.MINED:
+            self._mine(CONFIRMATIONS if stage == Stage.FINAL else 1)
+
+    def _mine(self, blocks=1):
+        for _ in range(blocks):
+            self._chain.mine()
+        self._work()
+
+    def _work(self):
+        self._installation.run_workers()
+        if self._rng.random() < 0.7:
+            self._deliver_events()
+
+    def _deliver_events(self):
+        events = self._installation.take_events()
+        for event in events:
+            if event["type"].startswith(("quorate.transfer.", "quorate.deposit.", "wallets.transaction.")):
+                self._log(event["type"], event["resource_version"], _summarize(event["data"]))
+        # The order has its own generator, so that one more event does not change the rest of the plan.
+        for event in random.Random(self._rng.random()).sample(events, len(events)):
+            self._backend.receive(event)
+
+    def _settle(self):
+        """Work until everything is final, and return what is not."""
+        for _ in range(_MAX_FINAL_ROUNDS):
+            self._pass_time()
+            self._deliver_events()
+            if not (unfinished := list(self._find_unfinished())):
+                break
+            self._backend.reconcile()
+        return unfinished
+
+    def _find_unfinished(self):
+        backend = self._backend
+        if is_restored(self._installation.vault.pk):
+            yield "The vault is still restored."
+        yield from (f"{each.id} has no outcome." for each in backend.open_payments())
+        yield from (f"{each.external_id} still runs." for each in Sweep.objects.exclude(look_at=None))
+        for kind in ("transfers", "deposits"):
+            for each in backend.list_all(kind):
+                if each["state"] not in FINAL_STATES:
+                    yield f"One of the {kind} is not final: {_summarize(each)}"
+
+
+def _summarize(data):
+    names = """
+        deposit_id transfer_id transaction_id external_id request_id state status from nonce amount asset held
+        creditable hold_reason state_reason waits_for
+    """
+    return " ".join(f"{name}={data[name]}" for name in names.split() if data.get(name) not in (None, ""))

@@ -1,0 +1,56 @@
+"""An exchange's books equal the chain although the coordinator's database is restored from a dump."""
+
+import os
+import traceback
+from contextlib import closing
+from functools import partial
+
+import pytest
+
+from quickstart.processes import ROOT
+from tests.live.differential.anvil import anvil
+from tests.live.restore.chain import EvmChain
+from tests.live.restore.installation import running_installation
+from tests.live.restore.scenario import Conditions, Scenario
+from tests.quorate.webhooks.receiver import Receiver
+
+SEEDS = [int(each) for each in os.environ.get("QUORATE_RESTORE_SEEDS", "").split()] or range(1, 31)
+# In this seed, a node sleeps, and the restore loses sweeps, a speed-up, a drop and the mempool.
+STORY_SEED = 13
+
+
+@pytest.mark.django_db(transaction=True)
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(each, marks=pytest.mark.story if each == STORY_SEED else pytest.mark.campaign)
+        for each in SEEDS
+    ],
+)
+def test_the_books_equal_the_chain_after_a_restore(seed, tmp_path):
+    path = ROOT / "var" / "restore" / f"seed-{seed}.log"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    try:
+        with path.open("w", buffering=1) as file:
+            run(seed, tmp_path, partial(print, file=file))
+    except BaseException as error:
+        # The next run of this seed must not overwrite the record of a failure.
+        kept = path.rename(path.with_stem(f"failed-{path.stem}-{os.getpid()}"))
+        error.add_note(
+            f"See {kept}, and repeat the run with QUORATE_RESTORE_SEEDS={seed} bin/campaign restore"
+        )
+        kept.write_text(kept.read_text() + traceback.format_exc())
+        raise
+
+
+def run(seed, folder, log):
+    log(f"Seed {seed}: {(conditions := Conditions.of_seed(seed))}")
+    with anvil(folder / "anvil.log") as process, closing(Receiver()) as callback:
+        chain = EvmChain(process)
+        with running_installation(folder / "nodes", chain, conditions.scan_mode) as installation:
+            try:
+                faults = Scenario(seed, installation, chain, callback.url, log).run()
+            finally:
+                log(*installation.describe_nodes(), sep="\n")
+    assert not faults, "\n".join(faults)
