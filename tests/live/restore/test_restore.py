@@ -15,8 +15,8 @@ from tests.live.restore.scenario import Conditions, Scenario
 from tests.quorate.webhooks.receiver import Receiver
 
 SEEDS = [int(each) for each in os.environ.get("QUORATE_RESTORE_SEEDS", "").split()] or range(1, 31)
-# In this seed, a node sleeps, and the restore loses sweeps, a speed-up, a drop and the mempool.
-STORY_SEED = 13
+# In this seed, the command is forgotten, two nodes sleep, and the restore loses a top-up and a cancellation.
+STORY_SEED = 11
 
 
 @pytest.mark.django_db(transaction=True)
