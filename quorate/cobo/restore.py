@@ -1,5 +1,7 @@
 """Orders that a restore has interrupted. They wait until the client repeats or cancels them."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 from uuid import UUID
 
@@ -11,10 +13,16 @@ from quorate.cobo import callbacks, statuses
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.publishing import publish
 from quorate.payments import restore_guard
-from quorate.payments.models import VaultRestore
+from quorate.payments.errors import VaultRestored
+from quorate.payments.models import Transfer, VaultRestore
 from quorate.payments.restore.release import release_repeated
 from quorate.payments.restore.state import require_not_restored
 from vaults.actors import Actor
+from vaults.errors import ErrorCode, ServiceError
+from vaults.models import Organisation
+from wire.codec.fields import WireError
+from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id
+from wire.signing.cobo_request import CoboOrder
 from wire.signing.signed_request import SignedHttpRequest
 
 # This is the `database_identity` of a held order that its repetition may release.
@@ -30,6 +38,24 @@ def hold_orders(restore: VaultRestore, **_: Any) -> None:
     # An order without `look_at` is held already, perhaps since a restore that no node was asked about.
     waiting = select_waiting().filter(entry__wallet__vault=restore.vault_id, look_at__isnull=False)
     waiting.update(database_identity=HELD, look_at=db_clock.now_for_write())
+
+
+@contextmanager
+def order_refusals_postponed(organisation: Organisation, body: CoboOrder) -> Iterator[None]:
+    """Raise `VaultRestored` in place of the refusal of an order that may have been paid before a restore."""
+    try:
+        yield
+    except (ServiceError, WireError) as error:
+        # A wallet's id shows its vault, even if the wallet is lost.
+        wallet_id = body.source.wallet_id.lower()
+        for vault_id in organisation.vaults.values_list("pk", flat=True):
+            if derive_wallet_id(str(vault_id), wallet_id[:8]) == wallet_id:
+                require_not_restored(vault_id)
+                # The operator has yet to restore the wallet or the address of this rebuilt transfer.
+                paid = Transfer.objects.filter(pk=derive_transaction_id(str(vault_id), body.request_id))
+                if getattr(error, "code", None) != ErrorCode.DUPLICATE and paid.exists():
+                    raise VaultRestored from None
+        raise
 
 
 @transaction.atomic

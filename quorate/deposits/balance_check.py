@@ -109,6 +109,8 @@ def _check_vault(chain: LeasedChain, scan: VaultScan, step: int) -> int:
             rows.append(row)
     unread = _compare(chain, rows) | set(scan.unread_tokens if first else ())
     changes: dict[str, Any] = {"checked_at": None} if has_new_token else {}
+    if has_new_token and scan.tokens and not scan.rescan_at:
+        changes["extended_at"] = now
     began = changes["check_block"] = scan.check_block if first else chain.cursor.final_number or 0
     if len(addresses) == count:
         changes |= {"check_index": addresses[-1].index + 1, "check_at": now}

@@ -14,7 +14,7 @@ from django.db.models import Q
 from quorate.deposits import differences
 from quorate.deposits.holding import Holding
 from quorate.deposits.leased_chain import LeasedChain
-from quorate.deposits.models import Adjustment, BalanceReading, Deposit, HoldReason
+from quorate.deposits.models import AddressBalance, Adjustment, BalanceReading, Deposit, HoldReason
 from quorate.deposits.reading.balances import read_pinned_balance
 from quorate.deposits.selectors import IS_HELD
 from quorate.payments.errors import ProviderUnavailable
@@ -37,9 +37,14 @@ def correct_balances(chain: LeasedChain, in_blocks: Q) -> None:
         if (closing := later.order_by("block_number").first()) is None:
             continue
         stored = differences.find_opening(closing), closing
-        for fresh in _read_from_each_url(chain, address.address, stored):
+        answers = list(_read_from_each_url(chain, address.address, stored))
+        for fresh in answers:
             with chain.writing():
-                if _is_correction(holding, stored, fresh):
+                if not _is_correction(holding, stored, fresh):
+                    continue
+                # The next reading shows whether the address has kept the money.
+                AddressBalance.objects.filter(holding.select()).update(is_due=True)
+                if _outweighs(stored, fresh, answers, has_later=later.exclude(pk=closing.pk).exists()):
                     BalanceReading.objects.bulk_update([each for each in fresh if each.pk], ["balance"])
                     differences.update_differences(holding, fresh[0].block_number, fresh[1].block_number)
                     break
@@ -57,6 +62,14 @@ def _read_from_each_url(chain: LeasedChain, address: str, stored: _Bounds) -> It
             fresh = list(chain.map(read, [(provider, copy(each)) for each in stored]))
             if all(each.balance is not None for each in fresh):
                 yield fresh
+
+
+def _outweighs(stored: _Bounds, fresh: _Bounds, answers: Sequence[_Bounds], *, has_later: bool) -> bool:
+    """Return whether an answer counts although other URLs may repeat the stored balances."""
+    old, new, *pairs = ([each.balance for each in bounds] for bounds in (stored, fresh, *answers))
+    # Without a later final reading, nothing else would contradict a URL that invents a deposit and its money.
+    is_disputed = new[1] > old[1] and not has_later and any(closing == old[1] for _, closing in pairs)
+    return pairs.count(new) >= pairs.count(old) and not is_disputed
 
 
 def _is_correction(holding: Holding, stored: _Bounds, fresh: _Bounds) -> bool:

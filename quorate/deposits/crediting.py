@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from django.db import models
 
 from quorate.deposits.models import Deposit
-from quorate.payments.models import Transfer
+from quorate.payments.models import Attempt, Transfer
 from tss.models import RequestType, State, TssRequest
 from wire.signing.own_addresses import FIRST_CUSTOMER_INDEX
 
@@ -15,7 +15,7 @@ class NotCreditable(models.TextChoices):
 
     GAS = "gas", "This is gas from the vault itself."
     OWN_ADDRESS = "own_address", "The receiving address is for the vault's own use."
-    UNKNOWN_TRANSFER = "unknown_transfer", "The vault paid this without a known transfer, so it may be gas."
+    UNKNOWN_TRANSFER = "unknown_transfer", "The vault paid this, and no transfer shows whether it is gas."
 
 
 def explain_not_creditable(
@@ -27,12 +27,21 @@ def explain_not_creditable(
     imports = TssRequest.objects.filter(organisation__in=owners, type=RequestType.IMPORT)
     imported = {vault for vault, state in imports.values_list("vault", "state") if state == State.SUCCEEDED}
 
+    # A request without a note is from a release in which no transfer could state that it is gas.
+    coins = [each.pk for each in transfers if each and not (each.token or each.sweep_id)]
+    unmarked = set(
+        Attempt.objects.filter(transfer__in=coins, request__note_details="").values_list(
+            "transfer", flat=True
+        )
+    )
+
     def explain(deposit: Deposit, transfer: Transfer | None) -> NotCreditable | None:
         if transfer and transfer.gas_for is not None:
             return NotCreditable.GAS
         is_reserved = deposit.address.index < FIRST_CUSTOMER_INDEX and deposit.vault_id not in imported
         if is_reserved or (transfer and transfer.sweep_id):
             return NotCreditable.OWN_ADDRESS
-        return NotCreditable.UNKNOWN_TRANSFER if deposit.internal and transfer is None else None
+        is_unknown = transfer.pk in unmarked if transfer else deposit.internal
+        return NotCreditable.UNKNOWN_TRANSFER if is_unknown else None
 
     return list(map(explain, deposits, transfers))

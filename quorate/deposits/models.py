@@ -73,6 +73,8 @@ class VaultScan(models.Model):
     tokens = models.JSONField(default=list)
     unread_tokens = models.JSONField(default=list)
     checked_at = models.DateTimeField(null=True, blank=True)
+    # This is when a token, or an address that may have been used before, was last added. A rescan clears it.
+    extended_at = models.DateTimeField(null=True, blank=True)
     # This maps each token to the last block in which no difference is searched, because all balances were
     # compared since, or the token was not scanned yet. `check_block` was final when this comparison began.
     compared = models.JSONField(default=dict, db_default={})

@@ -29,7 +29,7 @@ def _find_transfers(deposits: Sequence[Deposit]) -> list[Transfer | None]:
 
 
 def serialize_deposits(deposits: Sequence[Deposit]) -> list[responses.Deposit]:
-    """Serialize deposits with at most three queries. Load `address` with them."""
+    """Serialize deposits with at most four queries. Load `address` with them."""
     transfers = _find_transfers(deposits)
     return list(map(_serialize_deposit, deposits, transfers, explain_not_creditable(deposits, transfers)))
 

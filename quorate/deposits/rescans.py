@@ -1,5 +1,7 @@
 """Requests to look again for a vault's money: in past blocks, or at another address."""
 
+from uuid import UUID
+
 from django.db import transaction
 from django.db.models.functions import Least
 
@@ -50,7 +52,13 @@ def start_rescan(
         )
     now = db_clock.now_for_write()
     VaultScan.objects.filter(pk=scan.pk).update(
-        rescan_next=from_block, rescan_last=last, rescan_at=now, rescan_error="", check_at=now, check_index=0
+        rescan_next=from_block,
+        rescan_last=last,
+        rescan_at=now,
+        rescan_error="",
+        extended_at=None,
+        check_at=now,
+        check_index=0,
     )
     detail = {"chain_id": chain_id, "block": from_block, "last_block": last}
     actor.record_audit_event("vault.rescan_started", f"vault:{vault.pk}", detail, vault.organisation_id)
@@ -67,6 +75,13 @@ def watch_address(*, actor: Actor, vault: Vault, index: int) -> None:
     actor.record_audit_event(
         "vault.address_watched", f"vault:{vault.pk}", {"index": index}, vault.organisation_id
     )
+    note_extension(vault.pk)
     VaultScan.objects.filter(vault=vault).update(
         check_at=db_clock.now_for_write(), check_index=Least("check_index", index), checked_at=None
     )
+
+
+def note_extension(vault_id: UUID) -> None:
+    """Record that the vault's scans now cover addresses whose past they lack, unless a rescan reads it."""
+    scans = VaultScan.objects.filter(vault=vault_id, rescan_at=None).exclude(tokens=[])
+    scans.update(extended_at=db_clock.now_for_write())

@@ -14,6 +14,7 @@ from quorate.deposits import balance_check, retries, usage
 from quorate.deposits.leased_chain import LeasedChain
 from quorate.deposits.models import ChainCursor, VaultScan
 from quorate.deposits.reading.traces import may_trace
+from quorate.deposits.rescans import note_extension
 from quorate.deposits.scanner import Scanner
 from quorate.deposits.search import search_differences
 from quorate.deposits.selectors import followed_chains
@@ -139,6 +140,7 @@ class _Pass:
             VaultScan.objects.bulk_create(rows, batch_size=500, ignore_conflicts=True)
         while vault_id := addresses.watch_next_addresses():
             # Only a rescan may report what these addresses have received before.
+            note_extension(vault_id)
             VaultScan.objects.filter(vault=vault_id).update(
                 check_at=now, check_index=0, checked_at=None, compared={}
             )

@@ -223,6 +223,8 @@ class Transfer(models.Model):
     )
     state_reason = models.CharField(max_length=500, blank=True)
     version = models.PositiveIntegerField(default=0)
+    # After a restore, another transfer has turned out to pay the same id, so this payment is never broadcast.
+    is_duplicate = models.BooleanField(default=False, db_default=False)
     # After a restore, a held transfer keeps its nonce until somebody releases or cancels it.
     held = models.BooleanField(default=False, db_default=False)
     # This is the hash of the transaction that was mined, or else of the newest one that was broadcast, or
@@ -457,6 +459,8 @@ class CommitCounter(models.Model):
     # This names the counter's mark outside the database.
     key = models.UUIDField(default=uuid.uuid4)
     count = models.BigIntegerField(default=0)
+    # Commits since `counted_at` were not counted, because the mark could not be read.
+    is_behind = models.BooleanField(default=False, db_default=False)
     counted_at = models.DateTimeField()
     database_identity = models.CharField(max_length=100)  # See `restore_guard.copy_identity`.
     # This is when all vaults last entered the state Restored.

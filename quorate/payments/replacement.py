@@ -183,6 +183,8 @@ def replace_transfer(
         attempts = list(Attempt.objects.filter(transfer=transfer).exclude(state=AttemptState.VOID))
         if pending := next((each for each in attempts if each.state == AttemptState.PENDING), None):
             raise wrong_state(_explain_pending(pending, is_first=pending is attempts[0]))
+        if transfer.is_duplicate and not prepared.cancels:
+            raise wrong_state("Another transfer pays the same id, so this one can only be cancelled.")
         if transfer.held and not attempts:
             raise wrong_state(transfer.state_reason)
         if not attempts or (attempts[-1].cancels and not prepared.cancels):

@@ -241,6 +241,7 @@ def add_attempt(
     """
     details = details or AttemptDetails.following(Attempt.objects.filter(transfer=transfer).latest("id"))
     attempt = build_attempt(transfer, request, unsigned, position, details, withheld=withheld)
+    attempt.withheld |= transfer.is_duplicate and not attempt.cancels
     attempt.save()
     if transfer.held:
         lifecycle.change_transfer(transfer, held=False)

@@ -53,7 +53,8 @@ def expire_if_overdue(fresh: TssRequest) -> bool:
 def expire_overdue(limit: int = 200) -> None:
     """Expire up to `limit` overdue requests that have not started."""
     overdue = TssRequest.objects.filter(state__in=CANCELLABLE_STATES, expires_at__lte=timezone.now())
-    for request_id in list(overdue.order_by("expires_at").values_list("pk", flat=True)[:limit]):
+    # The order is random, so that requests which cannot expire yet do not hold up the others for ever.
+    for request_id in list(overdue.order_by("?").values_list("pk", flat=True)[:limit]):
         try:
             expire_request(request_id)
         except Exception:  # A request that cannot be expired must not stop the sweeper.

@@ -14,7 +14,6 @@ from quorate.cobo.drafts import BODIES, Draft
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.opt_in import show_status, translate_errors
 from quorate.cobo.responses import CoboFeeEstimate, CoboSubmission
-from quorate.payments.restore.state import refusals_postponed
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import ApiOperation, ref
 from wire.codec.client_fields import ClientFields
@@ -63,7 +62,7 @@ class _CreationView(_OrderView):
         self._release = partial(restore.release, order, body.description, request.credential.signed_request)
         if earlier := orders.find_earlier(order):
             return order, lambda: earlier
-        with refusals_postponed(request.organisation.vaults.all()):
+        with restore.order_refusals_postponed(request.organisation, body):
             draft = Draft.prepare(request.organisation, self.type, request.credential.signed_request)
         return order, partial(orders.submit, order, draft)
 

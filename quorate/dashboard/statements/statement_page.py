@@ -155,6 +155,9 @@ def _list_rows(report: Report) -> Iterator[dict[str, Any]]:
             "note": each["description"],
         }
     yield from list_balances("closing", statement["end_timestamp"] - 1)
+    for network in statement["networks"]:
+        if network["warnings"] and not network["assets"]:
+            yield {"network": network["name"], "amount": 0, "note": " ".join(network["warnings"])}
 
 
 def _describe_coverage(report: Report, network: Mapping[str, Any]) -> str:

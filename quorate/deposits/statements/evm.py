@@ -28,6 +28,7 @@ from quorate.deposits.models import (
 )
 from quorate.deposits.selectors import IS_HELD
 from quorate.deposits.statements.source import Asset, Coverage, Entry, Kind, Sums
+from quorate.payments import addresses
 from quorate.payments.balances import list_balance_assets
 from quorate.payments.models import Transfer
 from vaults import policies, upgrades
@@ -69,7 +70,9 @@ class EvmSource:
         )
         # Money from before the scan is in the opening balance only after the block in which it was found.
         complete_from = max(
-            cursor.starts_at, scan.vault.created_at, (found or _EARLIEST) + timedelta(seconds=1)
+            cursor.starts_at,
+            scan.extended_at or scan.vault.created_at,
+            (found or _EARLIEST) + timedelta(seconds=1),
         )
         before = self._own & Q(mined_at__lt=end)
         recent = before & Q(block_number__gt=cursor.final_number or 0)
@@ -80,7 +83,10 @@ class EvmSource:
             for rows in (unconfirmed, Outflow.objects.filter(recent), self._readings.filter(recent))
         )
         is_checked = scan.checked_at and not scan.unread_tokens and self._listed.keys() <= set(scan.tokens)
+        # Until the first free index is stated, the addresses that a restore has lost may not be watched.
+        may_lack_addresses = scan.vault.restores.exists() and addresses.read_state(scan.vault).problem
         warnings = {
+            "Addresses may be missing after a restore. State the first free index.": may_lack_addresses,
             "The figures include movements that are not final yet.": is_open,
             "The receipts include held deposits.": is_open and unconfirmed.filter(IS_HELD).exists(),
             "Some balances have not been compared with the chain, so money may be missing.": not is_checked,

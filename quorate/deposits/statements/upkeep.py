@@ -8,7 +8,9 @@ from functools import partial
 from itertools import groupby
 from operator import attrgetter
 from time import monotonic
-from typing import Any
+from typing import Any, TypeVar
+
+from django.db.models import Exists, OuterRef, QuerySet
 
 from foundation.runtime import db_clock
 from quorate.deposits.differences import STATEMENTS_SINCE, find_opening, update_unrecorded
@@ -33,21 +35,25 @@ _STEP_ROWS, _STEP_VAULTS, _STEP_ENTRIES = 64, 10, 2000
 _FINALITY_WAIT = timedelta(minutes=1)
 # A provider may never give an old block, so each process pauses its requests for the chain after a failure.
 _RETRY_S = 60
-_failed_at: dict[int, float] = {}
+_failed_at: dict[tuple[int, str], float] = {}
+_last_scan: dict[tuple[int, type], int] = {}
+_Row = TypeVar("_Row", Outflow, BalanceReading)
 
 
 def run_step(chain: LeasedChain) -> bool:
     """Do some of the chain's work, and return whether more is due."""
     if not upgrades.is_finished(STATEMENTS_SINCE):
         return False
-    has_more, failed_at = False, _failed_at.get(chain.chain_id)
-    if failed_at is None or monotonic() >= failed_at + _RETRY_S:
-        try:
-            has_more = _date_outflows(chain) | _date_readings(chain)
-        except ProviderUnavailable as error:
-            # This is no failure of the scan.
-            logger.warning("older records cannot be dated for statements: %s", error.message)
-            _failed_at[chain.chain_id] = monotonic()
+    has_more = False
+    for step in (_date_outflows, _date_readings):
+        key = chain.chain_id, step.__name__
+        if key not in _failed_at or monotonic() >= _failed_at[key] + _RETRY_S:
+            try:
+                has_more |= step(chain)
+            except ProviderUnavailable as error:
+                # This is no failure of the scan.
+                logger.warning("older records cannot be dated for statements: %s", error.message)
+                _failed_at[key] = monotonic()
     due = VaultScan.objects.filter(chain_id=chain.chain_id, sum_at__lte=db_clock.now_for_write())
     for scan in due.order_by("sum_at")[:_STEP_VAULTS]:
         with chain.writing():
@@ -81,9 +87,21 @@ def sum_days(scan: VaultScan, final_block: int) -> bool:
     return sum_at == now
 
 
+def _choose_rows(chain: LeasedChain, undated: "QuerySet[_Row]") -> list[_Row]:
+    """Return rows of the next vault in turn, so that a pruned block holds up no other vault."""
+    if not undated.exists():
+        return []
+    key, has_rows = (chain.chain_id, undated.model), Exists(undated.filter(address__vault=OuterRef("vault")))
+    scans = VaultScan.objects.filter(has_rows, chain_id=chain.chain_id).order_by("pk")
+    if (scan := scans.filter(pk__gt=_last_scan.get(key, 0)).first() or scans.first()) is None:
+        return []
+    _last_scan[key] = scan.pk
+    return list(undated.filter(address__vault=scan.vault_id).prefetch_related("address")[:_STEP_ROWS])
+
+
 def _date_outflows(chain: LeasedChain) -> bool:
     undated = Outflow.objects.filter(chain_id=chain.chain_id, vault_id=None)
-    rows, unknown = list(undated.prefetch_related("address")[:_STEP_ROWS]), defaultdict(list)
+    rows, unknown = _choose_rows(chain, undated), defaultdict(list)
     for row in rows:
         if time := _describe_by_transfers(row):
             _save_dated(chain, row, time)
@@ -96,7 +114,7 @@ def _date_outflows(chain: LeasedChain) -> bool:
         for row in unknown[block.header.number]:
             row.parts = found.get(Holding.of(row), [])
             _save_dated(chain, row, block.header.time)
-    return len(rows) == _STEP_ROWS
+    return bool(rows)
 
 
 def _describe_by_transfers(row: Outflow) -> datetime | None:
@@ -142,7 +160,7 @@ def _save_dated(chain: LeasedChain, row: Outflow, time: datetime) -> None:
 def _date_readings(chain: LeasedChain) -> bool:
     """Compute what the readings leave unrecorded. Only a reading with such an amount needs its time."""
     undated = BalanceReading.objects.filter(chain_id=chain.chain_id, vault_id=None)
-    rows = list(undated.prefetch_related("address")[:_STEP_ROWS])
+    rows = _choose_rows(chain, undated)
     numbers = {row.block_number for row in rows if row.unrecorded and not row.mined_at}
     blocks = chain.map(lambda number: read_transactions(chain.provider, number), numbers)
     times = {each.header.number: each.header.time for each in blocks}

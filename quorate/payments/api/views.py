@@ -52,7 +52,7 @@ class VaultTransferListView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
 
     def prepare(self, request: ApiRequest, **ids: str) -> tuple[OrderedTransfers, Plan]:
         vault = require_vault(request, ids["vault_id"])
-        with refusals_postponed([vault]):
+        with refusals_postponed(vault):
             ordered = bodies.parse_transfer(request, vault)
             return ordered, ordered.plan()
 
@@ -96,7 +96,7 @@ class TransferEstimateView(PreparingApiView[responses.TransferEstimate]):
 class TransferBatchView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
     def prepare(self, request: ApiRequest, **ids: str) -> tuple[OrderedTransfers, Plan]:
         vault = require_vault(request, ids["vault_id"])
-        with refusals_postponed([vault]), bodies.naming_rows():
+        with refusals_postponed(vault), bodies.naming_rows():
             ordered = bodies.parse_batch(request, vault)
             return ordered, ordered.plan()
 

@@ -34,7 +34,7 @@ def find_evidence() -> RestoreCause | None:
     if mark > counter.count and mark > load_counter().count:
         return RestoreCause.LOST_COMMITS
     if counter.database_identity != (identity := restore_guard.copy_identity()):
-        if not mark or mark < counter.count:
+        if not mark or mark < counter.count or counter.is_behind:
             return RestoreCause.MOVED
         CommitCounter.objects.update(database_identity=identity)
     return None
@@ -53,7 +53,9 @@ def count_if_due() -> None:
 
 def _count() -> None:
     # While the mark cannot be read, a restored counter could overtake it.
-    if restore_guard.try_read_mark(load_counter().key) is not None and find_evidence() is None:
-        CommitCounter.objects.update(count=F("count") + 1, counted_at=timezone.now())
+    if restore_guard.try_read_mark(load_counter().key) is None:
+        CommitCounter.objects.update(is_behind=True)
+    elif find_evidence() is None:
+        CommitCounter.objects.update(count=F("count") + 1, counted_at=timezone.now(), is_behind=False)
         counter = load_counter()
         restore_guard.raise_mark(counter.key, counter.count)

@@ -136,8 +136,7 @@ def _explain_hold(transfer: Transfer) -> str:
     attempts = [each for each in transfer.attempts.all() if each.state != AttemptState.VOID]
     if transfer.state != TransferState.AWAITING_APPROVAL or transfer.outcome or transfer.fills_gap:
         return ""
-    # These transfers would pay an id a second time.
-    if has_provider(transfer.account.chain_id) and any(each.withheld for each in attempts):
+    if transfer.is_duplicate:
         return ""
     # A later transfer got the nonce only because this one had been given up.
     later = transfer.account.transfers.filter(nonce=transfer.nonce, created_at__gt=transfer.created_at)
@@ -166,7 +165,7 @@ def _rebuild_attempt(
         unsigned,
         position,
         services.AttemptDetails(0, None),
-        withheld=transfer.pk == _derive_spare_id(details) or not has_provider(account.chain_id),
+        withheld=transfer.is_duplicate or not has_provider(account.chain_id),
     )
     attempt.state, attempt.finding, attempt.created_at = (
         AttemptState.LOST,
@@ -211,7 +210,10 @@ def _undo_repetition(transfer: Transfer, nonce: int) -> None:
     """
     repetition = Transfer.objects.get(pk=transfer.pk)
     repetition.pk, repetition.external_id, repetition.held = uuid4(), "", False
-    repetition.description = f"This repeated transfer {transfer.pk} after a restore, and must not be paid."
+    repetition.is_duplicate = True
+    repetition.description = (
+        f"This repeated transfer {transfer.pk} after a restore. Check that it is not paid."
+    )
     repetition.save(force_insert=True)
     for attempt in transfer.attempts.filter(request__state__in=CANCELLABLE_STATES):
         cancel_request(actor=ACTOR, request=attempt.request)
@@ -244,6 +246,7 @@ def _create_transfer(
     transfer.nonce_allocated, transfer.created_at = details.nonce_allocated, request.created_at
     # Receivers of `transfer_changed` may refuse version 0, but this transfer exists whatever they say.
     transfer.version = 1
+    transfer.is_duplicate = transfer.pk == _derive_spare_id(details)
     transfer.save(force_insert=True)
     senders = SweepSender.objects.filter(sweep=transfer.sweep_id)
     if transfer.gas_for is None:

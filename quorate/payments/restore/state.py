@@ -1,7 +1,7 @@
 """Entering the state "Restored", and asking whether a vault is in it."""
 
 import logging
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
 from typing import Any
@@ -47,16 +47,15 @@ def require_not_restored(vault_id: UUID) -> None:
 
 
 @contextmanager
-def refusals_postponed(vaults: Iterable[Vault]) -> Iterator[None]:
-    """Raise `VaultRestored` in place of a new transfer's refusal while one of these vaults is restored.
+def refusals_postponed(vault: Vault) -> Iterator[None]:
+    """Raise `VaultRestored` in place of a new transfer's refusal while the vault is restored.
 
     The database may lack the sender or the token of a paid transfer, whose refusal would cause a refund.
     """
     try:
         yield
     except (ServiceError, WireError):
-        if detection.find_evidence() or select_open().filter(vault__in=vaults).exists():
-            raise VaultRestored from None
+        require_not_restored(vault.pk)
         raise
 
 

@@ -5,6 +5,7 @@ import pytest
 from foundation.events.models import OutboxEvent
 from quorate.deposits.models import Deposit
 from quorate.deposits.reading.blocks import Movement
+from quorate.deposits.representation import serialize_deposits
 from quorate.payments import addresses, gas
 from quorate.payments.models import Transfer
 from tests.quorate.cobo.backend import adopt
@@ -53,6 +54,9 @@ def test_only_a_customers_money_is_creditable(backend, pipeline):
         assert reason(arrive()) == expected
         backend.create(destination=output(customer), **(GAS if is_gas else {}))
         assert reason(arrive()) == expected
+    TssRequest.objects.update(note_details="")
+    older = serialize_deposits(Deposit.objects.filter(internal=True))
+    assert {each["not_creditable_reason"] for each in older} == {"gas", "unknown_transfer"}
     TssRequest.objects.filter(type="KeyGen").update(type="Import")
     assert reason(deposit(pipeline.sender)) is None
 

@@ -78,3 +78,9 @@ def test_a_balance_without_an_earlier_reading_is_corrected_too(scan, again):
     # This pass may store a wrong balance for block 4, which only the next pass reads again.
     scan(*again)
     assert scan(*again) == "Confirmed"
+
+
+def test_one_url_cannot_confirm_a_deposit_against_the_others(scan, rows):
+    assert (scan(EMPTY), scan(TRUE, EMPTY)) == (HELD, HELD)
+    rows.reading(8, 100)
+    assert (scan(TRUE, EMPTY, EMPTY), scan(TRUE, EMPTY)) == (HELD, "Confirmed")

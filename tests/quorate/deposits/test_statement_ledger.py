@@ -5,11 +5,15 @@ from types import SimpleNamespace
 
 import pytest
 from django.contrib.auth.models import User
+from django.core.management import call_command
 
 from quorate.deposits import differences, settlement
-from quorate.deposits.models import AddressBalance, BalanceReading, DayTotals, Deposit, Outflow
+from quorate.deposits.models import AddressBalance, BalanceReading, DayTotals, Deposit, Outflow, VaultScan
+from quorate.deposits.rescans import note_extension
 from quorate.deposits.statements import daily, evm, upkeep
+from quorate.deposits.statements.evm import LATEST, EvmSource
 from quorate.deposits.statements.report import Report
+from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, Transfer, WatchedAddress
 from tests.foundation.db.query_plans import analyse, copy_row, count_rows_read
 from tests.quorate.deposits.books import OUTSIDE, Books, at
@@ -18,7 +22,7 @@ from tests.tss.simulation import SYSTEM
 from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import ServiceError
-from vaults.models import Member
+from vaults.models import Member, Vault
 
 OWN, OTHER = f"0x{'11' * 20}", f"0x{'22' * 20}"
 
@@ -150,3 +154,38 @@ def test_ten_times_the_history_reads_at_most_twice_the_rows(books, monkeypatch):
     small = count_rows(range(-200, 200))
     for before, after in zip(small, count_rows(range(-2000, -200), range(200, 2000)), strict=True):
         assert after.total() <= 2 * before.total(), after.most_common(2)
+
+
+def test_the_records_are_not_complete_before_an_address_joins_or_after_a_restore(books, rows):
+    def load_coverage():
+        return EvmSource(VaultScan.objects.get()).load_coverage(LATEST)
+
+    VaultScan.objects.update(tokens=[""])
+    before = load_coverage()
+    note_extension(rows.vault.pk)
+    assert load_coverage().complete_from > before.complete_from
+    call_command("restored", "enter")
+    [warning] = set(load_coverage().warnings) - set(before.warnings)
+    assert "after a restore" in warning
+
+
+def test_a_pruned_block_holds_up_only_its_own_vault(books, rows, monkeypatch):
+    other = Vault.objects.create(organisation=rows.organisation, name="Other", policy=rows.vault.policy)
+    VaultScan.objects.create(vault=other, chain_id=CHAIN)
+    address = WatchedAddress.objects.create(vault=other, index=0, address=OUTSIDE.lower())
+    Outflow.objects.filter(pk=rows.outflow(3, 1).pk).update(address=address)
+    rows.outflow(2, 1)
+    asked = []
+
+    def refuse(chain, outflows):
+        asked.append(outflows[0].block_number)
+        raise ProviderUnavailable(CHAIN, "pruned")
+
+    for name, value in (("_read_block", refuse), ("_RETRY_S", 0), ("_failed_at", {})):
+        monkeypatch.setattr(upkeep, name, value)
+    chain = SimpleNamespace(
+        chain_id=CHAIN, writing=nullcontext, map=map, cursor=SimpleNamespace(final_number=9)
+    )
+    for _ in range(2):
+        upkeep.run_step(chain)
+    assert sorted(asked) == [2, 3]

@@ -21,6 +21,7 @@ from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER
 from tests.quorate.rpc.conftest import VaultRpcClient
 from tests.tss.simulation import SYSTEM
+from tests.wire.cobo_bodies import source
 from tss.documents import parse_intent
 from tss.models import TssRequest
 from tss.services import expire_overdue
@@ -175,6 +176,10 @@ def test_a_late_node_stops_the_repetition_of_a_paid_id(site, is_signed):
         assert site.holders.run(request).state == "Succeeded"
     site.nodes["Bob"].restore_uploader.upload_missing(site.nodes["Bob"].transport)
     site.holders.run(request)
+    site.pipeline.track()
+    assert (
+        site.pipeline.api.post(f"/transfers/{Transfer.objects.get(external_id='').pk}/speed_up").status == 400
+    )
     site.pipeline.settle()
     assert (site.states(), site.paid) == ({"lost": "Confirmed"}, 1)
 
@@ -297,3 +302,17 @@ def test_cobos_orders_are_completed_or_wait_for_a_repetition(site, monkeypatch):
     site.pipeline.settle()
     assert [backend.status(id) for id in (paid, waiting, lost)] == ["Completed"] * 3
     assert (asked, len(site.chain.mined())) == (["paid", "lost", "waiting"], 3)
+
+
+def test_the_paid_order_of_a_lost_wallet_is_never_refused(site):
+    backend = Backend(site.pipeline)
+    site.back_up()
+    wallet, (address,) = backend.create_wallet()
+    backend.source = source(wallet, address)
+    backend.create(request_id="paid")
+    site.sign()
+    site.restore()
+    assert [backend.post(request_id=id).status for id in ("paid", "new")] == [503, 503]
+    assert backend.post(source=source("unknown", address)).status == 404
+    site.answer()
+    assert [backend.post(request_id=id).status for id in ("paid", "new")] == [503, 404]
