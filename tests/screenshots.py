@@ -70,7 +70,7 @@ def _save_console_pages(at, vault_id):
 
     at.open(f"/admin/vault/{vault_id}/")
     expect(page.get_by_role("region", name="Balances").locator(".q-amount").first).to_be_visible()
-    _save(page, "vault", height=600)
+    _save(page, "vault", height=900)
 
     at.open(f"/admin/desk/vault/{vault_id}/book/")
     _save(page, "address-book")

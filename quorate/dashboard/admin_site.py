@@ -149,6 +149,6 @@ class QuorateAdminSite(AdminSite):
         return HttpResponseRedirect(account_urls.PASSWORD)
 
     def index(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        from quorate.dashboard import views
+        from quorate.dashboard.overview.treasury import load_overview
 
-        return super().index(request, {**views.overview(request), **(extra_context or {})})
+        return super().index(request, {**load_overview(request), **(extra_context or {})})

@@ -58,22 +58,6 @@ def dashboard_view(site: AdminSite, view: Callable[..., Any]) -> Callable[..., H
 TemplateAndContext = tuple[str, dict[str, Any]]
 
 
-def overview(request: HttpRequest) -> dict[str, Any]:
-    """Return the context that the overview page shows in addition to the model tables."""
-    viewer = get_viewer(request)
-    if viewer is None:
-        return {}
-    waiting, more = selectors.inbox(viewer, size=5)
-    return {
-        "health": selectors.health(viewer),
-        "waiting": waiting,
-        "more": more,
-        "under_way": selectors.running_ceremonies(viewer),
-        "failed": selectors.recently_failed_requests(viewer),
-        "newest": selectors.newest_requests(viewer),
-    }
-
-
 def inbox(request: HttpRequest, viewer: Viewer) -> TemplateAndContext:
     """Show one page of the requests that are waiting for approval."""
     number = request.GET.get("page", "1")

@@ -397,7 +397,7 @@ class AddressBalance(AssetAtAddress):
 
 
 class Rate(models.Model):
-    """The price of one unit of an asset on one day. Only statements use it."""
+    """The price of one unit of an asset on one day. Only statements and overviews use it."""
 
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="+", db_index=False)
     # The currency's code and the asset's symbol are in upper case.

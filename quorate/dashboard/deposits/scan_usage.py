@@ -2,10 +2,11 @@
 
 from django.utils import timezone
 
-from chains.evm_networks import evm_chain, labelled_name
+from chains.evm_networks import evm_chain
 from quorate.deposits.models import ChainCursor
 from quorate.deposits.selectors import followed_chains
 from quorate.deposits.usage import count_daily_requests
+from wire.typed_input import chain_name
 
 _DELEGATED = ", which is read in full because a watched address delegates to a contract (EIP-7702)"
 
@@ -13,7 +14,7 @@ _DELEGATED = ", which is read in full because a watched address delegates to a c
 def describe_usage() -> str:
     """Return the total of each chain, or "" if none is scanned."""
     return "; ".join(
-        f"{count_daily_requests(each, timezone.now()):,} on {labelled_name(evm_chain(each.chain_id))}"
+        f"{count_daily_requests(each, timezone.now()):,} on {chain_name(evm_chain(each.chain_id))}"
         + (_DELEGATED if each.full_until and each.full_until > timezone.now() else "")
         for each in ChainCursor.objects.filter(chain_id__in=followed_chains()).order_by("pk")
     )

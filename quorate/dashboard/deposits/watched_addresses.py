@@ -11,12 +11,13 @@ from django.http import QueryDict
 from django.urls import reverse
 
 from chains.amounts import format_decimal
-from chains.evm_networks import evm_chain, labelled_name
+from chains.evm_networks import evm_chain
 from chains.schemes import ECDSA
 from foundation.runtime.trigram_index import contains_text
 from mpc.xpub import HARDENED
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.deposits.scan_usage import describe_usage
+from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search.query import parse_evm_address
@@ -28,6 +29,7 @@ from quorate.deposits.totals import load_totals
 from quorate.payments import accounts, addresses
 from quorate.payments.models import WatchedAddress
 from vaults.models import Curve, Vault
+from wire.typed_input import chain_name
 
 PAGE_SIZE = 20
 
@@ -70,7 +72,7 @@ def context(viewer: Viewer, vault: Vault, query: QueryDict) -> dict[str, Any]:
         "usage": describe_usage(),
         "problem": state.problem,
         "acts": list(_list_actions(viewer, vault, is_stopped=bool(state.problem))),
-        "chains": [(labelled_name(evm_chain(each["chain_id"])), each) for each in totals],
+        "chains": [(chain_name(evm_chain(each["chain_id"])), each) for each in totals],
     }
 
 
@@ -96,8 +98,9 @@ def _find(vault: Vault, values: dict[str, Any]) -> list[WatchedAddress]:
 def _describe_balance(row: AddressBalance) -> dict[str, str]:
     return {
         "id": str(row.pk),
-        "amount": f"{format_decimal(max(0, row.balance), row.decimals)} {row.asset or 'coins'}",
-        "chain": labelled_name(evm_chain(row.chain_id)),
+        "amount": f"{shorten(max(0, row.balance), row.decimals)} {row.asset or 'coins'}",
+        "exact": format_decimal(max(0, row.balance), row.decimals),
+        "chain": chain_name(evm_chain(row.chain_id)),
         "unexplained": format_signed(row.unexplained, row.decimals) if row.unexplained else "",
         "obstacle": find_obstacle(row) if row.unexplained else "",
     }

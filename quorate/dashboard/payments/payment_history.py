@@ -27,8 +27,9 @@ from chains.decoders.effects import (
     PaymentEffect,
     TextEffect,
 )
-from chains.evm_networks import KNOWN_CHAINS, evm_chain, evm_chain_id, labelled_name
+from chains.evm_networks import COIN_DECIMALS, KNOWN_CHAINS, evm_chain, evm_chain_id
 from foundation.runtime.trigram_index import contains_text
+from quorate.dashboard.display.amounts import MINUS, shorten
 from quorate.dashboard.forms.date_range import DateRangeForm, in_period
 from quorate.dashboard.payments.payment_status import (
     DEPOSIT_STATUSES,
@@ -38,7 +39,7 @@ from quorate.dashboard.payments.payment_status import (
     prefetch_transfers,
     request_status,
 )
-from quorate.dashboard.payments.transfer_details import describe_transfers
+from quorate.dashboard.payments.transfer_details import coin_symbol, describe_transfers
 from quorate.dashboard.search import deposit_search, index, untracked_requests
 from quorate.dashboard.search.distinct_values import distinct_values
 from quorate.dashboard.search.query import (
@@ -51,6 +52,7 @@ from quorate.dashboard.search.query import (
     parse_query,
 )
 from quorate.dashboard.search.terms import effect_terms, identifier_term, transfer_terms
+from quorate.deposits.matching import find_watched
 from quorate.deposits.models import Deposit, DepositState
 from quorate.deposits.selectors import IS_HELD, followed_chains
 from quorate.payments import queue
@@ -64,6 +66,7 @@ from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
 from wire.policy.address_book import AddressBook
 from wire.summaries.effects import describe_effect, format_amount, is_fee
+from wire.typed_input import chain_name
 
 Source = TssRequest | Transfer | Deposit
 
@@ -100,7 +103,8 @@ class Payment:
     """One amount for one recipient, or another action that can move funds.
 
     `title` is the amount with its asset, or a description of the action. `name` is the recipient's name in
-    the address book. All fields but `title` may be "".
+    the address book, or the label of the vault's own address. `signed` is the rounded amount with its sign,
+    and `sender` is the name of a deposit's sender. All texts but `title` may be "".
     """
 
     title: str
@@ -108,10 +112,14 @@ class Payment:
     address: str = ""
     name: str = ""
     symbol: str = ""
+    signed: str = ""
+    fee: str = ""
+    sender: str = ""
+    is_internal: bool = False
 
     @property
     def chain_name(self) -> str:
-        return labelled_name(self.chain)
+        return chain_name(self.chain)
 
 
 @dataclass(frozen=True)
@@ -165,7 +173,7 @@ class PaymentFilterForm(DateRangeForm):
         used = (evm_chain(id) for id in sorted(ids))
         chains = dict.fromkeys((*used, *KNOWN_CHAINS, *ADDRESS_VALIDATORS, _COSMOS))
         field: Any = self.fields["chain"]
-        field.choices = [("", "Any"), *((_chain_choice(each), labelled_name(each)) for each in chains)]
+        field.choices = [("", "Any"), *((_chain_choice(each), chain_name(each)) for each in chains)]
 
 
 def search_payments(vault: Vault, book: AddressBook, filters: PaymentFilterForm, after: str) -> HistoryPage:
@@ -193,7 +201,7 @@ def _load_page(
     # Several queries can find the same source. The result of the first query counts.
     for position, (source, _) in enumerate(groupby(sources)):
         if len(rows) == size or (position >= size * _SCAN_FACTOR and (rows or monotonic() > deadline)):
-            return HistoryPage(rows, after)
+            return HistoryPage(_mark_internal(vault, rows), after)
         after = str(source.pk)
         if isinstance(source, Transfer):
             if not getattr(source, "found_by_batch", False) or _has_all(
@@ -201,10 +209,22 @@ def _load_page(
             ):
                 rows.append(_describe_transfer(source, book))
         elif isinstance(source, Deposit):
-            rows.append(describe_deposit(source))
+            rows.append(describe_deposit(source, book))
         elif payments := [each for each in _list_payments(source, book, patterns) if _matches(each, values)]:
             rows.append(_describe_request(source, payments))
-    return HistoryPage(rows, "")
+    return HistoryPage(_mark_internal(vault, rows), "")
+
+
+def _mark_internal(vault: Vault, rows: list[HistoryRow]) -> list[HistoryRow]:
+    """Mark the payments to the vault's own addresses."""
+    sent = [row.payments for row in rows if not row.deposit]
+    watched = find_watched({each.address.lower() for payments in sent for each in payments})
+    own = {each.address: each.label or each.external_id for each in watched if each.vault_id == vault.pk}
+    for payments in sent:
+        for n, each in enumerate(payments):
+            if each.signed and each.address.lower() in own:
+                payments[n] = replace(each, is_internal=True, name=each.name or own[each.address.lower()])
+    return rows
 
 
 def _read_sources(
@@ -338,12 +358,18 @@ def _select_deposits(vault: Vault, book: AddressBook, values: Mapping[str, Any])
     return deposit_search.match_deposits(rows, WatchedAddress.objects.filter(vault=vault), values, book)
 
 
-def describe_deposit(deposit: Deposit) -> HistoryRow:
+def describe_deposit(deposit: Deposit, book: AddressBook | None = None) -> HistoryRow:
     """Return a deposit's row. It shows the vault's own address, so that nobody copies a sender."""
-    address = deposit.address
-    title = f"+{format_decimal(deposit.amount, deposit.decimals)} {deposit.asset or 'coins'}"
+    address, chain, symbol = deposit.address, evm_chain(deposit.chain_id), deposit.asset or "coins"
+    sender = book.find_recipient(chain, deposit.sender) if book else None
     payment = Payment(
-        title, evm_chain(deposit.chain_id), address.checksummed, address.label or address.external_id
+        f"+{format_decimal(deposit.amount, deposit.decimals)} {symbol}",
+        chain,
+        address.checksummed,
+        address.label or address.external_id,
+        signed=f"{shorten(deposit.amount, deposit.decimals, '+')} {symbol}",
+        sender=sender.name if sender else "",
+        is_internal=deposit.internal,
     )
     url = reverse("admin:deposit", args=[deposit.pk])
     return HistoryRow(deposit, url, deposit_status(deposit), [payment], "")
@@ -351,7 +377,13 @@ def describe_deposit(deposit: Deposit) -> HistoryRow:
 
 def _describe_transfer(transfer: Transfer, book: AddressBook) -> HistoryRow:
     (line,) = describe_transfers([transfer], book)
-    payment = Payment(line.title, evm_chain(transfer.account.chain_id), transfer.recipient, line.name)
+    chain_id, signed, fee = transfer.account.chain_id, "", ""
+    if not transfer.fills_gap and (transfer.token or not transfer.data):
+        rounded = f"{shorten(-transfer.amount, transfer.decimals)} {transfer.asset or 'coins'}"
+        signed = MINUS + line.title if transfer.state == TransferState.AWAITING_APPROVAL else rounded
+    if transfer.fee_paid is not None:
+        fee = f"{shorten(transfer.fee_paid, COIN_DECIMALS)} {coin_symbol(book, chain_id)}"
+    payment = Payment(line.title, evm_chain(chain_id), transfer.recipient, line.name, signed=signed, fee=fee)
     note = "" if transfer.fills_gap else transfer.description
     return HistoryRow(transfer, reverse("admin:transfer", args=[transfer.pk]), line.status, [payment], note)
 
@@ -398,9 +430,9 @@ def _describe_action(effect: Effect, book: AddressBook) -> Payment:
     else:
         title, address = amount, effect.to
     memos = effect.memos if isinstance(effect, PaymentEffect) else ()
-    return Payment(
-        title, asset.chain, address, _name(book, asset.chain, address, asset.contract, memos), symbol
-    )
+    name = _name(book, asset.chain, address, asset.contract, memos)
+    signed = MINUS + title if title[0].isdecimal() else ""
+    return Payment(title, asset.chain, address, name, symbol, signed)
 
 
 def _name(book: AddressBook, chain: str, address: str, token: str = "", memos: tuple[str, ...] = ()) -> str:

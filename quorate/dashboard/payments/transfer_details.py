@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from chains.amounts import format_decimal
-from chains.evm_networks import evm_chain, labelled_name
+from chains.evm_networks import evm_chain
 from mpc.curves import SECP256K1
 from quorate.dashboard.payments.payment_status import Status, signed_attempt_status, transfer_status
 from quorate.payments import accounts, queue
@@ -16,6 +16,7 @@ from tss.models import OPEN_STATES, State, TssRequest
 from vaults.models import Vault
 from wire.policy.address_book import AddressBook
 from wire.signing.transfer_request import COIN_DECIMALS, EvmCall
+from wire.typed_input import chain_name
 
 
 @dataclass(frozen=True)
@@ -133,7 +134,7 @@ def _describe(
         status,
         title=_title(transfer),
         name=recipient.name if recipient else "",
-        chain=labelled_name(chain),
+        chain=chain_name(chain),
         fee="" if transfer.fee_paid is None else f"{format_decimal(transfer.fee_paid, COIN_DECIMALS)} {coin}",
         max_fee=f"{format_decimal(max_fee, COIN_DECIMALS)} {coin}",
         delay=f"It waits for nonce {delay['nonce']}. {delay['reason']}" if delay else "",

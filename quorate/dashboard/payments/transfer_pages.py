@@ -12,7 +12,7 @@ from django.http import HttpRequest, JsonResponse
 from django.urls import reverse
 
 from chains.amounts import format_decimal
-from chains.evm_networks import evm_chain, labelled_name
+from chains.evm_networks import evm_chain
 from quorate.dashboard import actions
 from quorate.dashboard.forms.base import get_or_404
 from quorate.dashboard.payments import transfer_details
@@ -26,6 +26,7 @@ from tss.reports.explanation import explain_request
 from vaults import policies
 from vaults.models import Vault
 from wire.policy.address_book import AddressBook
+from wire.typed_input import chain_name
 
 # A queue shows its first transfers, which are those that can delay the others.
 _QUEUE_SIZE = 20
@@ -144,7 +145,7 @@ def load_queues(
         queues.append(
             AccountQueue(
                 account,
-                labelled_name(evm_chain(account.chain_id)),
+                chain_name(evm_chain(account.chain_id)),
                 len(ids[account.pk]),
                 transfer_details.describe_transfers(transfers, book),
                 actions.fill_gap_actions(viewer, transfers[-1]),

@@ -10,7 +10,9 @@ from django.db.models import Q
 from django.http import Http404
 
 from chains.amounts import MAX_DECIMALS, format_decimal
-from chains.evm_networks import evm_chain, labelled_name
+from chains.evm_networks import evm_chain
+from quorate.dashboard.display.amounts import shorten
+from quorate.dashboard.overview.prices import Prices, Worth
 from quorate.dashboard.payments import transfer_pages
 from quorate.deposits.ledger import read_total
 from quorate.deposits.models import AddressBalance, VaultScan
@@ -20,11 +22,11 @@ from quorate.payments.balance_cache import Holding
 from quorate.payments.models import BalanceSnapshot
 from quorate.payments.provider import configured_chains
 from vaults.models import Vault
+from wire.typed_input import chain_name
 
 # Maps (chain id, address) to the most that queued transfers can spend, by token contract.
 _Reserved = Mapping[tuple[int, str], Counter[str]]
 
-_SHOWN_DECIMALS = 8
 # This stands for all watched addresses that a snapshot does not have.
 _OTHERS = "Other addresses"
 
@@ -42,6 +44,7 @@ class BalanceLine:
     queued: str = ""
     available: str = ""
     addresses: tuple[tuple[str, str], ...] = ()
+    worth: Worth | None = None
 
 
 @dataclass(frozen=True)
@@ -56,15 +59,20 @@ class VaultBalances:
     address: str
     # So many transfers are queued that the lines leave out what they reserve.
     is_crowded: bool = False
+    worth: Worth | None = None
 
 
 @dataclass(frozen=True)
 class VaultTotal:
     """A vault's assets over all chains. `read_at` is the oldest reading. `failed` means a refresh failed."""
 
-    amounts: list[str]
+    sums: Counter[str]
     read_at: datetime | None
     failed: bool
+
+    @property
+    def amounts(self) -> list[str]:
+        return [f"{shorten(amount)} {symbol}" for symbol, amount in self.sums.items()]
 
 
 def load_balances(vault: Vault, address: str, max_age: timedelta) -> VaultBalances | None:
@@ -82,11 +90,13 @@ def load_balances(vault: Vault, address: str, max_age: timedelta) -> VaultBalanc
     reserved = {} if is_crowded else _load_reserved(vault, snapshots)
     _add_other_addresses(snapshots)
     by_chain = {snapshot.chain_id: snapshot for snapshot in snapshots}
+    prices = Prices([vault])
     return VaultBalances(
-        [line for snapshot in snapshots for line in _describe_chain(snapshot, address, reserved)],
-        [(labelled_name(evm_chain(chain_id)), by_chain.get(chain_id)) for chain_id in configured_chains()],
+        [line for snapshot in snapshots for line in _describe_chain(snapshot, address, reserved, prices)],
+        [(chain_name(evm_chain(chain_id)), by_chain.get(chain_id)) for chain_id in configured_chains()],
         address,
         is_crowded,
+        None if address else prices.appraise(_total(snapshots).sums),
     )
 
 
@@ -98,15 +108,6 @@ def load_totals(vaults: Sequence[Vault]) -> dict[uuid.UUID, VaultTotal]:
     for snapshot in rows:
         snapshots[snapshot.vault_id].append(snapshot)
     return {vault_id: _total(each) for vault_id, each in snapshots.items()}
-
-
-def shorten(amount: int, decimals: int) -> str:
-    """Format a total with at most eight decimals. "…" marks a cut; the list of addresses stays exact."""
-    rest = amount % 10 ** max(0, decimals - _SHOWN_DECIMALS)
-    if not rest:
-        return format_decimal(amount, decimals)
-    whole, _, fraction = format_decimal(amount - rest, decimals).partition(".")
-    return f"{whole}.{fraction.ljust(_SHOWN_DECIMALS, '0')}…"
 
 
 def _add_other_addresses(snapshots: Sequence[BalanceSnapshot]) -> None:
@@ -135,7 +136,7 @@ def _total(snapshots: Sequence[BalanceSnapshot]) -> VaultTotal:
             name = holding["symbol"] or f"coins on chain {snapshot.chain_id}"
             sums[name] += int(holding["balance"] or 0) * 10 ** (MAX_DECIMALS - holding["decimals"])
     return VaultTotal(
-        [f"{shorten(amount, MAX_DECIMALS)} {name}" for name, amount in sums.items() if amount],
+        +sums,
         min((snapshot.read_at for snapshot in snapshots if snapshot.read_at), default=None),
         any(snapshot.error for snapshot in snapshots),
     )
@@ -161,17 +162,21 @@ def _load_reserved(vault: Vault, snapshots: Sequence[BalanceSnapshot]) -> _Reser
     return reserved | {(chain_id, _OTHERS): amounts for chain_id, amounts in others.items()}
 
 
-def _describe_chain(snapshot: BalanceSnapshot, address: str, reserved: _Reserved) -> list[BalanceLine]:
+def _describe_chain(
+    snapshot: BalanceSnapshot, address: str, reserved: _Reserved, prices: Prices
+) -> list[BalanceLine]:
     by_asset: defaultdict[str, list[Holding]] = defaultdict(list)
     for holding in snapshot.holdings:
         if address in ("", holding["address"]):
             by_asset[holding["contract"]].append(holding)
-    return [_describe_asset(snapshot.chain_id, holdings, reserved) for holdings in by_asset.values()]
+    return [_describe_asset(snapshot.chain_id, holdings, reserved, prices) for holdings in by_asset.values()]
 
 
-def _describe_asset(chain_id: int, holdings: Sequence[Holding], reserved: _Reserved) -> BalanceLine:
+def _describe_asset(
+    chain_id: int, holdings: Sequence[Holding], reserved: _Reserved, prices: Prices
+) -> BalanceLine:
     """Add up the holdings of one asset."""
-    asset, chain = holdings[0], labelled_name(evm_chain(chain_id))
+    asset, chain = holdings[0], chain_name(evm_chain(chain_id))
     symbol, decimals = asset["symbol"] or "Coin", asset["decimals"]
     balances = {each["address"]: int(each["balance"]) for each in holdings if each["balance"] is not None}
     if len(balances) < len(holdings):
@@ -184,8 +189,9 @@ def _describe_asset(chain_id: int, holdings: Sequence[Holding], reserved: _Reser
         symbol,
         chain,
         balance=shorten(sum(balances.values()), decimals),
-        queued=format_decimal(sum(queued.values()), decimals) if any(queued.values()) else "",
+        queued=shorten(sum(queued.values()), decimals) if any(queued.values()) else "",
         available=shorten(available, decimals),
+        worth=prices.appraise({asset["symbol"]: sum(balances.values()) * 10 ** (MAX_DECIMALS - decimals)}),
         addresses=tuple(
             (address, format_decimal(balance, decimals)) for address, balance in balances.items() if balance
         ),

@@ -11,6 +11,9 @@ from django.urls import reverse
 from quorate.dashboard import actions, selectors
 from quorate.dashboard.deposits import deposit_addresses, watched_addresses
 from quorate.dashboard.display import diagrams
+from quorate.dashboard.overview.chart import load_chart
+from quorate.dashboard.overview.prices import Prices
+from quorate.dashboard.overview.treasury import count_held_deposits
 from quorate.dashboard.payments import payment_history, transfer_pages, vault_balances
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.statements import statement_page
@@ -90,6 +93,7 @@ def overview(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAnd
         **_tab_context(viewer, vault, "overview"),
         **_live_context(viewer, vault, address, balance_cache.MIN_AGE),
         "live_url": reverse("admin:balances", args=[vault.pk]) + query,
+        "chart": None if address else load_chart([vault], Prices([vault]), request.GET.get("chart", "")),
         "freezing": load_freeze_panel(viewer, vault),
         "vault_history": load_history_panel(viewer, vault),
         "old_shares": load_old_shares_panel(viewer, vault),
@@ -100,7 +104,7 @@ def overview_live(request: HttpRequest, viewer: Viewer, vault_id: str) -> JsonRe
     """Return the current HTML of the changing parts of a vault's overview, for live.js."""
     vault = get_vault_or_404(viewer, vault_id)
     context = _live_context(viewer, vault, request.GET.get("address", ""), _OPEN_PAGE_MAX_AGE)
-    parts = ("vault_health", "balances", "vault_activity")
+    parts = ("vault_health", "vault_attention", "balances", "vault_activity")
     return live_update_response(request, context["health"].level, "", context, parts)
 
 
@@ -245,6 +249,7 @@ def _live_context(viewer: Viewer, vault: Vault, address: str, max_age: timedelta
         "health": vault_health.assess([vault])[vault.pk],
         "balances": vault_balances.load_balances(vault, address, max_age),
         "waiting": waiting,
+        "held": count_held_deposits([vault]),
         "more_waiting": more,
         "unmined": transfer_pages.count_signed(vault),
         "latest": payment_history.latest_payments(vault, book, _OVERVIEW_ROWS),

@@ -23,8 +23,8 @@ OUTSIDE = SENDER.lower()
 
 
 def at(time):
-    """Return a time of 2026, such as "01-31 12:00"."""
-    return datetime.fromisoformat(f"2026-{time}").replace(tzinfo=UTC)
+    """Return a time of 2026, such as "01-31 12:00". A datetime is returned unchanged."""
+    return time if isinstance(time, datetime) else datetime.fromisoformat(f"2026-{time}").replace(tzinfo=UTC)
 
 
 class Books:
@@ -38,16 +38,17 @@ class Books:
         ChainCursor.objects.update_or_create(chain_id=chain_id, defaults=cursor)
         self.scan = VaultScan.objects.create(vault=vault, chain_id=chain_id, checked_at=start, tokens=[""])
 
-    def pay(self, time, sender, recipient, amount, fee=0, data_fee=0, hash=None):
+    def pay(self, time, sender, recipient, amount, fee=0, data_fee=0, hash=None, token=""):
         """Record a final block with one transaction, and cache the sums."""
         self.number += 1
         number, hash = self.number, hash or f"0x{secrets.token_hex(32)}"
-        self.balances[sender] -= amount + fee + data_fee
-        self.balances[recipient] += amount
+        coins = 0 if token else amount
+        self.balances[sender] -= coins + fee + data_fee
+        self.balances[recipient] += coins
         block = BlockContents(
             Block(number, block_hash(number), at(time), None, None),
             0,
-            [Movement(hash, "", sender, recipient, amount, is_transaction_value=True)],
+            [Movement(hash, token, sender, recipient, amount, is_transaction_value=not token)],
             {hash: Receipt(hash, number, block_hash(number), True, fee + data_fee, (), data_fee)},
             fields={hash: {}},
             rules=get_rules(self.chain_id),

@@ -133,7 +133,7 @@ def test_transfers_and_raw_signed_payments_appear_in_one_history(pipeline, olga,
     def found(**query):
         return [row.source for row in page(olga, "transfers", first.vault_id, **query).context["history"]]
 
-    assert f"3 ETH on Ethereum Acme {RECIPIENT} Awaiting approval" in words(
+    assert f"Ethereum To Acme {RECIPIENT} Awaiting approval \u22123 ETH" in words(
         page(olga, "transfers", last.vault_id)
     )
     assert found() == found(chain=1) == found(state="AwaitingApproval") == [last, raw, first]

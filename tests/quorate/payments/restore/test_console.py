@@ -35,6 +35,7 @@ def test_an_administrator_ends_the_state_and_an_operator_decides(site):
     ada, olga = map(recently_logged_in, ("ada", "olga"))
     url = reverse("desk:restore", args=[site.vault.pk])
     assert url in read("admin:vault")
+    assert url in ada.get(reverse("admin:index")).text
     assert "Main group: 1 more answer needed" in read("desk:restore")
     assert site.pipeline.api.get(site.pipeline.path).json["restored"]
     assert olga.post(url, {"reason": "I am sure."}).status_code == 403
@@ -46,6 +47,7 @@ def test_an_administrator_ends_the_state_and_an_operator_decides(site):
 
     assert "2 held transfers" in read("desk:restore")
     assert "Transfers held" in read("admin:vault")
+    assert "Transfers held" in ada.get(reverse("admin:index")).text
     assert read_gauge("quorate_transfers_held")["1"] == 2
     assert "Resume or cancel" in read("admin:transfer", lost.pk)
     assert "external id lost" in read("desk:held_transfer", lost.pk)

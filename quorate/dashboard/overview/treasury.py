@@ -1,0 +1,74 @@
+"""The money and the problems of all vaults that a viewer may see, for the console's overview."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any
+
+from django.db.models import Count
+from django.http import HttpRequest
+
+from quorate.dashboard import selectors
+from quorate.dashboard.display.amounts import shorten
+from quorate.dashboard.overview.chart import load_chart
+from quorate.dashboard.overview.prices import Prices
+from quorate.dashboard.payments.vault_balances import load_totals
+from quorate.dashboard.permissions import Viewer, get_viewer
+from quorate.dashboard.vaults import vault_health
+from quorate.deposits.models import Deposit
+from quorate.deposits.selectors import IS_HELD
+from quorate.payments import balance_cache
+from vaults.models import Vault
+
+# The page lists and charts this many vaults, because each vault's chart costs queries of its own.
+_SHOWN = 5
+
+
+def load_overview(request: HttpRequest) -> dict[str, Any]:
+    """Return the context that the overview page shows in addition to the model tables."""
+    viewer = get_viewer(request)
+    if viewer is None:
+        return {}
+    waiting, more = selectors.inbox(viewer, size=5)
+    return {
+        **_load_treasury(viewer, request.GET.get("chart", "")),
+        "health": selectors.health(viewer),
+        "waiting": waiting,
+        "more": more,
+        "under_way": selectors.running_ceremonies(viewer),
+        "failed": selectors.recently_failed_requests(viewer),
+        "newest": selectors.newest_requests(viewer),
+    }
+
+
+def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
+    """Return the context of the overview's figures, and wake a worker for balances that were never read."""
+    vaults, more = selectors.list_vaults(viewer, "")
+    totals, health, prices = load_totals(vaults), vault_health.assess(vaults), Prices(vaults)
+    unread = [each for each in vaults if each.pk not in totals and balance_cache.has_balances(each)]
+    for vault in unread[:_SHOWN]:
+        balance_cache.request_refresh(vault, [], balance_cache.MIN_AGE)
+    funds = {each: totals[each.pk].sums if each.pk in totals else Counter() for each in vaults}
+    shown = sorted(vaults, key=lambda each: (-prices.add_up(funds[each]), not funds[each]))[:_SHOWN]
+    sums = sum(funds.values(), Counter[str]())
+    assets = sorted(sums.items(), key=lambda each: -(prices.convert(*each) or 0))
+    return {
+        "problems": [
+            (x, health[x.pk]) for bad in ("bad", "warn") for x in vaults if health[x.pk].level == bad
+        ],
+        "held": count_held_deposits(vaults),
+        "vaults": [(x, health[x.pk], totals.get(x.pk), prices.appraise(funds[x])) for x in shown],
+        "vault_limit": more and len(vaults),
+        "assets": [(symbol, shorten(amount), prices.appraise({symbol: amount})) for symbol, amount in assets],
+        "worth": prices.appraise(sums),
+        "read_at": min((each.read_at for each in totals.values() if each.read_at), default=None),
+        "unread": len(unread),
+        "is_stale": any(each.failed for each in totals.values()),
+        "chart": load_chart([each for each in shown if balance_cache.has_balances(each)], prices, chart),
+    }
+
+
+def count_held_deposits(vaults: Sequence[Vault]) -> list[tuple[Vault, int]]:
+    """Return each vault that has held deposits, and their number."""
+    rows = Deposit.objects.filter(IS_HELD, vault__in=vaults)
+    counts = dict(rows.order_by().values_list("vault").annotate(Count("pk")))
+    return [(each, counts[each.pk]) for each in vaults if each.pk in counts]
