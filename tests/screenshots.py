@@ -19,7 +19,7 @@ from quickstart.processes import ROOT, python_command
 from tests.services.browser import chromium, save_screenshot, tab
 
 PICTURES = ROOT / "docs" / "pictures"
-_VIEWPORT = {"width": 1100, "height": 760}
+_VIEWPORT = {"width": 1100, "height": 830}
 # The manual's column is 700 pixels wide, so the text of a wider picture would be too small.
 _MANUAL_VIEWPORT = {"width": 860, "height": 850}
 
@@ -39,7 +39,7 @@ def main():
 
 def save_approval(tour_link):
     with chromium() as browser:
-        page = browser.new_page(viewport={"width": 860, "height": 756})
+        page = browser.new_page(viewport={"width": 860, "height": 850})
         page.goto(tour_link)
         page.get_by_role("link", name="Review the payment").click()
         expect(page.get_by_role("button", name="Approve")).to_be_enabled()
@@ -70,7 +70,7 @@ def _save_console_pages(at, vault_id):
 
     at.open(f"/admin/vault/{vault_id}/")
     expect(page.get_by_role("region", name="Balances").locator(".q-amount").first).to_be_visible()
-    _save(page, "vault", height=900)
+    _save(page, "vault")
 
     at.open(f"/admin/desk/vault/{vault_id}/book/")
     _save(page, "address-book")
@@ -81,7 +81,7 @@ def _save_console_pages(at, vault_id):
     asset.select_option(asset.locator("option[value*='31337']").first.get_attribute("value"))
     page.get_by_label("Amount").fill("0.75")
     page.get_by_label("Note for approvers").fill("Invoice 2041")
-    _save(page, "pay")
+    _save(page, "pay", height=960)
 
     at.open(f"/admin/vault/{vault_id}/transfers/")
     _save(page, "transactions")

@@ -1,5 +1,6 @@
 """Database queries for the dashboard's pages, limited to what the viewer may see."""
 
+import re
 import uuid
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -41,6 +42,7 @@ from vaults.representation import is_online
 from vaults.selectors import groups_in_use, retired_nodes
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+from wire.typed_input import chain_name
 
 INBOX_PAGE_SIZE = 25
 _LIST_LIMIT = 100
@@ -119,7 +121,8 @@ def _with_votes(rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
 
 def _inbox_item(viewer: Viewer, request: TssRequest) -> InboxItem:
     try:
-        sentence = summary_sentence(request)
+        # The sentences that nodes share with the console give a test network only by its id.
+        sentence = re.sub(r"(?<= on )chain \d+", lambda x: chain_name(x[0]), summary_sentence(request))
     except (CanonicalError, WireError):
         sentence = ""
     return InboxItem(request, sentence, tallies_or_empty(request), own_open_votes(viewer, request))

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from django.http import Http404
+from django.utils import timezone
 
 from chains.amounts import MAX_DECIMALS
 from quorate.dashboard.display.amounts import MINUS, format_value, shorten
@@ -38,6 +39,7 @@ def load_chart(vaults: Sequence[Vault], prices: Prices, choice: str) -> dict[str
     days, write = charts[choice], format_value if choice == _ALL else shorten
     return {
         **_draw(days),
+        "time": timezone.now(),
         "vaults": vaults,
         "networks": sorted(networks),
         "choices": list(charts),

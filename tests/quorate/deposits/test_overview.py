@@ -116,6 +116,13 @@ def test_the_list_has_signs_names_and_fees_and_rounds_only_after_the_approval(bo
         assert "1.23456789 ETH" in read(ada, reverse(f"admin:{name}", args=[row.pk]))
 
 
+def test_lists_name_a_test_network(pipeline, vault, ada):
+    pipeline.create(chain_id=11155111, asset="testETH", nonce=0, max_fee_per_gas="10000000000")
+    for url in (reverse("admin:inbox"), reverse("admin:transfers", args=[vault.pk])):
+        shown = read(ada, url)
+        assert ("on Sepolia" in shown, "11155111" in shown) == (True, False)
+
+
 def test_with_ten_times_the_history_the_overviews_read_at_most_twice_the_rows(books, pipeline, ada):
     Deposit.objects.update(state="Confirmed")
     pipeline.create()
