@@ -57,4 +57,4 @@ class Prices:
         days = {symbol: self._newest.get(symbol.upper()) for symbol, amount in amounts.items() if amount}
         oldest = min(filter(None, days.values()), default=None)
         missing = [symbol for symbol, day in days.items() if not day]
-        return oldest and Worth(format_value(self.add_up(amounts)), self.currency, oldest, missing)
+        return Worth(format_value(self.add_up(amounts)), self.currency, oldest, missing) if oldest else None

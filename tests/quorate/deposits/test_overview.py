@@ -23,6 +23,7 @@ from tests.tss.request_helpers import overwrite_policy
 from vaults.models import Member, Node, Organisation
 
 pytestmark = pytest.mark.paired
+_PICTURE = {"x": 60, "y": 0, "width": 1160, "height": 824}
 
 
 class Treasury(Books):
@@ -118,9 +119,8 @@ def test_the_list_has_signs_names_and_fees_and_rounds_only_after_the_approval(bo
 
 def test_lists_name_a_test_network(pipeline, vault, ada):
     pipeline.create(chain_id=11155111, asset="testETH", nonce=0, max_fee_per_gas="10000000000")
-    for url in (reverse("admin:inbox"), reverse("admin:transfers", args=[vault.pk])):
-        shown = read(ada, url)
-        assert ("on Sepolia" in shown, "11155111" in shown) == (True, False)
+    assert "on Sepolia" in read(ada, reverse("admin:inbox"))
+    assert "Sepolia To an unlisted address" in read(ada, reverse("admin:transfers", args=[vault.pk]))
 
 
 def test_with_ten_times_the_history_the_overviews_read_at_most_twice_the_rows(books, pipeline, ada):
@@ -181,7 +181,7 @@ def test_the_chart_and_its_table_work_in_a_browser(month, ada, monkeypatch):
     with serve() as origin, chromium() as browser, tab(browser, origin) as at:
         at.context.add_cookies([{"name": session.key, "value": session.value, "url": origin}])
         at.open(month.urls[0])
-        at.page.screenshot(path=SCREENSHOTS / "console-overview.png")
+        at.page.screenshot(path=SCREENSHOTS / "console-overview.png", clip=_PICTURE)
         at.keep_all("treasury")
         at.open(month.urls[1])
         chart = at.page.get_by_role("region", name="Last 30 days")

@@ -115,7 +115,8 @@ def test_a_bitcoin_payment_is_listed_with_amount_recipient_and_status(keyed, ann
     psbt = build_psbt(keyed, "p2wpkh")
     batch = SignBatch("ecdsa", "", (), (SignPayload("psbt", psbt.serialize(), ()),))
     mark_psbt_signed(keyed.request(**sign_params(batch=batch)))
-    row = f"Bitcoin To an unlisted address {psbt.tx.vout[0].script_pubkey.address()} Signed, not broadcast \u22120.1 BTC"
+    address = psbt.tx.vout[0].script_pubkey.address()
+    row = f"Bitcoin To an unlisted address {address} Signed, not broadcast \u22120.1 BTC"
     assert row in words(page(ann, "transfers", keyed.vault.id, chain="Bitcoin", state="Signed"))
     assert row not in words(page(ann, "transfers", keyed.vault.id, chain="Solana"))
     for text in ("0.1 btc", psbt.tx.txid().hex()):
