@@ -9,6 +9,8 @@ from functools import partial
 from itertools import chain
 from typing import Any
 
+from django.db.models import Q
+
 from quorate.payments.models import Attempt, RestoreFinding, Transfer, TransferState
 from quorate.payments.provider import RpcProvider
 from quorate.payments.receipts import Receipt, read_receipts
@@ -64,12 +66,9 @@ def judge_again(provider: RpcProvider, transfer: Transfer) -> Verdict | None:
 
 def _may_be_other(transfer: Transfer, receipt: Receipt) -> bool:
     """Return whether the transaction may belong to an equal transfer that a restore has lost."""
-    attempts = Attempt.objects.filter(transfer=transfer, cancels=False).values_list(
-        "finding", "transaction_hash"
-    )
-    findings, hashes = zip(*attempts, strict=True)
-    is_own = receipt.transaction_hash in hashes or RestoreFinding.SIGNED in findings
-    return RestoreFinding.UNKNOWN in findings and not is_own
+    attempts = Attempt.objects.filter(transfer=transfer, cancels=False)
+    is_own = Q(finding=RestoreFinding.SIGNED) | Q(transaction_hash=receipt.transaction_hash)
+    return attempts.filter(finding=RestoreFinding.UNKNOWN).exists() and not attempts.filter(is_own).exists()
 
 
 def _sum_received(transfer: Transfer, receipt: Receipt) -> int:

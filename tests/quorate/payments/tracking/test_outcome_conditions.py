@@ -14,6 +14,8 @@ from quorate.payments.receipts import Receipt, TransferEvent
 from quorate.payments.tracking.evidence import Verdict, judge, judge_again
 from quorate.payments.tracking.finality import Finality, in_final_block, read_finality
 
+pytestmark = pytest.mark.django_db
+
 TOKEN, SENDER, RECIPIENT = (f"0x{digit * 40}" for digit in "123")
 HEAD = Block(100, "0x64", datetime(2030, 1, 1, tzinfo=UTC), None, None)
 FINALIZED = replace(HEAD, number=90, hash="0x5a")
