@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from datetime import date, datetime, timedelta
-from decimal import Decimal
+from decimal import ROUND_HALF_UP, Decimal, localcontext
 from itertools import islice
 from typing import Any
 
@@ -172,6 +172,8 @@ def _format_time(report: Report, timestamp: int) -> str:
 
 def _format_figure(figure: Mapping[str, Any]) -> dict[str, str]:
     """Format the exact amount, and the value with two decimals."""
-    value = "No rate" if figure["value"] is None else f"{Decimal(figure['value']):z,.2f}"
+    # Spreadsheets round a half away from zero.
+    with localcontext(rounding=ROUND_HALF_UP):
+        value = "No rate" if figure["value"] is None else f"{Decimal(figure['value']):z,.2f}"
     texts = {"amount": f"{Decimal(figure['amount']):,f}", "value": value}
     return {name: text.replace("-", "\N{MINUS SIGN}") for name, text in texts.items()}

@@ -10,7 +10,7 @@ from typing import Any
 from django.db.models import Exists, OuterRef, Q
 
 from mpc.session import MAX_PAIRED
-from quorate.payments.models import OPEN_STATES, Transfer, VaultRestore
+from quorate.payments.models import OPEN_STATES, AddressCounter, Transfer, VaultRestore
 from tss.nodes import backup_status
 from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
@@ -68,6 +68,12 @@ RESTORED = Health(
 )
 HELD = Health(
     "bad", "Transfers held", "Some transfers must be resumed or cancelled after a restore.", *_RESTORE_PAGE
+)
+NO_ALLOCATION = Health(
+    "warn",
+    "Restore unfinished",
+    "The database was restored, and no deposit address is allocated until you state the first free index.",
+    *_RESTORE_PAGE,
 )
 OFFLINE = Health("bad", "Cannot sign now", "Too few key holders are online to sign a payment.", *_HOLDERS_TAB)
 PARTLY = Health("warn", "A group cannot sign", "Only some of the Signing groups can sign now.", *_HOLDERS_TAB)
@@ -141,9 +147,7 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     for holder in holders.select_related("group", "node").defer("group__manifest", "node__holder_card"):
         groups[holder.group.vault_id][holder.group_id].append(holder)
     requesters = Requesters(vaults)
-    held = Transfer.objects.filter(vault=OuterRef("vault"), state__in=OPEN_STATES, outcome="", held=True)
-    restores = VaultRestore.objects.filter(Q(ended_at=None) | Exists(held), vault__in=vaults).order_by("pk")
-    restored = {each.vault_id: HELD if each.ended_at else RESTORED for each in restores}
+    restored = _assess_restores(vaults)
 
     def assess_one(vault: Vault) -> Health:
         if any(group.is_frozen for group in signing.get(vault.pk, ())):
@@ -154,13 +158,14 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
             return NO_BOOK
         if not vault.root_keys.all():
             return NO_KEY
-        if vault.pk in restored:
+        if restored.get(vault.pk) in (RESTORED, HELD):
             return restored[vault.pk]
         if exported_at(vault):
             return EXPORTED
         signers = signing.get(vault.pk, ())
         if (health := _assess_signing(signers)) and health.level == "bad":
             return health
+        health = restored.get(vault.pk, health)
         in_use = list(groups[vault.pk].values())
         team = requesters.build_team(vault, (Roster.of(x[0].group, x) for x in in_use))
         payers = replace(team, rosters=[Roster.of(x[0].group, x, _list_absent(x)) for x in in_use])
@@ -177,6 +182,17 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
         return READY if team.can_unfreeze() else NO_UNFREEZE
 
     return {vault.pk: assess_one(vault) for vault in vaults}
+
+
+def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
+    """Return what a restore of the database has left open, in one query."""
+    held = Transfer.objects.filter(vault=OuterRef("vault"), state__in=OPEN_STATES, outcome="", held=True)
+    stopped = AddressCounter.objects.filter(vault=OuterRef("vault"), database_identity="")
+    rows = VaultRestore.objects.filter(vault__in=vaults).annotate(has_held=Exists(held)).order_by("pk")
+    return {
+        each.vault_id: (HELD if each.has_held else NO_ALLOCATION) if each.ended_at else RESTORED
+        for each in rows.filter(Q(ended_at=None) | Q(has_held=True) | Exists(stopped))
+    }
 
 
 def _list_absent(holders: Sequence[Holder]) -> set[str]:

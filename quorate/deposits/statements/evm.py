@@ -86,7 +86,7 @@ class EvmSource:
         # Until the first free index is stated, the addresses that a restore has lost may not be watched.
         may_lack_addresses = scan.vault.restores.exists() and addresses.read_state(scan.vault).problem
         warnings = {
-            "Addresses may be missing after a restore. State the first free index.": may_lack_addresses,
+            "After a restore, you must state the first free index and rescan.": may_lack_addresses,
             "The figures include movements that are not final yet.": is_open,
             "The receipts include held deposits.": is_open and unconfirmed.filter(IS_HELD).exists(),
             "Some balances have not been compared with the chain, so money may be missing.": not is_checked,

@@ -3,7 +3,8 @@
 from django.db import connection
 
 from quorate.dashboard.search.index import index_next_requests
-from quorate.deposits.models import AddressBalance
+from quorate.deposits.models import AddressBalance, DayTotals, VaultScan
+from quorate.deposits.statements.upkeep import sum_days
 from quorate.payments import balance_cache
 from tests.foundation.db.query_plans import analyse, copy_row
 from tests.quorate.deposits.recorded import allocate, deposit
@@ -33,6 +34,11 @@ class LargeVault:
         self._add_deposits(numbers)
         self._add_sweeps(numbers[::2])
         analyse()
+        # The worker keeps these sums up to date, which copied rows have bypassed.
+        DayTotals.objects.all().delete()
+        for scan in VaultScan.objects.all():
+            while sum_days(scan, 10**9):
+                pass
         while index_next_requests():
             pass
 

@@ -166,7 +166,7 @@ def test_the_records_are_not_complete_before_an_address_joins_or_after_a_restore
     assert load_coverage().complete_from > before.complete_from
     call_command("restored", "enter")
     [warning] = set(load_coverage().warnings) - set(before.warnings)
-    assert "after a restore" in warning
+    assert "After a restore" in warning
 
 
 def test_a_pruned_block_holds_up_only_its_own_vault(books, rows, monkeypatch):

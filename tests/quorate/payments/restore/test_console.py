@@ -3,6 +3,7 @@
 import pytest
 from django.urls import reverse
 
+from quorate.payments.addresses import state_first_free_index
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.payments.conftest import read_gauge
 from tests.tss.request_helpers import create_member
@@ -63,4 +64,6 @@ def test_an_administrator_ends_the_state_and_an_operator_decides(site):
         site.sign()
     site.pipeline.settle()
     assert (site.states(), site.paid) == ({"wanted": "Confirmed", "lost": "Cancelled"}, 1)
+    assert "Restore unfinished" in read("admin:vault")
+    state_first_free_index(actor=SYSTEM, vault=site.vault, index=100)
     assert url not in read("admin:vault")
