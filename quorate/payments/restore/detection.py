@@ -42,7 +42,7 @@ def find_evidence() -> RestoreCause | None:
 
 def count_on_commit() -> None:
     """Make the loss of the current transaction noticeable."""
-    transaction.on_commit(_count, robust=True)
+    transaction.on_commit(lambda: _count(), robust=True)
 
 
 def count_if_due() -> None:

@@ -120,7 +120,7 @@ def enter(actor: Actor, cause: RestoreCause, vaults: "QuerySet[Vault]", complete
         )
     for counter in AddressCounter.objects.filter(vault__in=vaults).select_for_update().order_by("pk"):
         _stop_allocation(counter, cause)
-    transaction.on_commit(_stop_ceremonies, robust=True)
+    transaction.on_commit(lambda: _stop_ceremonies(), robust=True)
     logger.warning(
         "%d vaults are Restored, and their transfers wait for the nodes. %s", len(rows), cause.label
     )

@@ -43,7 +43,7 @@ _NO_RECEIPT = (
 )
 # A provider may need this long after a block until it serves the block's transactions and receipts.
 _INDEXING_TIME = timedelta(minutes=2)
-NOT_INCLUDED = dict.fromkeys(("outcome", "included_hash", "block_hash"), "") | dict.fromkeys(
+NOT_INCLUDED: dict[str, Any] = dict.fromkeys(("outcome", "included_hash", "block_hash"), "") | dict.fromkeys(
     ("block_number", "mined_at", "fee_paid", "gas_used", "amount_received", "checked_at")
 )
 

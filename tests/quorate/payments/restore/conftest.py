@@ -103,6 +103,8 @@ class Site:
 
 @pytest.fixture
 def site(transactional_db, template, tmp_path, monkeypatch):
+    # Only online holders may vote, and the age of the cached vault would decide who that is after a restore.
+    monkeypatch.setattr("tss.builders.source_holders.is_online", lambda node: True)
     holders = CoordinatorWithRealNodes.keyed(template, tmp_path / "nodes")
     key = generate_api_key(actor=SYSTEM, organisation=holders.organisation, name="backend", scopes=ALL_SCOPES)
     yield Site(connect_pipeline(holders, key.secret, monkeypatch))
