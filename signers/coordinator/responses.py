@@ -183,7 +183,7 @@ class RequestDocuments(_RequestTexts):
     certificates: _Certificates = ()
     decrees: Annotated[tuple[HistoryDocuments, ...], list_of(HistoryDocuments, _MAX_GOVERNANCE_CHANGES)] = ()
     signed_request: Annotated[str, replace(text(max_length=SignedRequestChain.MAX_BYTES), sparse=True)] = ""
-    note: Annotated[str, replace(text(max_length=MAX_NOTE, empty=True), sparse=True)] = ""
+    note: Annotated[str, replace(text(max_length=MAX_NOTE), sparse=True)] = ""
 
     def as_history(self) -> HistoryDocuments:
         """Return the request without its proofs, in the form in which completed requests are stored and

@@ -19,7 +19,7 @@ def received_documents(vault: VaultHistory, **changes: Any) -> RequestDocuments:
     vault.decrees = [vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))]
     documents = vault.documents(vault.decide(vault.refresh(), "a"))
     texts = {name: value for name, value in vars(documents).items() if isinstance(value, str)}
-    del texts["signed_request"]  # A coordinator leaves it out where there is none.
+    del texts["signed_request"], texts["note"]  # A coordinator leaves out these two if they are empty.
     sent = {**texts, "decisions": list(documents.decisions), **parse_json(documents.encode_proofs().encode())}
     return RequestDocuments.from_json({**sent, **changes}, "documents")
 
