@@ -26,7 +26,7 @@ OF_A_REQUEST = (
     *("request_intent", "request_audit", "request_book"),
 )
 TABS = ("vault", "transfers", "vault_receive", "vault_holders", "vault_policy", "vault_recovery")
-OF_A_VAULT = (*TABS, "vault_addresses", "balances")
+OF_A_VAULT = (*TABS, "vault_addresses", "balances", "vault_statement", "vault_statement_csv")
 
 
 def read_page(browser: Browser, name: str, *args: str, query: str = "") -> str:

@@ -64,7 +64,7 @@ def test_looking_at_every_page_changes_nothing(
             answer = browser.get(address)
             assert answer.status_code == 200 or (browser is ann and answer.status_code == 403), address
             assert answer.headers[HEADER] == POLICY
-            assert not LEAKED_REPR.findall(unescape(strip_tags(answer.content.decode()))), address
+            assert not LEAKED_REPR.findall(unescape(strip_tags(answer.getvalue().decode()))), address
     for address in page_urls(request):
         assert address == reverse("admin:index") or ann.post(address).status_code == 405, address
     assert database_snapshot() == before

@@ -3,11 +3,12 @@
 import re
 
 from django.urls import URLPattern, reverse
+from django.utils import timezone
 
 from foundation.events.models import WebhookEndpoint
 from quorate.dashboard import form_urls
 from quorate.deposits.holding import Holding
-from quorate.deposits.models import AddressBalance
+from quorate.deposits.models import AddressBalance, ChainCursor
 from quorate.payments import addresses
 from quorate.payments.accounts import find_sender
 from quorate.payments.preparation import TransferOrder, prepare_transfers
@@ -34,6 +35,9 @@ def ids_of_objects(coordinator, request):
     (transfer,) = create_transfers(prepared, actor=coordinator.actor)
     address = addresses.allocate_address(
         actor=coordinator.actor, vault=coordinator.vault, external_id="payer", label=""
+    )
+    ChainCursor.objects.get_or_create(
+        chain_id=1, defaults=dict.fromkeys(("look_at", "starts_at"), timezone.now())
     )
     received = deposit(address.checksummed, token="")
     ann = Member.objects.get(name="ann")
