@@ -1,5 +1,5 @@
 /** The entry point for browsers. */
-export { connect } from "./browser/connect.js";
+export { type BrowserOptions, connect } from "./browser/connect.js";
 export type { Wallet, WalletClient } from "./client.js";
 export { WalletError, type WalletErrorCode } from "./errors.js";
 export type { Signature } from "./mpc/signing.js";

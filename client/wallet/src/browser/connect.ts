@@ -5,30 +5,55 @@ import type { CallOptions, ClientOptions, Progress } from "../types.js";
 import type { Device } from "../wallets/device.js";
 import { Rpc } from "./rpc.js";
 
-export function connect(options: ClientOptions): WalletClient {
-  const { getToken, backups, ...settings } = checkClientOptions(options);
-  requireArgument(
-    globalThis.isSecureContext,
-    "Use a page on https or localhost, or import quorate-wallet/node.",
-  );
-  // Bundlers recognize exactly this expression.
-  const worker = new Worker(new URL("./worker.js", import.meta.url), { type: "module" });
+export interface BrowserOptions extends ClientOptions {
+  /** Start a module worker that imports `quorate-wallet/worker`, as a page with Trusted Types must do. */
+  worker?: () => Worker;
+}
+
+// Bundlers recognize exactly this expression.
+const defaultWorker = () => new Worker(new URL("./worker.js", import.meta.url), { type: "module" });
+const workerFailed = () =>
+  new WalletError("internal", "The worker failed. Check the bundler, the CSP and the option worker.");
+
+/** Return a client. Its worker starts at the first call, so a server can render a page that has a client. */
+export function connect(options: BrowserOptions): WalletClient {
+  const { worker: createWorker = defaultWorker, ...clientOptions } = { ...options };
+  const { getToken, backups, ...settings } = checkClientOptions(clientOptions);
+  requireArgument(typeof createWorker === "function", "worker must be a function that returns a Worker.");
   const listeners = new Map<string, CallOptions["onProgress"]>();
-  const rpc = new Rpc(worker, {
+  const callbacks = {
     getToken,
     addBackup: async (walletId: string, file: string) => void (await backups?.add(walletId, file)),
     listBackups: (walletId: string) => backups?.list(walletId),
     progress: (callId: string, progress: Progress) => void listeners.get(callId)?.(progress),
-  });
-  const stop = (error: WalletError) => {
-    worker.terminate();
-    rpc.close(error);
   };
-  worker.onerror = () =>
-    stop(new WalletError("internal", "The worker failed. Check the bundler and the CSP's worker-src."));
+  let running: { worker: Worker; rpc: Rpc } | undefined;
+  let closedBy: WalletError | undefined;
+  const stop = (error: WalletError) => {
+    running?.worker.terminate();
+    running?.rpc.close(error);
+    running = undefined;
+  };
+  const start = () => {
+    if (closedBy) throw closedBy;
+    requireArgument(
+      globalThis.isSecureContext,
+      "Use a page on https or localhost, or import quorate-wallet/node.",
+    );
+    try {
+      const worker = createWorker();
+      // The next call starts another worker, because the script may only have failed to download.
+      worker.addEventListener("error", () => stop(workerFailed()), { once: true });
+      return { worker, rpc: new Rpc(worker, callbacks) };
+    } catch {
+      throw workerFailed();
+    }
+  };
 
   const device: Device = async (name, parameters, { signal, onProgress }) => {
     if (signal?.aborted) throw new WalletError("cancelled", "The call was cancelled.");
+    running ??= start();
+    const { rpc } = running;
     const callId = crypto.randomUUID();
     const cancel = () => rpc.notify("cancel", callId);
     listeners.set(callId, onProgress);
@@ -46,5 +71,8 @@ export function connect(options: ClientOptions): WalletClient {
       signal?.removeEventListener("abort", cancel);
     }
   };
-  return createClient(device, () => stop(new WalletError("cancelled", "The client was closed.")));
+  return createClient(device, () => {
+    closedBy = new WalletError("cancelled", "The client was closed.");
+    stop(closedBy);
+  });
 }

@@ -14,6 +14,8 @@ export function requireId(value: unknown): string {
 export class WalletApi {
   /** The environment and the token's subject, which keep the users of one browser apart. */
   user = "";
+  issuer = "";
+  subject = "";
   openRoomId = "";
   private token = "";
   private isTokenSpent = false;
@@ -26,22 +28,33 @@ export class WalletApi {
   async logIn(): Promise<void> {
     const token = await this.options.getToken();
     const claims = attempt(() => base64urlnopad.decode(/^[\w-]+\.([\w-]+)\.[\w-]+$/.exec(token)?.[1] ?? ""));
-    const subject = asText(field(parseJson(new TextDecoder().decode(claims)), "sub"));
-    const user = `${this.options.environmentId}/${subject}`;
-    if (!subject || (this.user && this.user !== user)) {
+    const claim = (name: string) => asText(field(parseJson(new TextDecoder().decode(claims)), name));
+    const [issuer, subject] = [claim("iss"), claim("sub")];
+    if (!subject || (this.user && (this.issuer !== issuer || this.subject !== subject))) {
       throw new WalletError(
         "unauthorized",
-        "getToken must return a JWT with the same sub throughout a call.",
+        "getToken must return a JWT with the same iss and sub throughout a call.",
       );
     }
-    [this.token, this.user] = [token, user];
+    [this.token, this.issuer, this.subject] = [token, issuer, subject];
+    this.user = `${this.options.environmentId}/${subject}`;
   }
 
-  async startCeremony(path: string, body: object, idempotencyKey: string = crypto.randomUUID()) {
+  /**
+   * Run `open`, which requests a room, with an unused token. If the token expires on its way to the wallet
+   * signer, that ceremony has failed, so `open` runs once more and must then use a new idempotency key.
+   */
+  async withRoomToken<T>(open: (isRepeated: boolean) => Promise<T>): Promise<T> {
     // By default, the wallet signer accepts a token for one ceremony (R32).
     if (this.isTokenSpent) await this.logIn();
     this.isTokenSpent = true;
-    const response = await this.post(path, body, { "X-Idempotency-Key": idempotencyKey });
+    return this.renewOnce(open, ({ reason }) => reason === "token_expired");
+  }
+
+  async startCeremony(path: string, body: object, idempotencyKey: string = crypto.randomUUID()) {
+    const response = await this.withRoomToken((isRepeated) =>
+      this.post(path, body, { "X-Idempotency-Key": isRepeated ? crypto.randomUUID() : idempotencyKey }),
+    );
     this.openRoomId = requireId(field(response, "roomId"));
     const walletId = requireId(field(response, "walletId"));
     return { roomId: this.openRoomId, walletId, shareSetId: field(response, "shareSetId") };
@@ -81,15 +94,31 @@ export class WalletApi {
     return shares.map((share) => asText(field(share, "encryptedAccountCredential")));
   }
 
-  private post(path: string, body: object, extraHeaders = {}): Promise<unknown> {
+  post(path: string, body: object, extraHeaders = {}): Promise<unknown> {
     const headers = { ...extraHeaders, "Content-Type": "application/json" };
     return this.request(`waas/${path}`, { method: "POST", body: JSON.stringify(body), headers });
   }
 
-  private request(path: string, request: RequestInit, signal = this.signal): Promise<unknown> {
+  request(path: string, request: RequestInit, signal = this.signal): Promise<unknown> {
     const { url, environmentId } = this.options;
-    const headers = { ...request.headers, Authorization: `Bearer ${this.token}` };
-    return requestJson(`${url}/api/v0/sdk/${environmentId}/${path}`, { ...request, headers }, signal);
+    const send = () => {
+      const headers = { ...request.headers, Authorization: `Bearer ${this.token}` };
+      return requestJson(`${url}/api/v0/sdk/${environmentId}/${path}`, { ...request, headers }, signal);
+    };
+    return this.renewOnce(send, ({ code }) => code === "unauthorized");
+  }
+
+  private async renewOnce<T>(
+    send: (isRepeated: boolean) => Promise<T>,
+    needsToken: (error: WalletError) => boolean,
+  ): Promise<T> {
+    try {
+      return await send(false);
+    } catch (error) {
+      if (!(error instanceof WalletError && needsToken(error))) throw error;
+      await this.logIn();
+      return send(true);
+    }
   }
 }
 
