@@ -5,7 +5,7 @@ from datetime import timedelta
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
-from django.db.models import F
+from django.db.models import F, QuerySet
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -68,6 +68,11 @@ def close_room(*, room_id: UUID) -> None:
 def is_full(*, room_id: UUID) -> bool:
     """Return whether all parties have joined the room."""
     return Room.objects.filter(pk=room_id, joined=F("size")).exists()
+
+
+def joinable_rooms() -> "QuerySet[Room]":
+    """Return the rooms that are still waiting for a party."""
+    return Room.objects.filter(joined__lt=F("size"), expires_at__gt=timezone.now())
 
 
 def join_and_submit(*, room_id: UUID, request: RoomRequest) -> RoomPollResult:

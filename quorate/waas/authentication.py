@@ -41,6 +41,7 @@ class WalletCaller:
         claims = {
             "environment_id": str(self.environment.pk),
             "sub": self.token.subject,
+            "user_iss": self.token.issuer,
             "iss": _BACKUP_ISSUER,
         }
         expires = min(int(time.time()) + _BACKUP_TOKEN_LIFETIME_S, self.token.expires)
@@ -73,7 +74,9 @@ def authenticate_backup(text: str) -> WalletCaller:
     except jwt.InvalidTokenError:
         return authenticate(text)
     environments = Environment.objects.select_related("organisation", "signer")
-    token = UserToken(claims["environment_id"], claims["sub"], claims["jti"], claims["exp"])
+    token = UserToken(
+        claims["environment_id"], claims["sub"], claims["jti"], claims["exp"], claims.get("user_iss", "")
+    )
     return WalletCaller(environments.get(pk=token.environment_id), token, text)
 
 

@@ -72,11 +72,13 @@ class Wallet(models.Model):
 
     `imported` means that the user had the key before. `root_key` is the extended public key, and is "" until
     the first ceremony has succeeded. `exported_at` is the time from which somebody may know the whole key
-    (R19).
+    (R19). `issuer` is the issuer of the owner's tokens. It is "" for a wallet from before 0.6.0, which
+    belongs to its subject at every issuer of the environment.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     user = models.ForeignKey(WalletUser, on_delete=models.PROTECT, related_name="wallets")
+    issuer = models.CharField(max_length=MAX_ID, blank=True, default="", db_default="")
     chain = models.CharField(max_length=16)
     address_type = models.CharField(max_length=32, blank=True)
     root_key = models.CharField(max_length=120, blank=True)

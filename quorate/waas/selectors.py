@@ -41,7 +41,7 @@ def get_wallet_by_address(caller: WalletCaller, address: str) -> Wallet:
 def caller_wallets(caller: WalletCaller) -> "QuerySet[Wallet]":
     """Return the caller's wallets, with their user preloaded."""
     wallets = Wallet.objects.filter(user__environment=caller.environment, user__subject=caller.token.subject)
-    return wallets.select_related("user")
+    return wallets.filter(issuer__in=("", caller.token.issuer)).select_related("user")
 
 
 def _first_or_404(wallets: "QuerySet[Wallet]") -> Wallet:
@@ -88,9 +88,9 @@ def get_active_share_set(wallet: Wallet, share_set_id: str = "") -> ShareSet:
 
 def get_ceremony(caller: WalletCaller, room_id: str) -> Ceremony:
     """Return the caller's ceremony in this room. Raises `WalletError` 400 or 404."""
-    ceremonies = Ceremony.objects.filter(
-        wallet__user__environment=caller.environment, wallet__user__subject=caller.token.subject
-    ).select_related("wallet", "new_set", "share_set")
+    ceremonies = Ceremony.objects.filter(wallet__in=caller_wallets(caller)).select_related(
+        "wallet", "new_set", "share_set"
+    )
     ceremony = ceremonies.filter(room_id=parse_uuid(room_id, "roomId")).first()
     if ceremony is None:
         raise not_found("ceremony")
@@ -106,6 +106,7 @@ def find_wallets_with_same_key(wallet: Wallet) -> list[Wallet]:
         return []
     earlier = Wallet.objects.filter(
         user=wallet.user_id,
+        issuer__in=("", wallet.issuer),
         created_at__lt=wallet.created_at,
         share_sets__state__in=(ShareSetState.ACTIVE, ShareSetState.PENDING),
     )

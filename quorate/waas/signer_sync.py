@@ -8,7 +8,7 @@ from base64 import b64decode
 from dataclasses import dataclass, field
 
 from mpc.certificate import MAX_CERTIFICATE_BYTES
-from quorate.waas.models import Ceremony, ShareSet, ShareSetState
+from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState
 from quorate.waas.services import outcomes
 from quorate.waas.services.outcomes import InvalidReportError
 from tss.nodes import handlers, last_seen
@@ -44,7 +44,13 @@ class WalletSignerSync:
 
     def read_work(self) -> WalletSignerWork:
         """Return the ceremonies and activations that the signer has not seen yet."""
-        waiting = Ceremony.objects.filter(signer=self.node, state__in=outcomes.RUNNING_STATES)
+        # The signer enters an empty room once, after all other rooms, and returns when the user has joined.
+        waiting = (
+            Ceremony.objects.filter(signer=self.node, state__in=outcomes.RUNNING_STATES)
+            .alias(is_empty=outcomes.has_empty_room())
+            .exclude(is_empty=True, state=CeremonyState.OPEN)
+            .order_by("is_empty", "created_at")
+        )
         sets = ShareSet.objects.filter(
             state=ShareSetState.ACTIVE, wallet__user__environment__signer=self.node
         )
@@ -56,7 +62,7 @@ class WalletSignerSync:
                     "message": ceremony.message,
                     "token": ceremony.token,
                 }
-                for ceremony in waiting.exclude(pk__in=self.running).order_by("created_at")[:MAX_WALLET_ITEMS]
+                for ceremony in waiting.exclude(pk__in=self.running)[:MAX_WALLET_ITEMS]
             ],
             [
                 {

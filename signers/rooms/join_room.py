@@ -18,13 +18,14 @@ class RoomJoinParams:
     """The relay and room in which a ceremony runs.
 
     `timeout_s` is the timeout for the whole ceremony. `binding` is extra data that all parties must agree on
-    (see `RoomSessionParams`).
+    (see `RoomSessionParams`). `before_send` is passed to `RoomConnection`.
     """
 
     relay: Relay
     room_id: str
     timeout_s: float = 60.0
     binding: bytes = b""
+    before_send: Callable[[], None] | None = None
 
 
 class JoinedRoom:
@@ -48,8 +49,9 @@ class JoinedRoom:
         `party_ids` lists the expected parties, and may omit this party's own ID. Raises CeremonyFailed
         `wrong_roster` if the room has different parties, or the errors of `RoomConnection.join`.
         """
+        deadline = time.monotonic() + join_params.timeout_s
         connection = RoomConnection(
-            join_params.relay, join_params.room_id, party, time.monotonic() + join_params.timeout_s
+            join_params.relay, join_params.room_id, party, deadline, join_params.before_send
         )
         roster = connection.join()
         room = cls(

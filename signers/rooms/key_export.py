@@ -17,12 +17,18 @@ _PROTOCOL = "export/1"
 
 
 def export_private_keys(
-    keys: RoomKeyStore, key: RoomKey, join_params: RoomJoinParams, recipient: str
+    keys: RoomKeyStore,
+    key: RoomKey,
+    join_params: RoomJoinParams,
+    recipient: str,
+    *,
+    recipient_first: bool = False,
 ) -> tuple[ExtendedPrivateKey, ...]:
     """Run an export, and return the root private keys if this party's ID is `recipient`.
 
     All other parties get an empty tuple. The key is permanently marked as exported before anything is sent.
-    Raises NodeError `no_share`, or CeremonyFailed.
+    With `recipient_first`, nothing is sent until the recipient has signed a message of this export, because
+    the list of parties is only the relay's claim. Raises NodeError `no_share`, or CeremonyFailed.
     """
     share, party = keys.load_share(key), keys.load_party(key)
     try:
@@ -40,8 +46,10 @@ def export_private_keys(
         keys.domain, digest, certificate_hash, sealing_key, share.statement.context.curves
     )
     channel = room.open_channel(digest, _PROTOCOL)
-    keys.mark_exported(key)
     try:
+        if recipient_first and party.name != recipient:
+            channel.exchange(0, (), senders=(recipient,))
+        keys.mark_exported(key)
         sealed = seal_shares(context, share, secrets.token_bytes(32))
         bodies = channel.exchange(0, channel.seal(0, {BROADCAST: sealed}))
         if party.name != recipient:

@@ -68,11 +68,21 @@ class HttpRelay:
 
 
 class RoomConnection:
-    """One party's connection to one room. It times out at `deadline`, a `time.monotonic` value."""
+    """One party's connection to one room. It times out at `deadline`, a `time.monotonic` value.
 
-    def __init__(self, relay: Relay, room_id: str, party: RoomParty, deadline: float) -> None:
+    `before_send` runs before each round's messages are sent, and can raise CeremonyFailed to prevent that.
+    """
+
+    def __init__(
+        self,
+        relay: Relay,
+        room_id: str,
+        party: RoomParty,
+        deadline: float,
+        before_send: Callable[[], None] | None = None,
+    ) -> None:
         self.room_id, self.party, self.relay, self._deadline = room_id, party, relay, deadline
-        self._ticket = party.ticket(room_id)
+        self._ticket, self._before_send = party.ticket(room_id), before_send
 
     def join(self) -> tuple[str, ...]:
         """Wait until the room is full, and return the sorted party IDs. Raises CeremonyFailed."""
@@ -108,6 +118,8 @@ class RoomConnection:
         back_off, last_error = BackOff(), ""
         max_wait_ms = _POLL_MS if on_poll is None else _SHORT_POLL_MS
         while (remaining_s := self._deadline - time.monotonic()) > 0:
+            if envelopes and self._before_send:
+                self._before_send()
             request = RoomRequest(
                 self.party.name, self._ticket, round, envelopes, min(max_wait_ms, int(remaining_s * 1000))
             )

@@ -5,7 +5,7 @@ fails. Messages that it forges, alters or replays from another session are rejec
 """
 
 import secrets
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from mpc.encoding import encode_fields
 from mpc.errors import DecryptionFailed, InvalidPoint
@@ -55,25 +55,33 @@ class RoomChannel(SessionChannel):
         return tuple(self.sign_envelope(number, to, body).encode() for to, body in bodies.items())
 
     def exchange(
-        self, round: int, envelopes: tuple[bytes, ...], on_poll: Callable[[], None] | None = None
+        self,
+        round: int,
+        envelopes: tuple[bytes, ...],
+        on_poll: Callable[[], None] | None = None,
+        senders: Collection[str] = (),
     ) -> dict[int, bytes]:
         """Send this party's envelopes for a round, and return every other party's body by position.
 
-        `on_poll` is called periodically during the wait, and can end it by raising an exception.
+        `on_poll` is called periodically during the wait, and can end it by raising an exception. With
+        `senders`, the wait ends as soon as the parties with these IDs have sent their messages.
 
         Raises CeremonyFailed with the code `timed_out`, `peer_left` (with that party's reason),
         `disagreement` (a party runs a different session), `relay_cheats`, `equivocation` or `bad_sealing`.
         """
         received: dict[int, Envelope] = {}
         room_round = self._first_round + round
-        peer_count = len(self._roster) - 1
+        awaited = {self._roster.index(name) + 1 for name in senders or self._roster} - {self.index}
+        if len(awaited) < len(self._roster) - 1:
+            # The relay ends a long poll only for a complete round, so the polls must be short.
+            on_poll = on_poll or (lambda: None)
 
         def is_complete(response: RoomResponse) -> bool:
             received.clear()
             # Round messages are processed before aborts, so that a late abort cannot undo a complete round
             # (R25).
             for envelope in sorted(map(_parse_envelope, response.envelopes), key=lambda parsed: parsed.type):
-                if envelope.type == ABORT and len(received) == peer_count:
+                if envelope.type == ABORT and awaited <= received.keys():
                     break
                 self._verify_envelope(envelope, room_round)
                 if envelope.type == ABORT:
@@ -82,7 +90,7 @@ class RoomChannel(SessionChannel):
                     raise self._blame(
                         envelope.sender, "equivocation", "signed two different messages for the same round"
                     )
-            return len(received) == peer_count
+            return awaited <= received.keys()
 
         self._connection.send_and_wait(
             room_round, envelopes, is_complete, f"not all messages of round {round} arrived", on_poll

@@ -27,12 +27,14 @@ def sign(
     join_params: RoomJoinParams,
     protocol: str,
     items: tuple[SigningItem, ...],
+    *,
+    allow_older: bool = True,
 ) -> tuple[Signature, ...]:
     """Sign `items` with everybody in the room, and return one verified signature per item.
 
     At least t holders must be present. `protocol` is a key of `mpc.signing.SCHEMES`. If a party knows only
-    the previous version of the protocol, that version is used. Raises NodeError `no_share`, or
-    CeremonyFailed.
+    the previous version of the protocol, that version is used if `allow_older` is true. Raises NodeError
+    `no_share`, or CeremonyFailed.
     """
     room = JoinedRoom.join(join_params, keys.load_party(key), domain=keys.domain, role=key.role)
     if protocol not in _PREVIOUS_VERSION:
@@ -46,6 +48,8 @@ def sign(
             started = older_channel.has_peer_started()
         except TransportError:
             return  # The next poll reports the relay's failure.
+        if started and not allow_older:
+            raise CeremonyFailed("old_protocol", f"{older} is not allowed: upgrade the other party")
         if started:
             raise _OlderPartyFound
 

@@ -1,23 +1,20 @@
 """The authorization checks that the wallet signer runs before it joins a room (R32)."""
 
-from collections.abc import Mapping
 from hashlib import sha256
 
 from mpc.signing import SIGN_ED25519
 from signers.errors import RefusalError
 from signers.wallets.records import WalletRecord, WalletRecords
-from signers.wallets.rules import SIGN_DIGEST, EnvironmentRules, rules_for
+from signers.wallets.rules import SIGN_DIGEST, EnvironmentRules, WalletRules, rules_for
 from signers.wallets.sync_messages import WalletCeremonyRequest
 from signers.wallets.wallet_shares import order_chain
 from wire.wallets import user_token
 from wire.wallets.user_token import TokenError, UserToken
 from wire.wallets.wallet_order import WalletOperation, WalletOrder
 
-RulesByEnvironment = Mapping[str, EnvironmentRules]
-
 
 def authorize_ceremony(
-    request: WalletCeremonyRequest, rules: RulesByEnvironment, records: WalletRecords, now: int
+    request: WalletCeremonyRequest, rules: WalletRules, records: WalletRecords, now: int
 ) -> None:
     """Verify that the wallet's user requested this ceremony and that the operator's rules allow it.
 
@@ -28,6 +25,8 @@ def authorize_ceremony(
     environment_rules = rules_for(rules, order.environment_id)
     token = verify_token(request.token, order.environment_id, environment_rules, now)
     _check_operation(order, environment_rules)
+    if rules.is_strict:
+        _check_layout(order, environment_rules)
     if sha256(request.message.encode()).hexdigest() != order.message_hash and order.message_hash:
         raise RefusalError("message_differs", "the message does not match the message hash in the order")
     if order.share_set:
@@ -36,7 +35,9 @@ def authorize_ceremony(
         records.add_wallet(order.wallet_id, token)
         if require_wallet_owner(records, order.wallet_id, token).share_set:
             raise RefusalError("wallet_exists", "this wallet already has shares")
-    records.record_token_use(token, order, environment_rules.ceremonies_per_token, now)
+    # The room ID would not identify the ceremony, because the coordinator could reuse it for another order.
+    order_hash = sha256(order.encode()).digest()
+    records.record_token_use(token, order_hash, environment_rules.ceremonies_per_token, now)
 
 
 def verify_token(text: str, environment_id: str, rules: EnvironmentRules, now: int) -> UserToken:
@@ -59,7 +60,11 @@ def require_wallet_owner(records: WalletRecords, wallet_id: str, token: UserToke
     otherwise.
     """
     wallet = records.find_wallet(wallet_id)
-    if wallet is None or (wallet.environment_id, wallet.subject) != (token.environment_id, token.subject):
+    if (
+        wallet is None
+        or (wallet.environment_id, wallet.subject) != (token.environment_id, token.subject)
+        or records.issuer_of(wallet_id) not in ("", token.issuer)
+    ):
         raise RefusalError("wallet_unknown", "the wallet signer has no such wallet for this user")
     return wallet
 
@@ -77,4 +82,20 @@ def _check_operation(order: WalletOrder, rules: EnvironmentRules) -> None:
     if name not in rules.operations:
         raise RefusalError(
             "operation_not_allowed", f"wallets.toml does not allow the operation {name} in this environment"
+        )
+
+
+def _check_layout(order: WalletOrder, rules: EnvironmentRules) -> None:
+    """Raise `RefusalError` if the user would get enough shares to compute a key that may not be exported."""
+    # A refresh keeps its layout, and the user of an import already has the key.
+    sets_layout = order.operation in (WalletOperation.CREATE, WalletOperation.RESHARE)
+    if (
+        sets_layout
+        and len(order.client_ids) >= order.threshold
+        and WalletOperation.EXPORT not in rules.operations
+    ):
+        raise RefusalError(
+            "operation_not_allowed",
+            f"{len(order.client_ids)} client shares with the threshold {order.threshold} give the user the"
+            " private key, but wallets.toml does not allow the operation export in this environment",
         )

@@ -1,12 +1,10 @@
 """The wallet signer's records: each wallet's owner and active share set, and the user tokens already used."""
 
 from dataclasses import dataclass
-from hashlib import sha256
 
 from signers.errors import RefusalError
 from signers.store.engine.rows import Table, insert
 from wire.wallets.user_token import UserToken
-from wire.wallets.wallet_order import WalletOrder
 
 
 @dataclass(frozen=True)
@@ -32,20 +30,25 @@ class WalletRecords(Table):
     def add_wallet(self, wallet_id: str, token: UserToken) -> None:
         """Record the user of `token` as the wallet's owner. An existing owner is never changed."""
         record = WalletRecord(wallet_id, token.environment_id, token.subject, share_set="")
-        insert(self._database, "wallets", vars(record), once=True)
+        row = {"wallet_id": wallet_id, "issuer": token.issuer, "revision": 0, "counter": 0, "dirty": 0}
+        row |= {"state": "", "copied": "[]", "listing": "", "blocked": "[]"}
+        with self._database.transaction():
+            if insert(self._database, "wallets", vars(record), once=True):
+                insert(self._database, "wallet_records", row)
+
+    def issuer_of(self, wallet_id: str) -> str:
+        """Return the issuer of the wallet's owner, or "" if the wallet was created before release 0.6.0."""
+        return self._value("SELECT issuer FROM wallet_records WHERE wallet_id = ?", wallet_id, default="")
 
     def set_share_set(self, wallet_id: str, share_set: str) -> None:
         self._execute("UPDATE wallets SET share_set = ? WHERE wallet_id = ?", share_set, wallet_id)
 
-    def record_token_use(self, token: UserToken, order: WalletOrder, limit: int, now: int) -> None:
-        """Record that `token` starts the ceremony of `order`. Repeating the same order counts once.
+    def record_token_use(self, token: UserToken, order_hash: bytes, limit: int, now: int) -> None:
+        """Record that `token` starts the ceremony of an order. Repeating the same order counts once.
 
         `now` is the Unix time in seconds. Raises `RefusalError` `token_used` if the token has already started
         `limit` other ceremonies (R32).
         """
-        # Use the order's hash instead of the room ID, because the coordinator could reuse a room ID for any
-        # other order.
-        order_hash = sha256(order.encode()).digest()
         with self._database.transaction():
             self._execute("DELETE FROM wallet_tokens WHERE expires < ?", now)
             sql = "SELECT order_hash FROM wallet_tokens WHERE environment_id = ? AND token_id = ?"

@@ -1,6 +1,7 @@
 """The wallet signer's rules in DIR/wallets.toml, which its operator writes. Everything else is denied.
 
-- `version`: 1.
+- `version`: 1 or 2. Version 2 refuses `sign-ecdsa/1`, and requires the operation export for a layout in which
+  the user's shares reach the threshold.
 - `[[environment]]`: an application for whose wallets this signer holds shares.
     - `id`: the environment's ID.
     - `operations`: any of create, import, refresh, reshare, sign, sign-digest and export. sign-digest allows
@@ -11,8 +12,9 @@
       `public_key` (PEM) and optionally `audience`. Issuers are never taken from the coordinator.
 """
 
-from collections.abc import Mapping
+import logging
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Annotated
 
@@ -38,28 +40,50 @@ class EnvironmentRules(TomlTable):
 
 
 @dataclass(frozen=True)
-class _RulesFile(TomlTable):
+class WalletRules(TomlTable):
+    """The contents of wallets.toml."""
+
+    LATEST = 2
+
+    version: Annotated[int, integer(low=1)] = LATEST
     environments: Annotated[tuple[EnvironmentRules, ...], table_list(EnvironmentRules, "environment")] = ()
 
+    @property
+    def is_strict(self) -> bool:
+        """Return whether the refusals of version 2 apply."""
+        return self.version >= 2
 
-def load_rules(path: Path) -> Mapping[str, EnvironmentRules]:
-    """Load the rules by environment ID. A missing file gives no rules.
+
+def load_rules(path: Path) -> WalletRules:
+    """Load the rules. A missing file gives no rules.
 
     Raises NodeError `bad_policy`, whose message names the invalid entry.
     """
-    parsed = read_toml(path, _RulesFile) or _RulesFile()
-    rules = {environment.id: environment for environment in parsed.environments}
-    for environment in parsed.environments:
-        if rules[environment.id] is not environment:
-            raise NodeError("bad_policy", f"environment: {environment.id} is listed twice")
+    rules = read_toml(path, WalletRules) or WalletRules()
+    ids = [environment.id for environment in rules.environments]
+    for environment_id in ids:
+        if ids.count(environment_id) > 1:
+            raise NodeError("bad_policy", f"environment: {environment_id} is listed twice")
+    if not rules.is_strict:
+        _warn_about_version_1(path)
     return rules
 
 
-def rules_for(rules: Mapping[str, EnvironmentRules], environment_id: str) -> EnvironmentRules:
+@cache
+def _warn_about_version_1(path: Path) -> None:
+    logging.getLogger("quorate.wallets").warning(
+        "event=old_rules detail=%s has version 1, so users can sign with sign-ecdsa/1, and can get their"
+        " private key through a 2-of-3 layout even if export is denied. Set version = 2 to refuse both.",
+        path,
+    )
+
+
+def rules_for(rules: WalletRules, environment_id: str) -> EnvironmentRules:
     """Return the rules of one environment. Raises `RefusalError` `environment_unknown`."""
-    if environment_id not in rules:
-        raise RefusalError(
-            "environment_unknown",
-            f"environment {environment_id} is not listed in wallets.toml, so its requests are denied",
-        )
-    return rules[environment_id]
+    for environment in rules.environments:
+        if environment.id == environment_id:
+            return environment
+    raise RefusalError(
+        "environment_unknown",
+        f"environment {environment_id} is not listed in wallets.toml, so its requests are denied",
+    )

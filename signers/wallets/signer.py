@@ -10,6 +10,7 @@ import threading
 import time
 from base64 import b64encode
 from collections.abc import Callable
+from hashlib import sha256
 from pathlib import Path
 
 from signers import __version__
@@ -23,9 +24,9 @@ from signers.rooms.relay_client import Relay
 from signers.store.engine.database import LockTakenOver
 from signers.wallets.authorization import authorize_ceremony, require_wallet_owner, verify_token
 from signers.wallets.records import WalletRecords
-from signers.wallets.rules import load_rules, rules_for
+from signers.wallets.rules import WalletRules, load_rules, rules_for
 from signers.wallets.sync_messages import Activation, WalletCeremonyRequest, WalletSyncResponse
-from signers.wallets.wallet_shares import WalletShares
+from signers.wallets.wallet_shares import RoomEmpty, WalletShares
 from wire.codec.canonical_json import Json
 from wire.node_api.node_api_limits import MAX_REASON, MAX_WAIT_MS
 from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
@@ -38,6 +39,8 @@ _CEREMONY_TIMEOUT_S = 600.0
 _MAX_CEREMONIES = 200
 _AT_CAPACITY_PAUSE_S = 0.5
 _REPORT_TIMEOUT_S = 60.0
+# A poll skips the ceremonies that were running when it began, so it is short while one may be postponed.
+_SHORT_WAIT_MS = 2000
 
 
 class WalletSigner:
@@ -57,6 +60,9 @@ class WalletSigner:
         self._lock = threading.Lock()
         self._running: set[str] = set()
         self._activated: set[str] = set()
+        # These are the Unix times at which the requests with empty rooms were first authorized, by
+        # `_request_key`.
+        self._postponed: dict[bytes, int] = {}
 
     def run(self, sleep: Callable[[float], None], ensure_lock: Callable[[], None]) -> None:
         """Poll the coordinator until the process is stopped.
@@ -68,7 +74,7 @@ class WalletSigner:
         while True:
             try:
                 ensure_lock()
-                self.sync_once(MAX_WAIT_MS)
+                self.sync_once(_SHORT_WAIT_MS if self._running else MAX_WAIT_MS)
                 back_off.succeeded()
             except TransportError as error:
                 log.warning("event=unreachable code=%s detail=%s", error.code, error.message)
@@ -84,6 +90,9 @@ class WalletSigner:
         activated = tuple(self._activated)
         response = self._send_sync(wait_ms, activated=activated)
         self._activated.difference_update(activated)
+        with self._lock:
+            oldest = time.time() - _CEREMONY_TIMEOUT_S
+            self._postponed = {key: since for key, since in self._postponed.items() if since > oldest}
         for ceremony_id in response.malformed_ids:
             self._report(
                 ceremony_id,
@@ -110,10 +119,18 @@ class WalletSigner:
     def _handle_request(self, request: WalletCeremonyRequest) -> None:
         """Authorize and run one ceremony, and report its result to the coordinator."""
         order = request.order
+        with self._lock:
+            # A user can join late, even if the token has expired since the request.
+            now = self._postponed.pop(_request_key(request), int(time.time()))
         try:
-            authorize_ceremony(request, load_rules(self._rules_path), self._records, int(time.time()))
-            certificate = self._run_ceremony(request)
+            rules = load_rules(self._rules_path)
+            authorize_ceremony(request, rules, self._records, now)
+            certificate = self._run_ceremony(request, rules)
             self._report(request.ceremony_id, "succeeded", certificate=b64encode(certificate).decode())
+        except RoomEmpty:
+            # This frees the thread. The coordinator offers the ceremony again when the user has joined.
+            with self._lock:
+                self._postponed[_request_key(request)] = now
         except LockTakenOver:
             # The ceremony will be offered to the process that took over, and `run` ends this process.
             log.error("event=taken_over room=%s", order.room_id)
@@ -134,7 +151,7 @@ class WalletSigner:
             with self._lock:
                 self._running.discard(request.ceremony_id)
 
-    def _run_ceremony(self, request: WalletCeremonyRequest) -> bytes:
+    def _run_ceremony(self, request: WalletCeremonyRequest, rules: WalletRules) -> bytes:
         """Run the ceremony with the user's parties. Return the new certificate, or b"" if there is none."""
         order = request.order
         if order.operation.makes_shares and (new_keys := self._wallet_shares.resume(order)):
@@ -145,11 +162,13 @@ class WalletSigner:
         self._wallet_shares.enter_room(order, [*old, *new])
         ids, new_ids = [key.party_id for key in old], [key.party_id for key in new]
         self._report(request.ceremony_id, "joined", server_ids=ids, new_server_ids=new_ids)
+        if old:
+            self._wallet_shares.wait_for_user(order, old[0])
         if order.operation.makes_shares:
             new_keys = self._wallet_shares.make_shares(RoomInvitation(order, (*ids, *new_ids)), [*old, *new])
             return self._confirm_shares(order, new_keys)
         if order.operation is WalletOperation.SIGN:
-            self._wallet_shares.sign(order, old, request.message)
+            self._wallet_shares.sign(order, old, request.message, allow_older=not rules.is_strict)
         else:
             self._wallet_shares.export(order, old)
         return b""
@@ -247,3 +266,7 @@ class WalletSigner:
             "reports": list(reports),
         }
         return parse_response(self._transport.call(PATH, body, wait_ms / 1000), WalletSyncResponse.parse)
+
+
+def _request_key(request: WalletCeremonyRequest) -> bytes:
+    return sha256(request.order.encode() + request.token.encode()).digest()

@@ -17,8 +17,9 @@ from mpc.signing import Signature
 from mpc.xprv import ExtendedPrivateKey
 from mpc.xpub import ExtendedPublicKey
 from signers.errors import NodeError
+from signers.rooms import key_export, signing
 from signers.rooms.ceremonies import RoomCeremonies
-from signers.rooms.errors import CeremonyFailed
+from signers.rooms.errors import TIMED_OUT, CeremonyFailed
 from signers.rooms.join_room import RoomJoinParams
 from signers.rooms.key_store import BOUND, NEW, READY, RoomKey, RoomKeyStore
 from signers.rooms.keygen_reshare import HelloNotes
@@ -27,11 +28,15 @@ from signers.rooms.room_channel import RoomChannel
 from signers.threads import run_concurrently
 from wire.wallets.room import RoomRequest
 from wire.wallets.room_session import is_bound_to_room
-from wire.wallets.wallet_order import ROLE, RoomInvitation, WalletOperation, WalletOrder
+from wire.wallets.wallet_order import EMPTY_ROOM_S, ROLE, RoomInvitation, WalletOperation, WalletOrder
 
 T = TypeVar("T")
 _BUSY_TIMEOUT_S = 10.0
 _ROUND_RECEIPT = 4
+
+
+class RoomEmpty(Exception):
+    """A signal that the user's parties have not joined a room yet. The ceremony has not failed."""
 
 
 class WalletShares:
@@ -64,6 +69,14 @@ class WalletShares:
         for key in keys:
             party = self.keys.load_party(key)
             self._relay.poll_room(order.room_id, RoomRequest(party.name, party.ticket(order.room_id), -1))
+
+    def wait_for_user(self, order: WalletOrder, key: RoomKey) -> None:
+        """Wait a few seconds for the order's room to fill. Raises RoomEmpty or CeremonyFailed."""
+        deadline = time.monotonic() + EMPTY_ROOM_S
+        try:
+            RoomConnection(self._relay, order.room_id, self.keys.load_party(key), deadline).join()
+        except CeremonyFailed as error:
+            raise (RoomEmpty() if error.code == TIMED_OUT else error) from None
 
     def make_shares(
         self, invitation: RoomInvitation, keys: Sequence[RoomKey], private_key: bytes = b""
@@ -101,6 +114,9 @@ class WalletShares:
         """
         unfinished = [key for key in self.keys.owned_by(order.wallet_id) if key.room == order.room_id]
         try:
+            for key in unfinished:
+                if key.source and key.state != BOUND:
+                    self._require_stored(key.source)
             resumed = _run_for_each_key(
                 unfinished, lambda key: self._ceremonies.resume(key, self._relay, self._timeout_s)
             )
@@ -138,16 +154,26 @@ class WalletShares:
             raise CeremonyFailed("foreign_certificate", "no pending share matches this certificate")
         return adopted
 
-    def sign(self, order: WalletOrder, keys: Sequence[RoomKey], message: str) -> Signature:
+    def sign(
+        self, order: WalletOrder, keys: Sequence[RoomKey], message: str, *, allow_older: bool = True
+    ) -> Signature:
         """Sign `message`, whose hash is in `order`, with the shares `keys`.
 
-        Raises NodeError or CeremonyFailed.
+        `allow_older` lets another party select `sign-ecdsa/1`. Raises NodeError or CeremonyFailed.
         """
         chain = order_chain(order)
         root = _root_key(order, keys[0])
         item = chain.signing_item(message, formatted=order.formatted, root=root)
         results = _run_for_each_key(
-            keys, lambda key: self._ceremonies.sign(key, self._join_params(order), chain.protocol, (item,))
+            keys,
+            lambda key: signing.sign(
+                self.keys,
+                key,
+                self._join_params(order, key),
+                chain.protocol,
+                (item,),
+                allow_older=allow_older,
+            ),
         )
         return results[0][0]
 
@@ -157,7 +183,10 @@ class WalletShares:
         Raises NodeError or CeremonyFailed.
         """
         results = _run_for_each_key(
-            keys, lambda key: self._ceremonies.export(key, self._join_params(order), order.recipient)
+            keys,
+            lambda key: key_export.export_private_keys(
+                self.keys, key, self._join_params(order, key), order.recipient, recipient_first=True
+            ),
         )
         return next((private_keys[0] for private_keys in results if private_keys), None)
 
@@ -169,12 +198,12 @@ class WalletShares:
         # Without the lock, two successors of one set could erase each other.
         with self._erase_lock:
             if active := self.find_shares(wallet_id, share_set):
-                for key in _superseded(self.keys.owned_by(wallet_id), active):
+                for key in self._superseded(wallet_id, certified_statement(active[0])):
                     self.keys.delete(key)
 
     def _run_dealing(self, invitation: RoomInvitation, key: RoomKey, private_key: bytes) -> RoomKey:
         """Run the dealing that the order's operation requires, for one party."""
-        order, join_params = invitation.order, self._join_params(invitation.order)
+        order, join_params = invitation.order, self._join_params(invitation.order, key)
         party_ids = (*order.client_ids, *invitation.server_ids)
         if order.operation is WalletOperation.REFRESH:
             return self._ceremonies.refresh(key, join_params)
@@ -190,27 +219,41 @@ class WalletShares:
             )
         return self._ceremonies.reshare(key, join_params, party_ids, order.threshold)
 
-    def _join_params(self, order: WalletOrder) -> RoomJoinParams:
+    def _join_params(self, order: WalletOrder, key: RoomKey) -> RoomJoinParams:
         # The encoded order binds the session to the operation, wallet, share set, message and room (R32).
-        return RoomJoinParams(self._relay, order.room_id, self._timeout_s, order.encode())
+        return RoomJoinParams(
+            self._relay,
+            order.room_id,
+            self._timeout_s,
+            order.encode(),
+            partial(self._require_stored, key.key_id),
+        )
 
+    def _require_stored(self, key_id: str) -> None:
+        """Raise CeremonyFailed if the key was erased after its ceremony had loaded it.
 
-def _superseded(keys: Sequence[RoomKey], active: Sequence[RoomKey]) -> list[RoomKey]:
-    """Return the keys of a wallet that the share set of the `active` keys has replaced."""
-    statement = certified_statement(active[0])
-    # The coordinator can create a second key under a wallet's ID. That key replaces no share of the first.
-    kept_ids = {key.key_id for key in active} | {
-        key.key_id
-        for key in keys
-        if key.certificate and certified_statement(key).curves[0].root_key != statement.curves[0].root_key
-    }
+        The other side takes each message as evidence that this side still stores the share set (R26).
+        """
+        with self._erase_lock:
+            if not self.keys.database.rows("SELECT 1 FROM local_keys WHERE key_id = ?", (key_id,)):
+                raise CeremonyFailed("wallet_not_active", "the share set was replaced during the ceremony")
 
-    def is_successor(key: RoomKey) -> bool:
-        if key.certificate:
-            return certified_statement(key).context.previous_certificate_hash == statement.certificate_hash()
-        return not key.source or key.source in kept_ids
+    def _superseded(self, wallet_id: str, active: Statement) -> list[RoomKey]:
+        """Return the wallet's keys that the share set `active` has replaced, including unfinished keys."""
 
-    return [key for key in keys if key.key_id not in kept_ids and not is_successor(key)]
+        def is_kept(key: RoomKey) -> bool:
+            own = (
+                certified_statement(key) if key.certificate else self.keys.load_unchecked_share(key).statement
+            )
+            # The coordinator can create a second key under a wallet's ID, which replaces no share of the
+            # first.
+            is_other_key = own.curves[0].root_key != active.curves[0].root_key
+            return own == active or own.context.epoch > active.context.epoch or is_other_key
+
+        keys = self.keys.owned_by(wallet_id)
+        kept_ids = {"", *(key.key_id for key in keys if key.share and is_kept(key))}
+        # A key without a share stays as long as its source does.
+        return [key for key in keys if (key.key_id if key.share else key.source) not in kept_ids]
 
 
 def _retry_while_busy(function: Callable[[], T]) -> T:

@@ -65,7 +65,7 @@ def make_private(path: Path) -> Path:
 
 
 def issuers_of(path: Path) -> Any:
-    (rules,) = load_rules(path).values()
+    (rules,) = load_rules(path).environments
     return rules.id, [load_pem_public_key(each.public_key.encode()) for each in rules.issuers]
 
 

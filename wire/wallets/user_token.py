@@ -65,12 +65,16 @@ class Issuer(Record):
 
 @dataclass(frozen=True)
 class UserToken:
-    """The claims of a verified token. `expires` is in Unix seconds."""
+    """The claims of a verified token. `expires` is in Unix seconds.
+
+    A subject is unique only within its issuer (RFC 7519, 4.1.2), so both together identify a user.
+    """
 
     environment_id: str
     subject: str
     token_id: str
     expires: int
+    issuer: str
 
 
 def claimed_environment(text: str) -> str:
@@ -135,7 +139,11 @@ def _validate_claims(claims: dict[str, Any], now: int) -> UserToken:
         if name in claims and _time_claim(claims, name) > now + _SKEW_S:
             raise TokenError("not_yet_valid", f"is not valid yet ({name})")
     return UserToken(
-        _text_claim(claims, "environment_id"), _text_claim(claims, "sub"), _text_claim(claims, "jti"), expires
+        _text_claim(claims, "environment_id"),
+        _text_claim(claims, "sub"),
+        _text_claim(claims, "jti"),
+        expires,
+        claims["iss"],
     )
 
 

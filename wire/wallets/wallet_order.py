@@ -18,6 +18,8 @@ DOMAIN = "wallet"
 # The role that states what a wallet's keys are for.
 ROLE = "user"
 MAX_ORDER = 16 * 1024
+# After this time, a room that the user has not joined stops using shared capacity. It can still be joined.
+EMPTY_ROOM_S = 5
 _MAX_ID = 100
 
 

@@ -153,7 +153,7 @@ def _record_denial(caller: WalletCaller, request: ASGIRequest, error: WalletErro
 
 
 def _enforce_rate_limit(caller: WalletCaller) -> None:
-    user = f"{caller.environment.pk}:{caller.token.subject}"
+    user = f"{caller.environment.pk}:{caller.token.issuer}:{caller.token.subject}"
     per_second, burst = app_settings.API_RATE, app_settings.API_BURST
     if seconds := rate_limiter.consume(user, per_second=per_second, burst=burst):
         raise RateLimitError(

@@ -7,6 +7,7 @@ from datetime import timedelta
 from typing import Any
 
 from django.db import transaction
+from django.db.models import Exists, OuterRef, Q
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
@@ -18,7 +19,7 @@ from quorate.relay import services as relay
 from quorate.relay.errors import RelayError
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet
 from wire.wallets.room_session import is_bound_to_room
-from wire.wallets.wallet_order import DOMAIN, RoomInvitation, WalletOrder
+from wire.wallets.wallet_order import DOMAIN, EMPTY_ROOM_S, RoomInvitation, WalletOrder
 
 RUNNING_STATES = (CeremonyState.WAITING, CeremonyState.OPEN)
 
@@ -102,6 +103,12 @@ def expire(**filters: Any) -> None:
     ).values_list("new_set_id", flat=True)
     for set_id in late:
         _abandon_pending_sets(pk=set_id)
+
+
+def has_empty_room() -> Q:
+    """Return the condition for ceremonies whose user has had time to join the room, but has not joined."""
+    is_joinable = Exists(relay.joinable_rooms().filter(pk=OuterRef("room_id")))
+    return Q(is_joinable, created_at__lt=timezone.now() - timedelta(seconds=EMPTY_ROOM_S))
 
 
 def parse_order(ceremony: Ceremony) -> WalletOrder:

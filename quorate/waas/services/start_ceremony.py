@@ -19,8 +19,8 @@ from quorate.relay import services as relay
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet, WalletUser
-from quorate.waas.selectors import get_active_share_set
-from quorate.waas.services.outcomes import RUNNING_STATES, expire, parse_order
+from quorate.waas.selectors import caller_wallets, get_active_share_set
+from quorate.waas.services.outcomes import RUNNING_STATES, expire, has_empty_room, parse_order
 from quorate.waas.share_layouts import ShareLayout, layout_of, validate_layout
 from vaults.errors import RateLimitError
 from wire.wallets.wallet_order import WalletOperation, WalletOrder
@@ -54,7 +54,11 @@ def create_wallet(
                 environment=caller.environment, subject=caller.token.subject
             )
             wallet = Wallet.objects.create(
-                user=user, chain=chain, address_type=address_type, imported=imported
+                user=user,
+                issuer=caller.token.issuer,
+                chain=chain,
+                address_type=address_type,
+                imported=imported,
             )
             return _create_ceremony(
                 caller, wallet, operation, layout, client_ids=client_ids, idempotency_key=idempotency_key
@@ -236,7 +240,7 @@ def _create_ceremony(
     `layout` describes the share set to create, if any. `details` are additional fields of the order.
     """
     now = db_clock.now()
-    _check_open_ceremony_limits(caller, wallet)
+    _check_open_ceremony_limits(caller)
     with transaction.atomic():
         new_set = None
         if layout is not None:
@@ -281,20 +285,21 @@ def _create_ceremony(
     return ceremony
 
 
-def _check_open_ceremony_limits(caller: WalletCaller, wallet: Wallet) -> None:
+def _check_open_ceremony_limits(caller: WalletCaller) -> None:
     """Raise `RateLimitError` if the user or the environment has too many open ceremonies.
 
-    Each open ceremony occupies parties of the wallet signer, which other applications may share.
+    Each open ceremony occupies parties of the wallet signer, which other applications may share. The signer
+    does not wait in an empty room, so such a room counts only against its own user.
     """
     signer = caller.environment.signer_id
     running = Ceremony.objects.filter(
         signer=signer, state__in=RUNNING_STATES, expires_at__gt=db_clock.now_for_write()
     )
     for scope, ceremonies, limit in (
-        ("user", running.filter(wallet__user=wallet.user_id), app_settings.WALLET_CEREMONIES),
+        ("user", running.filter(wallet__in=caller_wallets(caller)), app_settings.WALLET_CEREMONIES),
         (
             "application",
-            running.filter(wallet__user__environment=caller.environment),
+            running.filter(~has_empty_room(), wallet__user__environment=caller.environment),
             app_settings.ENVIRONMENT_CEREMONIES,
         ),
     ):
@@ -318,11 +323,13 @@ def signer_key(node_id: str) -> str:
 
 def _find_by_idempotency_key(caller: WalletCaller, idempotency_key: str) -> Ceremony | None:
     """Return the ceremony that the caller started earlier with this idempotency key, or None."""
-    return (
-        Ceremony.objects.filter(once=_hash_idempotency_key(caller, idempotency_key)).first()
-        if idempotency_key
-        else None
-    )
+    if not idempotency_key:
+        return None
+    ceremony = Ceremony.objects.filter(once=_hash_idempotency_key(caller, idempotency_key)).first()
+    # The stored hashes do not include the issuer.
+    if ceremony and not caller_wallets(caller).filter(pk=ceremony.wallet_id).exists():
+        raise _idempotency_mismatch_error()
+    return ceremony
 
 
 def _hash_idempotency_key(caller: WalletCaller, idempotency_key: str) -> str:

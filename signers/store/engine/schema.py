@@ -263,6 +263,14 @@ _BY_EXTERNAL_ID = "CREATE INDEX signed_requests_by_external_id ON signed_request
 _IS_COMPLETE = "ALTER TABLE signed_requests ADD COLUMN is_complete BIGINT NOT NULL DEFAULT 0"
 _SWEEP_GAS = "ALTER TABLE signed_requests ADD COLUMN sweep_gas TEXT NOT NULL DEFAULT ''"
 _REQUEST_NOTE = "ALTER TABLE requests ADD COLUMN note TEXT NOT NULL DEFAULT ''"
+# Only a wallet signer uses this table (signers/wallets). `copied` and `blocked` are JSON lists.
+_WALLET_RECORDS = (
+    """CREATE TABLE wallet_records (
+    wallet_id TEXT PRIMARY KEY, issuer TEXT NOT NULL, revision BIGINT NOT NULL, counter BIGINT NOT NULL,
+    state TEXT NOT NULL, copied TEXT NOT NULL, listing TEXT NOT NULL, blocked TEXT NOT NULL,
+    dirty BIGINT NOT NULL)""",
+    "CREATE INDEX wallets_by_subject ON wallets (environment_id, subject)",
+)
 _IS_COBO = "ALTER TABLE signed_requests ADD COLUMN is_cobo BIGINT NOT NULL DEFAULT 0"
 _TRANSFER_HASH = "ALTER TABLE signed_requests ADD COLUMN transfer_hash TEXT NOT NULL DEFAULT ''"
 # This holds the attachments of vault policies (attachments.py). Older software refuses such policies.
@@ -361,6 +369,7 @@ STEPS = (
     SchemaStep("0.5.0", (_SWEEP_GAS,), only_adds=True),
     SchemaStep("0.5.0", (_IS_COBO,), only_adds=True),
     SchemaStep("0.6.0", (_REQUEST_NOTE,), only_adds=True),
+    SchemaStep("0.6.0", _WALLET_RECORDS, only_adds=True),
 )
 
 # This records the applied steps. `only_adds` (1 or 0) is stored for software that does not know the step.

@@ -141,7 +141,7 @@ def test_without_rules_everything_is_refused(signer: Signer) -> None:
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        ("version = 1", "version = 2"),
+        ("version = 1", "version = 3"),
         ('["create"]', '["everything"]'),
         ("ceremonies_per_token = 2", "ceremonies_per_token = 0"),
         ("ceremonies_per_token = 2", "ceremonies_per_tokens = 2"),

@@ -51,10 +51,11 @@ export function shareOf(set: ShareSet): KeyShare {
   return share;
 }
 
-/** Keep only the set that the wallet signer has just used, and its successors, as the signer does (R26). */
+/** Keep only the set that the wallet signer has just used, and later epochs, as the signer does (R26). */
 export function eraseSuperseded(wallet: WalletRecord, usedHash: string): void {
-  const isSuccessor = (set: ShareSet) => toHex(statementOf(set).context.previousCertificateHash) === usedHash;
-  wallet.sets = wallet.sets.filter((set) => hashOf(set) === usedHash || isSuccessor(set));
+  const epochOf = (set: ShareSet) => statementOf(set).context.epoch;
+  const used = wallet.sets.find((set) => hashOf(set) === usedHash);
+  if (used) wallet.sets = wallet.sets.filter((set) => set === used || epochOf(set) > epochOf(used));
 }
 
 export function encodeRecords(wallets: WalletRecord[]): Bytes {
