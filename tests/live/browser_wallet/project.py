@@ -10,6 +10,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
+from bin._typescript import WALLET
 from bin._wallet_example import NODE
 from tests.services import programs
 
@@ -21,6 +22,7 @@ class WalletProject:
         self.folder = folder
         install(folder)
         shutil.copytree(Path(__file__).with_name("scripts"), folder, dirs_exist_ok=True)
+        shutil.copy(WALLET / "test" / "internals.mjs", folder)
 
     def run(self, *arguments, **settings):
         """Run Node.js, and return its output. Scripts read `settings` from settings.mjs."""

@@ -1,15 +1,15 @@
 """The checks of the TypeScript wallet that bin/test runs. `bin/campaign browser-wallet` runs the others."""
 
 import json
+import shutil
 import subprocess
 
 from coincurve import PublicKey
 
-from bin._typescript import WALLET, provide_packages
-from bin._wallet_example import NODE, install_wallet
+from bin._typescript import WALLET, provide_packages, run_npm
+from bin._wallet_example import NODE
 from chains.wallet_chains import get_wallet_chain, personal_sign_message
 from mpc.message_hash import hash_message
-from tests.live.browser_wallet.project import WalletProject
 from tests.wire.vectors import FILE
 
 
@@ -18,12 +18,12 @@ def test_the_linter_accepts_the_sources():
     subprocess.run([NODE, biome, "ci", "--error-on-warnings"], cwd=WALLET, check=True)
 
 
-def test_the_wallet_passes_the_published_vectors(project):
-    project.run("vectors.mjs", vectors=FILE)
-
-
-def test_the_protocol_code_refuses_invalid_parameters(project):
-    project.run("parameters.mjs", vectors=FILE)
+def test_npm_test_passes(tmp_path):
+    copy = tmp_path / "client" / "wallet"
+    shutil.copytree(WALLET, copy, ignore=shutil.ignore_patterns("node_modules", "dist"))
+    (copy / "node_modules").symlink_to(provide_packages(WALLET))
+    (tmp_path / "docs").symlink_to(FILE.parent)
+    run_npm(copy, "test")
 
 
 def test_a_live_signature_recovers_to_the_wallets_address(project, application):
@@ -35,9 +35,3 @@ def test_a_live_signature_recovers_to_the_wallets_address(project, application):
 
 def test_a_page_opens_one_wallet_that_the_signer_has_confirmed(project, application):
     project.run("opening.mjs", **application)
-
-
-def test_the_adapters_sign_what_viem_signs(tmp_path):
-    project = WalletProject(tmp_path, install_wallet)
-    (tmp_path / "node_modules/viem").symlink_to(provide_packages(WALLET) / "viem")
-    project.run("viem_parity.mjs")

@@ -4,7 +4,6 @@ import { hash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fromHex, internal, parseSigningContext, replayRandom, toHex } from "./internals.mjs";
-import { settings } from "./settings.mjs";
 
 const { certificateHash, verifyCertificate } = await internal("mpc/certificate");
 const { SECP256K1 } = await internal("mpc/curves");
@@ -17,7 +16,7 @@ const { RoomChannel } = await internal("rooms/room_channel");
 const { dealingContext } = await internal("rooms/session_params");
 const { checkSignerProof } = await internal("wire/signer_proof");
 
-const vectors = JSON.parse(readFileSync(settings.vectors));
+const vectors = JSON.parse(readFileSync(new URL("../../../docs/vectors.json", import.meta.url)));
 const published = (body) => (body.length > 2048 ? `sha256:${hash("sha256", body)}` : toHex(body));
 const inbox = (bodies, own) => new Map(bodies.flatMap((body, k) => (k === own ? [] : [[k + 1, body]])));
 

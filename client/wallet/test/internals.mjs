@@ -1,7 +1,7 @@
 // Access to the package's private modules, and to the formats of recorded protocol runs.
 import assert from "node:assert/strict";
 
-export const internal = (name) => import(`./node_modules/quorate-wallet/dist/${name}.js`);
+export const internal = (name) => import(new URL(`${name}.js`, import.meta.resolve("quorate-wallet")));
 export const { fromHex, toHex, parseRecord } = await internal("mpc/encoding");
 
 /** Return recorded random values in order, without the draws of 8 bytes that change no result. */

@@ -4,7 +4,6 @@ import { hash, randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fromHex, internal } from "./internals.mjs";
-import { settings } from "./settings.mjs";
 
 const { activatedMessage, certificateHash, encodeCertificate, preparedMessage, verifyCertificate } =
   await internal("mpc/certificate");
@@ -21,7 +20,7 @@ const { RoomChannel } = await internal("rooms/room_channel");
 const { ed25519 } = await internal("../node_modules/@noble/curves/ed25519");
 const { base58 } = await internal("../node_modules/@scure/base/index");
 
-const { keygen, refresh } = JSON.parse(readFileSync(settings.vectors));
+const { keygen, refresh } = JSON.parse(readFileSync(new URL("../../../docs/vectors.json", import.meta.url)));
 const statement = verifyCertificate(fromHex(keygen.certificate));
 const share = { index: 1, statement, secretShares: keygen.shares[0].map(fromHex) };
 const context = parseContext(fromHex(refresh.context));

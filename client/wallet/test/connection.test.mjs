@@ -1,0 +1,72 @@
+// The page's worker and the user's tokens, with stand-ins for the browser and the coordinator.
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { test } from "node:test";
+import { connect } from "quorate-wallet";
+import { internal } from "./internals.mjs";
+
+const { WalletApi } = await internal("wallets/wallet_api");
+const options = {
+  url: "https://quorate.invalid",
+  environmentId: randomUUID(),
+  walletSigner: `quo${"1".repeat(40)}`,
+  getToken: assert.fail,
+};
+
+test("a server can make a client, and only its calls are refused", async () => {
+  const client = connect(options);
+  await assert.rejects(client.listWallets(), { code: "invalid_argument", message: /quorate-wallet\/node/ });
+  client.close();
+  assert.throws(() => connect({ ...options, worker: "worker.js" }), { code: "invalid_argument" });
+});
+
+test("the worker starts at the first call, again after a failure, and never after close", async (context) => {
+  globalThis.isSecureContext = true;
+  context.after(() => delete globalThis.isSecureContext);
+  const log = [];
+  class Worker extends EventTarget {
+    isFirst = log.push("start") === 1;
+    terminate = () => log.push("stop");
+    postMessage({ id }) {
+      const fail = () => this.dispatchEvent(new Event("error"));
+      queueMicrotask(this.isFirst ? fail : () => this.onmessage({ data: { id, result: [] } }));
+    }
+  }
+  const client = connect({ ...options, worker: () => new Worker() });
+  assert.deepEqual(log, []);
+  await assert.rejects(client.listWallets(), { code: "internal" });
+  assert.deepEqual(await Promise.all([client.listWallets(), client.listWallets()]), [[], []]);
+  client.close();
+  await assert.rejects(client.listWallets(), { code: "cancelled" });
+  assert.deepEqual(log, ["start", "stop", "start", "stop"]);
+});
+
+/** Request a room. Return the outcome, and how many tokens and idempotency keys the coordinator saw. */
+async function requestRoom(context, refusals, laterClaims = {}) {
+  const [tokens, keys] = [new Set(), new Set()];
+  context.mock.method(globalThis, "fetch", async (_url, { headers }) => {
+    tokens.add(headers.Authorization);
+    keys.add(headers["X-Idempotency-Key"]);
+    const [status, code] = refusals.shift() ?? [200];
+    return Response.json({ code, roomId: randomUUID(), walletId: randomUUID() }, { status });
+  });
+  const claims = () => ({ iss: "shop", sub: "alice", jti: randomUUID(), ...(tokens.size && laterClaims) });
+  const getToken = () => `e30.${Buffer.from(JSON.stringify(claims())).toString("base64url")}.AA`;
+  const api = new WalletApi({ ...options, getToken }, context.signal);
+  await api.logIn();
+  const { code = "opened" } = await api.startCeremony("create", {}).catch((error) => error);
+  return [code, tokens.size, keys.size];
+}
+
+const [REJECTED, EXPIRED] = [[401], [422, "token_expired"]];
+for (const [name, refusals, expected, laterClaims] of [
+  ["a rejected token is renewed for the same room", [REJECTED], ["opened", 2, 1]],
+  ["a token that expired on its way to the signer is renewed for a new room", [EXPIRED], ["opened", 2, 2]],
+  ["a rejected token is renewed only once", [REJECTED, REJECTED], ["unauthorized", 2, 1]],
+  ["an expired token is renewed only once", [EXPIRED, EXPIRED], ["refused", 2, 2]],
+  ["another refusal renews nothing", [[403]], ["refused", 1, 1]],
+  ["a renewed token of another subject is not sent", [REJECTED], ["unauthorized", 1, 1], { sub: "bob" }],
+  ["a renewed token of another issuer is not sent", [REJECTED], ["unauthorized", 1, 1], { iss: "partner" }],
+]) {
+  test(name, async (context) => assert.deepEqual(await requestRoom(context, refusals, laterClaims), expected));
+}
