@@ -108,6 +108,7 @@ nav:
       - api/dashboards.md
       - api/wallets.md
       - api/browser-wallet.md
+      - api/wallet-frameworks.md
   - Reference:
       - reference/settings.md
       - reference/limits.md
