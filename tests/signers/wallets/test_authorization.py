@@ -1,6 +1,7 @@
 """Tests of what the wallet signer and the user's device refuse, whatever the coordinator tells them."""
 
 import time
+from contextlib import closing
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -131,6 +132,41 @@ def test_R18_a_sign_order_needs_the_users_message_and_an_allowed_operation(signe
     signer.rules_path.write_text(rules_text("sign-digest"))
     signer.ask(sign_order(digest, formatted=True), token(), digest)
     assert signer.refusal(sign_order("hello"), token(), "hello") == "operation_not_allowed"
+
+
+def test_R32_a_wallet_belongs_to_the_subject_of_one_issuer(signer: Signer, tmp_path: Path) -> None:
+    text = signer.rules_path.read_text()
+    signer.rules_path.write_text(
+        text + text[text.index("[[environment.issuer]]") :].replace('"shop"', '"partner"')
+    )
+    for wanted in (order(), order(WalletOperation.CREATE)):
+        assert signer.refusal(wanted, token(iss="partner")) == "wallet_unknown"
+    # An earlier release stored no issuer, and no token may take such a wallet away from its owner.
+    with closing(open_database(tmp_path)) as database:
+        database.execute("DELETE FROM wallet_records")
+    signer.ask(order(WalletOperation.CREATE), token(iss="partner"))
+    signer.ask(order(), token())
+
+
+def test_version_2_treats_a_threshold_of_client_shares_as_an_export(
+    signer: Signer, caplog: pytest.LogCaptureFixture
+) -> None:
+    operations, both = ("create", "import", "refresh", "reshare"), ("phone", "laptop")
+    exports = [
+        order(WalletOperation.CREATE, client_ids=both),
+        order(WalletOperation.RESHARE, client_ids=both, old_threshold=2),
+    ]
+    signer.rules_path = signer.rules_path.with_name("other.toml")
+    signer.rules_path.write_text(rules_text(*operations, version=2))
+    assert {signer.refusal(wanted, token()) for wanted in exports} == {"operation_not_allowed"}
+    signer.ask(order(WalletOperation.CREATE, client_ids=both, threshold=3), token())
+    signer.ask(order(WalletOperation.IMPORT, client_ids=both, share_set=""), token())
+    signer.ask(order(client_ids=both), token())
+    for text, warnings in ((rules_text(*operations, "export", version=2), 0), (rules_text(*operations), 1)):
+        signer.rules_path.write_text(text)
+        for wanted in exports:
+            signer.ask(wanted, token())
+        assert caplog.text.count("event=old_rules") == warnings
 
 
 def test_without_rules_everything_is_refused(signer: Signer) -> None:
