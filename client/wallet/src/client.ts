@@ -1,4 +1,6 @@
-/** The objects that an application uses. They hold no secret, and pass every call to a device. */
+/** The objects that an application uses. They hold no share, and pass every call to a device. */
+import { type Prompts, withSecrets } from "./backups/prompts.js";
+import type { SecretRequest } from "./backups/secrets.js";
 import { refuseUnknown, requireArgument } from "./errors.js";
 import type { Signature } from "./mpc/signing.js";
 import type {
@@ -7,34 +9,50 @@ import type {
   CreateOptions,
   OpenOptions,
   RefreshOptions,
-  RestoreOptions,
+  RestoreOptions, AddDeviceOptions, DeviceInfo, DeviceOptions, NewSecret, Revocation, Secret,
   WalletInfo,
   WalletStatus,
 } from "./types.js";
 import type { Device, Operations } from "./wallets/device.js";
 import { isUuid } from "./wire/json.js";
 
-type Result<Name extends keyof Operations> = Awaited<ReturnType<Operations[Name]>>;
+type Result<Name extends keyof Operations> = Exclude<Awaited<ReturnType<Operations[Name]>>, SecretRequest>;
+/** Run `work` while no other tab opens a wallet of the chain. */
+type OpeningLock = <T>(chain: string, signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
+
+const SECRET = ["password", "code"];
+const NEW_SECRET = ["password", "passkey"];
+const DEVICE = ["deviceLabel", "requireBackupSecret"];
 
 export interface Wallet extends WalletInfo {
   /** Sign with the prefix of EIP-191 on EVM chains, and the bytes themselves on Solana. */
   signMessage(message: string | Uint8Array, options?: CallOptions): Promise<Signature>;
   /** Sign a hash of 32 bytes with an EVM or Bitcoin wallet. The wallet signer must allow `sign-digest`. */
   signDigest(digest: Uint8Array, options?: CallOptions): Promise<Signature>;
-  /** Replace both shares and the backup, or finish an interrupted refresh. */
-  refresh(options: RefreshOptions & CallOptions): Promise<void>;
+  /** Replace this device's share set. Under rules 1, that needs a password, and replaces the backup too. */
+  refresh(options?: (RefreshOptions & CallOptions) | CallOptions): Promise<void>;
   /** Return the whole key: hex for EVM chains, WIF for Bitcoin, and a little-endian scalar for Solana. */
-  exportPrivateKey(options?: CallOptions): Promise<string>;
+  exportPrivateKey(options?: Secret & CallOptions): Promise<string>;
   status(options?: CallOptions): Promise<WalletStatus>;
+  /** Move the wallet to rules 2, with a new backup. The methods below need rules 2. */
+  upgrade(options: NewSecret & DeviceOptions & CallOptions): Promise<void>;
+  listDevices(options?: CallOptions): Promise<DeviceInfo[]>;
+  revokeDevice(id: string, options?: Secret & CallOptions): Promise<Revocation>;
+  /** Test the backup, revoke this device, and erase its share. `anotherDeviceWorks` skips the test. */
+  logOut(options?: { anotherDeviceWorks?: boolean } & Secret & CallOptions): Promise<Revocation>;
+  /** Make a backup under a new secret, and retire the old backup's share set. */
+  changeBackup(options: NewSecret & { current?: Secret } & CallOptions): Promise<void>;
+  /** Set whether an export, a new backup and the revocation of another device need the backup's secret. */
+  requireBackupSecret(required: boolean, options?: Secret & CallOptions): Promise<void>;
 }
 
 export interface WalletClient {
-  /** Return the user's first wallet of a chain, and restore or create it if needed. Tabs get the same one. */
+  /** Return the user's first wallet of a chain, and create, restore, move or repair it if needed. */
   openWallet(options: OpenOptions & CallOptions): Promise<Wallet>;
-  /** Create a wallet, or finish an interrupted creation for the same chain. */
+  /** Create a wallet under rules 1, or finish an interrupted creation for the same chain. */
   createWallet(options: CreateOptions & CallOptions): Promise<Wallet>;
-  /** Restore a wallet and refresh it, after which the shares of other devices no longer sign. */
-  restoreWallet(options: RestoreOptions & CallOptions): Promise<Wallet>;
+  /** Add this device to a wallet. Under rules 1, the shares of other devices then no longer sign. */
+  restoreWallet(options: (RestoreOptions | AddDeviceOptions) & CallOptions): Promise<Wallet>;
   /** Return the user's wallets on this device, without asking the coordinator. */
   listWallets(options?: CallOptions): Promise<Wallet[]>;
   /** Return the ids of the user's wallets that the coordinator knows and this device lacks. */
@@ -60,18 +78,36 @@ export function checkClientOptions(options: ClientOptions): ClientOptions {
   return { ...options, url: String(url).replace(/\/$/, "") };
 }
 
-export function createClient(device: Device, onClose = () => {}): WalletClient {
+export function createClient(device: Device, onClose = () => {}, withLock: OpeningLock = (_chain, _signal, work) => work()): WalletClient {
   const closed = new AbortController();
+  const endOf = ({ signal }: CallOptions) => AbortSignal.any([closed.signal, signal ?? closed.signal]);
   async function run<Name extends keyof Operations>(
     name: Name,
     options: CallOptions = {},
     ...parameters: unknown[]
   ): Promise<Result<Name>> {
     refuseUnknown(options, ["signal", "onProgress"]);
-    const signal = AbortSignal.any([closed.signal, options.signal ?? closed.signal]);
+    const signal = endOf(options);
     // Without a worker, the device would sign whatever the caller's buffer holds later.
     const copies = parameters.map((each) => (each instanceof Uint8Array ? Uint8Array.from(each) : each));
     return (await device(name, copies, { ...options, signal })) as Result<Name>;
+  }
+  /** Run an operation that may need secrets. Its last parameter is the options that are plain data. */
+  async function ask<Name extends keyof Operations>(
+    name: Name,
+    known: string[],
+    options: CallOptions & Secret & NewSecret & Pick<Prompts, "current"> = {},
+    ...parameters: unknown[]
+  ) {
+    refuseUnknown(options, [...new Set(known), "signal", "onProgress"]);
+    const { signal, onProgress, password, code, passkey, current, ...data } = options;
+    const prompts = {
+      current: name === "changeBackup" ? current : { password, code },
+      next: known.includes("passkey") ? { password, passkey } : {},
+      isRestore: known.includes("files"),
+    };
+    const step = (secrets: unknown) => run(name, { signal, onProgress }, secrets, ...parameters, data);
+    return (await withSecrets(prompts, endOf(options), step)) as Result<Name>;
   }
   const split = ({ signal, onProgress, ...rest }: CallOptions = {}) =>
     [{ signal, onProgress }, rest] as const;
@@ -79,25 +115,28 @@ export function createClient(device: Device, onClose = () => {}): WalletClient {
     ...info,
     signMessage: (message, options) => run("signMessage", options, info.id, message),
     signDigest: (digest, options) => run("signDigest", options, info.id, digest),
-    refresh(options) {
+    async refresh(options) {
       const [callOptions, protection] = split(options);
-      return run("refresh", callOptions, info.id, protection);
+      const { password, newPassword }: Record<string, string> = protection;
+      const prompts = { current: { password }, next: { password: newPassword } };
+      await withSecrets(prompts, endOf(callOptions), (secrets) => run("refresh", callOptions, secrets, info.id, protection));
     },
-    exportPrivateKey: (options) => run("exportPrivateKey", options, info.id),
+    exportPrivateKey: (options) => ask("exportPrivateKey", SECRET, options, info.id),
+    upgrade: (options) => ask("upgrade", [...NEW_SECRET, ...DEVICE], options, info.id),
+    listDevices: (options) => run("listDevices", options, info.id),
+    revokeDevice: (id, options) => ask("revokeDevice", SECRET, options, info.id, id),
+    logOut: (options) => ask("logOut", ["anotherDeviceWorks", ...SECRET], options, info.id),
+    changeBackup: (options) => ask("changeBackup", [...NEW_SECRET, "current"], options, info.id),
+    requireBackupSecret: (required, options) => ask("requireBackupSecret", SECRET, options, info.id, required),
     status: (options) => run("status", options, info.id),
   });
   return {
     async openWallet(options) {
-      refuseUnknown(options, ["chain", "password", "signal", "onProgress"]);
-      const { chain, password, ...callOptions } = options;
-      const open = await run("findOpenWallet", callOptions, chain);
-      if (open) return toWallet(open);
-      // The user types outside the lock and the time limit. The device then looks again under the lock.
-      const typed = typeof password === "function" ? await password() : password;
-      return toWallet(await run("openWallet", callOptions, chain, typed));
+      const open = () => ask("openWallet", ["chain", "files", ...SECRET, ...NEW_SECRET, ...DEVICE], options);
+      return toWallet(await withLock(options?.chain, endOf({ ...options }), open));
     },
     createWallet: async (options) => toWallet(await run("createWallet", ...split(options))),
-    restoreWallet: async (options) => toWallet(await run("restoreWallet", ...split(options))),
+    restoreWallet: async (options) => toWallet(await ask("restoreWallet", ["walletId", "files", "deviceLabel", ...SECRET], options)),
     listWallets: async (options) => (await run("listWallets", options)).map(toWallet),
     listMissingWallets: (options) => run("listMissingWallets", options),
     close() {

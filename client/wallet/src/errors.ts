@@ -32,6 +32,9 @@ export class WalletError extends Error {
 export const ceremonyFailed = (reason: string, message: string) =>
   new WalletError("ceremony_failed", message, reason);
 
+export const noShare = (walletId: string) =>
+  new WalletError("no_share", `This device has no share of wallet ${walletId}. Restore it.`);
+
 export function requireArgument(condition: unknown, message: string): asserts condition {
   if (!condition) throw new WalletError("invalid_argument", message);
 }

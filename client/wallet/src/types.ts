@@ -32,11 +32,45 @@ export interface ClientOptions {
   timeoutMs?: number;
 }
 
-/** A function is called only if the password is needed. Its null, as from a cancelled prompt, is refused. */
-export type OpenOptions = { chain: Chain; password: string | (() => string | null | Promise<string | null>) };
+/** A function is called only if the secret is needed. It returns null if the user cancels. */
+export type Ask = string | (() => string | null | Promise<string | null>);
+/** The secret of the current backup. The backup's passkeys are tried first, without an option. */
+export type Secret = { password?: Ask; code?: Ask };
+
+export interface PasskeyOptions {
+  /** The name under which the user's password manager lists the passkey. */
+  userName: string;
+  /** The domain whose pages can use the passkey. The default is the page's host name. */
+  rpId?: string;
+  /** The number of passkeys, each on another authenticator: 1 (the default) to 8. */
+  count?: number;
+  /** Show the recovery code, and return once the user has written it down. Throw to cancel. */
+  showCode(code: string): void | Promise<void>;
+}
+
+/** The secret of a new backup. With both options, the password serves only where passkeys lack PRF. */
+export type NewSecret = { password?: Ask; passkey?: PasskeyOptions };
+/** `requireBackupSecret` applies when the call creates a wallet, or moves it to rules 2. */
+export type DeviceOptions = { deviceLabel?: string; requireBackupSecret?: boolean };
+
+export type OpenOptions = { chain: Chain; files?: string[] } & Secret & NewSecret & DeviceOptions;
 export type CreateOptions = { chain: Chain } & ({ password: string } | { dangerouslySkipBackup: true });
 export type RefreshOptions = { password: string } | { newPassword: string } | { dangerouslySkipBackup: true };
 export type RestoreOptions = { walletId: string; password: string; files?: string[] };
+export type AddDeviceOptions = { walletId: string; files?: string[]; deviceLabel?: string } & Secret;
+/** A revocation stops the device at once. It is confirmed when it would also survive the signer's restore. */
+export type Revocation = { confirmed: boolean };
+
+export interface DeviceInfo {
+  id: string;
+  /** The id of the device's current share set, which each refresh changes. */
+  shareSetId: string;
+  label: string;
+  /** Unix time in milliseconds. */
+  createdAt: number;
+  isCurrent: boolean;
+  isRevoking: boolean;
+}
 
 export interface WalletInfo {
   readonly id: string;
@@ -50,6 +84,13 @@ export interface WalletStatus {
   /** A refresh was interrupted, or the shares were restored, or the wallet signer is banned. */
   needsRefresh: boolean;
   exported: boolean;
-  /** The encrypted backups of the share sets on this device, newest first. */
+  /** The encrypted backup and its passkey file. Under rules 1: the backups of this device's sets, newest first. */
   backupFiles: string[];
+  /** Under rules 2, each device has its own share set, and the wallet signer keeps a signed state. */
+  rules: 1 | 2;
+  requiresBackupSecret: boolean;
+  /** The wallet has no usable backup, or a change of its secret was interrupted. */
+  needsBackup: boolean;
+  /** The ids of the devices whose revocation is not confirmed yet. */
+  pendingRevocations: string[];
 }

@@ -14,12 +14,14 @@ import { asText, canonicalJson, field } from "../wire/json.js";
 import { nodeId } from "../wire/signer_proof.js";
 import { type BackupFile, decryptFile, encryptFile } from "./file_format.js";
 
-export function writeBackup(wallet: WalletRecord, set: ShareSet, password: string): Promise<string> {
+type Owner = Pick<WalletRecord, "id" | "chain" | "party" | "exported">;
+
+export function writeBackup(wallet: Owner, set: ShareSet, password: string): Promise<string> {
   const [identity, now] = [randomBytes(64), Date.now()];
   const [card, share] = [holderCard(identity), savedShare(wallet, set, now)];
   const { keys: _keys, certificate: _certificate, local: _local, ...place } = share;
-  const { role, epoch, threshold, participants } = statementOf(set).context;
-  const sets = [{ ...place, role, epoch, threshold, participants: participants.length }];
+  const { role, epoch, threshold } = statementOf(set).context;
+  const sets = [{ ...place, role, epoch, threshold, participants: THRESHOLD }];
   const unused = {
     coordinator: "",
     organisation_id: "",
@@ -68,7 +70,7 @@ function holderCard(identity: Bytes) {
   return { card, signature: toHex(sign(taggedHash("quorate/holder-card/v1", canonicalJson(card)))) };
 }
 
-function savedShare(wallet: WalletRecord, set: ShareSet, createdAt: unknown) {
+function savedShare(wallet: Owner, set: ShareSet, createdAt: unknown) {
   const { curve, rootKey, publicShares, chainCode } = resultOn(
     shareOf(set).statement,
     CHAINS[wallet.chain].curve,
@@ -102,8 +104,8 @@ function parseShares(shares: unknown, id: string, backup: string): WalletRecord 
   const local = (name: string) => field(shares, 0, "local", name);
   const [chain] = asText(local("key_id")).split(":");
   const certificate = base64.decode(asText(field(shares, 0, "certificate")));
-  const { participants, domain } = verifyCertificate(certificate).context;
-  if (!isChain(chain) || domain !== DOMAIN || participants.length !== THRESHOLD) return undefined;
+  const { participants, pureDealers, domain } = verifyCertificate(certificate).context;
+  if (!isChain(chain) || domain !== DOMAIN || participants.length - pureDealers !== THRESHOLD) return undefined;
   const party = fromHex(asText(local("party")));
   const { index } = at(
     participants.filter((member) => member.nodeId === roomParty(party).id),

@@ -8,6 +8,7 @@ import { WalletError } from "../errors.js";
 import { type Bytes, concat, fromHex, toHex, utf8 } from "../mpc/encoding.js";
 import { attempt } from "../mpc/errors.js";
 import { asText, canonicalJson, field, parseJson } from "../wire/json.js";
+import { normalizePassword } from "./password.js";
 
 // Each password guess takes 128 MiB. A file cannot ask for more, because its store is not trusted.
 const SCRYPT_COST = 17;
@@ -16,27 +17,20 @@ const MAX_FILE_CHARACTERS = 64 * 1024;
 
 export type BackupFile = ReturnType<typeof parseFile>;
 
-/** Return the form that a node derives its key from (RFC 8265, OpaqueString, without outer spaces). */
-export function normalizePassword(password: string): string {
-  return password
-    .replace(/\p{Zs}/gu, " ")
-    .normalize()
-    .trim();
-}
-
 function deriveKey(password: string, salt: Bytes): Promise<Bytes> {
   return scryptAsync(normalizePassword(password), salt, { N: 2 ** SCRYPT_COST, r: 8, p: 1, dkLen: 32 });
 }
 
 const firstLine = (label: string, sealed: string) =>
   `quorate-backup/1 ${toHex(sha256(utf8(`${label}\n${sealed}\n`)))}`;
+const formatFile = (label: string, sealed: string) => `${firstLine(label, sealed)}\n${label}\n${sealed}\n`;
 
 export async function encryptFile(summary: object, contents: object, password: string): Promise<string> {
   const [salt, nonce] = [randomBytes(32), randomBytes(NONCE_SIZE)];
   const label = canonicalJson({ ...summary, v: 1, cost: SCRYPT_COST, salt: toHex(salt) });
   const cipher = xchacha20poly1305(await deriveKey(password, salt), nonce, utf8(label));
   const sealed = base64.encode(concat(nonce, cipher.encrypt(utf8(JSON.stringify(contents)))));
-  return `${firstLine(label, sealed)}\n${label}\n${sealed}\n`;
+  return formatFile(label, sealed);
 }
 
 /** Parse a file, whose line ends an e-mail program may have changed. Nothing is authenticated yet. */
@@ -53,6 +47,12 @@ export function parseFile(text: string) {
     throw new WalletError("bad_backup", "The file is damaged, or is not a wallet's backup.");
   }
   return { text, label, epoch, salt: fromHex(asText(field(fields, "salt"))), sealed: base64.decode(sealed) };
+}
+
+/** Return a backup file or a passkey file with the line ends that it was written with. */
+export function exactText(text: string): string {
+  const file = attempt(() => parseFile(text));
+  return file ? formatFile(file.label, base64.encode(file.sealed)) : text.trim();
 }
 
 export async function decryptFile({ label, salt, sealed }: BackupFile, password: string): Promise<unknown> {

@@ -71,8 +71,20 @@ export function connect(options: BrowserOptions): WalletClient {
       signal?.removeEventListener("abort", cancel);
     }
   };
-  return createClient(device, () => {
+  const close = () => {
     closedBy = new WalletError("cancelled", "The client was closed.");
     stop(closedBy);
+  };
+  return createClient(device, close, withOpeningLock);
+}
+
+/** The worker's lock is free during a prompt. This lock keeps two tabs from showing two recovery codes. */
+async function withOpeningLock<T>(chain: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  // An insecure page has no locks, and the call then explains why it fails.
+  if (!globalThis.navigator?.locks) return work();
+  return navigator.locks.request(`quorate-wallet/opening/${chain}`, { signal }, work).catch((error) => {
+    if (error instanceof WalletError) throw error;
+    if (signal.aborted) throw new WalletError("cancelled", "The call was cancelled.");
+    throw new WalletError("storage_failed", "The browser denies this page its storage.");
   });
 }

@@ -21,3 +21,12 @@ export const isAscending = (values: number[]) => values.slice(1).every((value, k
 export function byIndex<T>(indices: number[], compute: (index: number) => T): Map<number, T> {
   return new Map(indices.map((index) => [index, compute(index)]));
 }
+
+/** Cache a function of an object that never changes, for as long as the object exists. */
+export function memoized<Key extends object, T>(compute: (key: Key) => T): (key: Key) => T {
+  const results = new WeakMap<Key, T>();
+  return (key) => {
+    if (!results.has(key)) results.set(key, compute(key));
+    return results.get(key) as T;
+  };
+}

@@ -1,10 +1,19 @@
 /** Non-hardened child keys: BIP 32 and BIP32-Ed25519 (protocol.md, "Extended public keys"). */
 import { hmac } from "@noble/hashes/hmac.js";
-import { sha512 } from "@noble/hashes/sha2.js";
+import { sha256, sha512 } from "@noble/hashes/sha2.js";
+import { createBase58check } from "@scure/base";
 import type { CurveResult } from "./certificate.js";
 import { type Curve, SECP256K1 } from "./curves.js";
 import { type Bytes, concat, u8, u32 } from "./encoding.js";
 import { requireParameter } from "./errors.js";
+
+const VERSION = 0x0488b21e;
+
+/** Return the text "xpub..." of a root key. Its place in the tree is zero, and Ed25519 keys get a zero prefix. */
+export function encodeRootKey({ curve, rootKey, chainCode }: CurveResult): string {
+  const [place, prefix] = [new Uint8Array(9), new Uint8Array(33 - curve.pointSize)];
+  return createBase58check(sha256).encode(concat(u32(VERSION), place, chainCode, prefix, rootKey.toBytes()));
+}
 
 function childTweak(curve: Curve, key: Bytes, chainCode: Bytes, step: number): [bigint, Bytes] {
   requireParameter(step < 2 ** 31, "a hardened child cannot be derived from a public key");

@@ -1,5 +1,5 @@
 /** The signed and encrypted messages of one session between two parties (protocol.md, section 9). */
-import { ceremonyFailed } from "../errors.js";
+import { ceremonyFailed, WalletError } from "../errors.js";
 import { at } from "../mpc/collections.js";
 import { isSigned } from "../mpc/curves.js";
 import { type Bytes, concat, encodeFields, equal } from "../mpc/encoding.js";
@@ -19,6 +19,13 @@ import { parsePartyId, type RoomParty } from "./party.js";
 
 const SEALED_KEY_SIZE = 32 + OVERHEAD;
 type Slot = Pick<Envelope, "type" | "round" | "sender" | "recipient">;
+
+/** The other party's signed abort. */
+export class PeerLeft extends WalletError {
+  constructor(readonly peerCode: string) {
+    super("ceremony_failed", `The other party left the ceremony: ${peerCode || "no reason given"}.`, "peer_left");
+  }
+}
 
 export class RoomChannel {
   readonly index: number;
@@ -60,8 +67,7 @@ export class RoomChannel {
     }
     const body = this.decrypt(first);
     if (first.type !== ABORT) return body;
-    const code = printable(field(parseJson(new TextDecoder().decode(body)), "code"));
-    throw ceremonyFailed("peer_left", `The other party left the ceremony: ${code || "no reason given"}.`);
+    throw new PeerLeft(printable(field(parseJson(new TextDecoder().decode(body)), "code")));
   }
 
   private verify(envelope: Envelope, round: number): void {

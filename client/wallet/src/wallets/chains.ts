@@ -12,7 +12,9 @@ import { type Bytes, concat, toHex, u8, utf8 } from "../mpc/encoding.js";
 import { residue } from "../mpc/secp256k1.js";
 import { SIGN_BIP340, SIGN_ECDSA, SIGN_ED25519 } from "../mpc/signing.js";
 import { derive } from "../mpc/xpub.js";
-import type { Chain } from "../types.js";
+import type { Chain, WalletInfo } from "../types.js";
+import type { State } from "../wire/wallet_state.js";
+import { type ShareSet, statementOf } from "./records.js";
 
 // Escaped as JSON, a message of this size still fits into a request of the wallet API.
 const MAX_MESSAGE_BYTES = 32 * 1024;
@@ -38,6 +40,14 @@ export const CHAINS = {
 
 export const isChain = (name: unknown): name is Chain =>
   typeof name === "string" && Object.hasOwn(CHAINS, name);
+
+export const findChain = (state: State) =>
+  Object.keys(CHAINS).filter(isChain).find((chain) => CHAINS[chain].name === state.chain && CHAINS[chain].addressType === state.address_type);
+
+export function describe({ id, chain }: { id: string; chain: Chain }, set: ShareSet): WalletInfo {
+  const { publicKey } = walletKey(chain, statementOf(set));
+  return { id, chain, publicKey, address: addressOf(chain, publicKey) };
+}
 
 export function walletKey(chain: Chain, statement: Statement) {
   const { curve, path } = CHAINS[chain];

@@ -1,7 +1,8 @@
-/** What the device stores for one user. All of it is one value, so every change is atomic. */
+/** What the device stores for one user under rules 1. All of it is one value, so every change is atomic. */
 import { base64 } from "@scure/base";
 import { WalletError } from "../errors.js";
 import { certificateHash, parseCertificate } from "../mpc/certificate.js";
+import { memoized } from "../mpc/collections.js";
 import type { DealingState } from "../mpc/dealing.js";
 import { type Bytes, toHex, utf8 } from "../mpc/encoding.js";
 import { type KeyShare, matchesStatement } from "../mpc/keyshare.js";
@@ -42,7 +43,9 @@ export interface WalletRecord {
   checkpoint?: Checkpoint;
 }
 
-export const statementOf = (set: ShareSet) => parseCertificate(set.certificate).statement;
+// Parsing validates every point, which takes milliseconds.
+const parsed = memoized(parseCertificate);
+export const statementOf = (set: ShareSet) => parsed(set.certificate).statement;
 export const hashOf = (set: ShareSet) => toHex(certificateHash(statementOf(set)));
 
 export function shareOf(set: ShareSet): KeyShare {
@@ -58,17 +61,17 @@ export function eraseSuperseded(wallet: WalletRecord, usedHash: string): void {
   if (used) wallet.sets = wallet.sets.filter((set) => set === used || epochOf(set) > epochOf(used));
 }
 
-export function encodeRecords(wallets: WalletRecord[]): Bytes {
+export function encodeRecords(wallets: object[], v = 1): Bytes {
   const replace = (_name: string, value: unknown) =>
     value instanceof Uint8Array ? { base64: base64.encode(value) } : value;
-  return utf8(JSON.stringify({ v: 1, wallets }, replace));
+  return utf8(JSON.stringify({ v, wallets }, replace));
 }
 
-export function parseRecords(data: Bytes): WalletRecord[] {
+export function parseRecords<T>(data: Bytes, version = 1): T[] {
   const { v, wallets } = JSON.parse(new TextDecoder().decode(data), (_name, value) =>
     typeof value?.base64 === "string" ? base64.decode(value.base64) : value,
   );
-  if (v !== 1)
+  if (v !== version)
     throw new WalletError("storage_failed", "A newer version stored the wallets. Reload the page.");
   return wallets;
 }

@@ -1,20 +1,16 @@
 /** Restoring a wallet from its backups, which a refresh completes (R30). */
 import { readBackup } from "../backups/contents.js";
-import { type BackupFile, parseFile } from "../backups/file_format.js";
+import { parseFile } from "../backups/file_format.js";
 import { toWalletError, WalletError } from "../errors.js";
 import { at } from "../mpc/collections.js";
 import { equal } from "../mpc/encoding.js";
 import { attempt } from "../mpc/errors.js";
-import type { RestoreOptions } from "../types.js";
 import type { Call } from "./call.js";
 import { hashOf, statementOf, type WalletRecord } from "./records.js";
 import { listBackups, refresh } from "./share_change.js";
 
-export async function restore(call: Call, { walletId, password, files }: RestoreOptions) {
-  call.report({ step: "restoring" });
-  const texts = files ?? (await listBackups(call, walletId));
-  const parsed = texts.flatMap((text) => attempt(() => parseFile(text)) ?? []);
-  const { opened, failure } = await openNewest(call, parsed, walletId, password);
+export async function restore(call: Call, walletId: string, password: string, files?: string[]) {
+  const { opened, failure } = await openBackups(call, walletId, password, files);
   // Anybody who knows the password can write a backup. A wallet that is new to this device therefore stays in
   // memory until the refresh has shown that the pinned wallet signer has the other share.
   const wallet = call.wallets.find(({ id }) => id === walletId) ?? at(opened, 0);
@@ -27,7 +23,10 @@ export async function restore(call: Call, { walletId, password, files }: Restore
 }
 
 /** Open the backups of the last two epochs, because the newest set may never have been activated. */
-async function openNewest(call: Call, files: BackupFile[], walletId: string, password: string) {
+export async function openBackups(call: Call, walletId: string, password: string, given?: string[]) {
+  call.report({ step: "restoring" });
+  const texts = given ?? (await listBackups(call, walletId));
+  const files = texts.flatMap((text) => attempt(() => parseFile(text)) ?? []);
   const opened: WalletRecord[] = [];
   let failure = new WalletError(
     "bad_backup",
@@ -38,7 +37,10 @@ async function openNewest(call: Call, files: BackupFile[], walletId: string, pas
     if (file.epoch < newestEpoch - 1) break;
     call.signal.throwIfAborted();
     try {
-      opened.push(await readBackup(file, walletId, password));
+      const wallet = await readBackup(file, walletId, password);
+      // A failed move leaves a backup under rules 2, which counts only if a state names it.
+      if (statementOf(at(wallet.sets, 0)).context.pureDealers) continue;
+      opened.push(wallet);
       newestEpoch ||= file.epoch;
     } catch (error) {
       if (!opened.length) failure = toWalletError(error);

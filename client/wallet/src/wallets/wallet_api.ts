@@ -1,4 +1,6 @@
 /** The coordinator's wallet API (docs/api/wallets.md). Everything that it returns is only a claim. */
+import { randomBytes } from "@noble/hashes/utils.js";
+import { toHex } from "../mpc/encoding.js";
 import { base64urlnopad } from "@scure/base";
 import { ceremonyFailed, WalletError } from "../errors.js";
 import { bestEffort, requestJson } from "../http.js";
@@ -44,7 +46,7 @@ export class WalletApi {
    * Run `open`, which requests a room, with an unused token. If the token expires on its way to the wallet
    * signer, that ceremony has failed, so `open` runs once more and must then use a new idempotency key.
    */
-  async withRoomToken<T>(open: (isRepeated: boolean) => Promise<T>): Promise<T> {
+  private async withRoomToken<T>(open: (isRepeated: boolean) => Promise<T>): Promise<T> {
     // By default, the wallet signer accepts a token for one ceremony (R32).
     if (this.isTokenSpent) await this.logIn();
     this.isTokenSpent = true;
@@ -60,6 +62,22 @@ export class WalletApi {
     return { roomId: this.openRoomId, walletId, shareSetId: field(response, "shareSetId") };
   }
 
+  /** Request a room under rules 2, and return the signer's unverified hello. */
+  openRoom(walletId: string, body: Record<string, string>, signal: AbortSignal) {
+    return this.withRoomToken(async () => {
+      const nonce = toHex(randomBytes(32));
+      const response = await this.post(`${walletId}/rooms`, { ...body, nonce }, { "X-Idempotency-Key": nonce }, signal);
+      const roomId = requireId(field(response, "roomId"));
+      if (body.operation !== "status") this.openRoomId = roomId;
+      return { roomId, nonce, text: asText(field(response, "hello")) };
+    });
+  }
+
+  async fetchState(walletId: string): Promise<{ state: string; files: string[] }> {
+    const response = await this.request(`waas/${walletId}/state`, {});
+    return { state: asText(field(response, "state")), files: asList(field(response, "files")).map(asText) };
+  }
+
   async cancelCeremony(): Promise<void> {
     const roomId = this.openRoomId;
     this.openRoomId = "";
@@ -67,14 +85,13 @@ export class WalletApi {
       await bestEffort((signal) => this.request(`waas/ceremonies/${roomId}`, { method: "DELETE" }, signal));
   }
 
-  /** Return the id of the active share set of each of the user's wallets, by wallet id. */
-  async activeShareSets(chain?: Chain): Promise<Map<string, string>> {
-    const all = asList(field(await this.request("users", {}), "verifiedCredentials"));
-    const wallets = all.filter((wallet) => !chain || listedChain(wallet) === chain);
+  /** Return the user's wallets that have an active share set, oldest first. */
+  async listWallets(): Promise<{ id: string; chain?: Chain; shareSetId: string }[]> {
+    const all = field(await this.request("users", {}), "verifiedCredentials");
+    // A proxy's error page must not look like a user without wallets.
+    if (!Array.isArray(all)) throw ceremonyFailed("bad_response", "The coordinator's list of wallets is malformed.");
     const setId = (wallet: unknown) => field(wallet, "walletProperties", "shareSetId");
-    return new Map(
-      wallets.filter(setId).map((each) => [requireId(field(each, "id")), requireId(setId(each))]),
-    );
+    return all.filter(setId).map((each) => ({ id: requireId(field(each, "id")), chain: listedChain(each), shareSetId: requireId(setId(each)) }));
   }
 
   /** Store a backup, and return its location for `register`. */
@@ -94,12 +111,12 @@ export class WalletApi {
     return shares.map((share) => asText(field(share, "encryptedAccountCredential")));
   }
 
-  post(path: string, body: object, extraHeaders = {}): Promise<unknown> {
+  private post(path: string, body: object, extraHeaders = {}, signal = this.signal): Promise<unknown> {
     const headers = { ...extraHeaders, "Content-Type": "application/json" };
-    return this.request(`waas/${path}`, { method: "POST", body: JSON.stringify(body), headers });
+    return this.request(`waas/${path}`, { method: "POST", body: JSON.stringify(body), headers }, signal);
   }
 
-  request(path: string, request: RequestInit, signal = this.signal): Promise<unknown> {
+  private request(path: string, request: RequestInit, signal = this.signal): Promise<unknown> {
     const { url, environmentId } = this.options;
     const send = () => {
       const headers = { ...request.headers, Authorization: `Bearer ${this.token}` };

@@ -1,0 +1,134 @@
+/** The decision of `openWallet`: return, repair, move, restore or create. No error leads to a creation. */
+import { SecretNeeded } from "../backups/secrets.js";
+import { noShare, toWalletError, WalletError } from "../errors.js";
+import { at } from "../mpc/collections.js";
+import type { Chain, WalletInfo } from "../types.js";
+import type { Call } from "../wallets/call.js";
+import { describe } from "../wallets/chains.js";
+import { hashOf, type WalletRecord } from "../wallets/records.js";
+import { openBackups } from "../wallets/restore.js";
+import type { Terms } from "../wire/wallet_state.js";
+import { currentSecret, openBackup, syncFiles } from "./backup_files.js";
+import { addDevice, changeBackup, establish, refreshDevice, revoke } from "./changes.js";
+import { findRecord, recordFor, rootKeyOf, type StateRecord, usableDevice } from "./records.js";
+import { fetchStatus, retrying } from "./room.js";
+
+const STATUS_PATIENCE_MS = 5000;
+const MAX_KNOWN = 256;
+
+/** Return the wallets on this device that are still under rules 1. */
+export const rules1Wallets = (call: Call) =>
+  call.wallets.filter(({ id, isDraft }) => !isDraft && !findRecord(call, id)?.state);
+
+export function openWallet(call: Call, chain: Chain, terms: Terms, files?: string[]): Promise<WalletInfo> {
+  const ofChain = <T extends { chain: Chain }>(all: T[]) => all.filter((each) => each.chain === chain);
+  return retrying(call, async () => {
+    for (const record of ofChain(call.records)) {
+      if (!record.sets.length || rules1Wallets(call).some(({ id }) => id === record.id)) continue;
+      const status = usableDevice(record) ? tolerate(fetchStatus(call, record, impatient(call))) : fetchStatus(call, record);
+      if (await status) await repair(call, record);
+      if (usableDevice(record)) return confirm(call, record);
+    }
+    for (const wallet of ofChain(rules1Wallets(call))) {
+      const opened = await openRules1(call, wallet, terms);
+      if (opened) return opened;
+    }
+    const stored = ofChain([...call.records.filter(({ state }) => state), ...rules1Wallets(call)]);
+    const listed = await call.api.listWallets();
+    const ids = new Set([...stored, ...listed.filter((each) => each.chain === chain)].map(({ id }) => id));
+    if (ids.size) return restoreFirst(call, [...ids].map((id) => recordFor(call, id, chain)), terms, files);
+    if (files?.length) throw new WalletError("bad_backup", "The coordinator lists no wallet for these files.");
+    // All attempts use one id, so at most one of them commits.
+    const draft = ofChain(call.records)[0] ?? recordFor(call, crypto.randomUUID(), chain);
+    await call.saveRecord(draft);
+    await establish(call, draft, { ...terms, known: listed.map(({ id }) => id).slice(0, MAX_KNOWN) });
+    return confirm(call, draft);
+  });
+}
+
+const impatient = (call: Call) => AbortSignal.any([call.signal, AbortSignal.timeout(STATUS_PATIENCE_MS)]);
+const isFatal = (error: unknown) => ["cancelled", "storage_failed"].includes(toWalletError(error).code);
+
+/** Return whether a step has succeeded. The wallet opens without it, and the next page load repeats it. */
+const tolerate = (step: Promise<unknown>) =>
+  step.then(
+    () => true,
+    (error) => (isFatal(error) ? Promise.reject(error) : false),
+  );
+
+async function repair(call: Call, record: StateRecord): Promise<void> {
+  for (const target of record.revoking) await tolerate(revoke(call, record, target));
+  const own = usableDevice(record);
+  if (!own) return;
+  if (record.stale.includes(own.hash) && !own.set.banned) await tolerate(refreshDevice(call, record));
+  await tolerate(syncFiles(call, record));
+}
+
+/** Return the wallet once the user is known to have the secret of its backup. */
+export async function confirm(call: Call, record: StateRecord): Promise<WalletInfo> {
+  const own = usableDevice(record);
+  if (!own) throw noShare(record.id);
+  if (!record.isConfirmed && !call.secrets.next) await openBackup(call, record);
+  if (!record.isConfirmed) await changeBackup(call, record);
+  return describe(record, own.set);
+}
+
+function heldSet(wallets: WalletRecord[], held: string[]) {
+  const sets = wallets.flatMap(({ sets, party }) => sets.map((set) => ({ ...set, party })));
+  return sets.find((set) => held.includes(hashOf(set)));
+}
+
+/** Move a wallet of this device to rules 2, unless it has moved or the signer holds none of its sets. */
+export function upgrade(call: Call, wallet: WalletRecord, terms: Terms, patience = () => call.signal) {
+  return retrying(call, async () => {
+    const record = recordFor(call, wallet.id, wallet.chain);
+    const source = heldSet([wallet], (await fetchStatus(call, record, patience())).held);
+    if (source && !record.state) await establish(call, record, terms, source);
+    return record;
+  });
+}
+
+async function openRules1(call: Call, wallet: WalletRecord, terms: Terms): Promise<WalletInfo | undefined> {
+  try {
+    const record = await upgrade(call, wallet, terms, () => impatient(call));
+    return usableDevice(record) && (await confirm(call, record));
+  } catch (error) {
+    // A rules-1 record names no issuer, so it can be the wallet of another issuer's user with this subject.
+    const isForeign = toWalletError(error).reason === "wallet_not_found";
+    if (isFatal(error) || isForeign || !rules1Wallets(call).includes(wallet)) throw error;
+    const fallback = describe(wallet, at(wallet.sets, 0));
+    if (error instanceof SecretNeeded) throw new SecretNeeded({ ...error.request, fallback });
+    return fallback;
+  }
+}
+
+/** Restore the first wallet whose backup the user's secret opens. */
+export async function restoreFirst(call: Call, records: StateRecord[], terms: Terms, files?: string[]) {
+  const failures = [];
+  for (const record of records) {
+    try {
+      const { held } = await fetchStatus(call, record);
+      if (record.state) await addDevice(call, record, terms.label, files);
+      else await establish(call, record, terms, await openRules1Backup(call, record, held, files));
+    } catch (error) {
+      if (!["wrong_password", "bad_backup"].includes(toWalletError(error).code)) throw error;
+      failures.push(error);
+      continue;
+    }
+    call.forgetRoom();
+    await repair(call, record);
+    return confirm(call, record);
+  }
+  throw failures[0];
+}
+
+async function openRules1Backup(call: Call, { id, chain }: StateRecord, held: string[], files?: string[]) {
+  const { opened, failure } = await openBackups(call, id, currentSecret(call), files);
+  const source = heldSet(opened, held);
+  if (!source) throw failure;
+  const stored = call.wallets.find((wallet) => wallet.id === id)?.sets ?? [];
+  if (opened.some((each) => each.chain !== chain) || stored.some((set) => rootKeyOf(set) !== rootKeyOf(source))) {
+    throw new WalletError("bad_backup", "The backup is of another chain's wallet, or of another key.");
+  }
+  return source;
+}
