@@ -27,6 +27,7 @@ urlpatterns = [
     path("node/v1/passkeys", node_api.passkeys),
     path("node/v1/signed", signed_requests),
     path("node/v1/wallets", signer_api.sync),
+    path("node/v1/wallets/states", signer_api.states),
     path("", include("quorate.rpc.urls")),
     path("account/", include("quorate.accounts.urls")),
     path("admin/desk/", include("quorate.dashboard.form_urls")),

@@ -107,7 +107,9 @@ class Demo:
             self._prepare_tour(api, chain)
         self._back_up_nodes()
         signer = DemoNode("wallets", self._options.state / "nodes" / "wallets")
-        service = wallets.DemoWalletService(signer, self.processes, self._manage)
+        service = wallets.DemoWalletService(
+            signer, self.processes, self._manage, self._options.state / "wallet-store"
+        )
         wallets.run_wallet_demo(service, self._options.state, setup, self.record, self.output)
         if not self.record.data.get("done"):
             self.record.update(demo_seconds=round(time.monotonic() - self._started, 1), done=True)

@@ -1,6 +1,7 @@
 """The demo's end-user wallet: an environment, a user with a token, and a key shared by user and service."""
 
 import json
+import secrets
 import shlex
 import subprocess
 import time
@@ -29,7 +30,7 @@ _SIGNER_UNAVAILABLE = b"wallet_service_connection_error"
 # The limit per token is high, because a demo token is valid for a day and is used for many experiments.
 _RULES = """\
 # Written by the quickstart, for demos only: the coordinator itself signs the user tokens of this environment.
-version = 1
+version = 2
 
 [[environment]]
 id = "{environment_id}"
@@ -123,7 +124,14 @@ class DemoWalletUser:
 class DemoWalletService:
     """The demo's wallet signer and its environment."""
 
-    def __init__(self, node: DemoNode, processes: ProcessSupervisor, manage: Callable[..., Any]) -> None:
+    def __init__(
+        self,
+        node: DemoNode,
+        processes: ProcessSupervisor,
+        manage: Callable[..., Any],
+        second_store: Path | None = None,
+    ) -> None:
+        self._second_store = second_store or node.folder.with_name("wallet-store")
         self._node, self._processes, self._manage = node, processes, manage
 
     def create(
@@ -142,7 +150,22 @@ class DemoWalletService:
             environment_id=environment_id, operations=json.dumps(operations), **output["issuer"]
         )
         write_atomically(self._node.folder / "wallets.toml", rules)
+        self.add_second_store()
         return environment_id, output["token"]
+
+    def add_second_store(self) -> None:
+        """Give the signer a second store, unless it has one. Outside a demo, that needs another disk."""
+        rules = self._node.folder / "wallets.toml"
+        if "second_store" in rules.read_text():
+            return
+        folder = self._second_store.absolute()
+        password = folder.with_suffix(".password")
+        password.touch(mode=0o600)
+        password.write_text(f"{secrets.token_hex(12)}\n")
+        self._node.run_command("wallet-store", "init", str(folder), "--backup-password-file", str(password))
+        write_atomically(
+            rules, f"second_store = {json.dumps(str(folder), ensure_ascii=False)}\n{rules.read_text()}"
+        )
 
     def token(self, environment_id: str) -> str:
         """Return a new token for the demo's user."""
@@ -171,6 +194,7 @@ def run_wallet_demo(
     if saved:
         environment_id = saved["environment_id"]
         token = service.token(environment_id)
+        service.add_second_store()
     else:
         output.show("Creating an embedded wallet with one share on the user's device and one on the server")
         environment_id, token = service.create(coordinator_url, setup)

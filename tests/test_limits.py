@@ -8,7 +8,7 @@ import re
 from dataclasses import replace
 from pathlib import Path
 from pkgutil import resolve_name
-from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import pytest
 from django.urls import reverse
@@ -494,7 +494,7 @@ def test_a_node_reports_all_its_groups_in_turn(world, monkeypatch, count):
 
 
 def test_a_wallet_signer_runs_at_most_200_ceremonies(monkeypatch):
-    signer = wallet_signer.WalletSigner(SimpleNamespace(database=None), None, None, None, None)
+    signer = wallet_signer.WalletSigner(MagicMock(), None, None, None)
     offered = tuple(WalletCeremonyRequest(str(number), None, "", "") for number in range(201))
     monkeypatch.setattr(wallet_signer, "_AT_CAPACITY_PAUSE_S", 0)
     monkeypatch.setattr(signer, "_send_sync", lambda *_, **__: WalletSyncResponse(offered, (), ()))

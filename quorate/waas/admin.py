@@ -59,8 +59,8 @@ class WalletCeremonyAdmin(ReadOnlyAdmin):
     organisation_path = "wallet__user__environment__organisation"
     list_display = ("created_at", "operation", "wallet", "state", "code", "ended_at")
     list_filter = ("operation", "state")
-    # The id of a room grants access to the room, and the order repeats that id.
-    exclude = ("token", "message", "room_id", "order")
+    # The id of a room grants access to the room, and the order and the hello repeat that id.
+    exclude = ("token", "message", "room_id", "order", "hello")
     show_full_result_count = False
 
 

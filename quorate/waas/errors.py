@@ -25,3 +25,8 @@ def not_found(object_name: str) -> WalletError:
 def not_active(message: str) -> WalletError:
     """Return the error that clients expect for a share set that cannot sign yet, or no longer can."""
     return WalletError(422, "wallet_not_active", message)
+
+
+def upgraded() -> WalletError:
+    """Return the error for a request that only a wallet under rules 1 supports."""
+    return WalletError(422, "wallet_upgraded", "This wallet has moved to the new rules. Use `openWallet`.")

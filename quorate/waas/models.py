@@ -16,13 +16,17 @@ from vaults.models import Node, Organisation
 from wire.wallets.room import MAX_PARTY_ID
 from wire.wallets.user_token import ALGORITHMS, MAX_ID
 from wire.wallets.wallet_order import WalletOperation
+from wire.wallets.wallet_state import Operation, WalletState
+
+_OPERATIONS = dict.fromkeys((*WalletOperation, *Operation))
 
 
 class Environment(models.Model):
     """One application and its wallet users.
 
     `signer` is the node that holds the server's shares, with its own store and rules. `custodial` allows
-    backups that the user has not encrypted with a password (R32).
+    backups that the user has not encrypted with a password (R32). `second_store` is the status that the
+    signer has last reported for its second store, or "" if it has never reported one.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -30,6 +34,7 @@ class Environment(models.Model):
     name = models.CharField(max_length=100)
     signer = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="environments")
     custodial = models.BooleanField(default=False)
+    second_store = models.CharField(max_length=8, blank=True, default="", db_default="")
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     def __str__(self) -> str:
@@ -74,6 +79,9 @@ class Wallet(models.Model):
     the first ceremony has succeeded. `exported_at` is the time from which somebody may know the whole key
     (R19). `issuer` is the issuer of the owner's tokens. It is "" for a wallet from before 0.6.0, which
     belongs to its subject at every issuer of the environment.
+
+    `state` is a copy of the wallet signer's signed state, with its `counter`. A wallet that has one follows
+    rules 2, and needs no `ShareSet` rows. `revision` is the last reported revision of the signer's record.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -84,9 +92,16 @@ class Wallet(models.Model):
     root_key = models.CharField(max_length=120, blank=True)
     address = models.CharField(max_length=100, blank=True, db_index=True)
     imported = models.BooleanField(default=False)
+    state = models.TextField(blank=True, default="", db_default="")
+    counter = models.BigIntegerField(default=0, db_default=0)
+    revision = models.BigIntegerField(default=0, db_default=0)
     denies_delegated_access = models.BooleanField(default=False)
     exported_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
+
+    @property
+    def signed_state(self) -> WalletState | None:
+        return WalletState.from_stored(self.state) if self.state else None
 
     def on_chain(self, address_type: str = "") -> WalletChain:
         """Return the rules by which the wallet's chain uses the key. Raises `ChainError`."""
@@ -124,7 +139,8 @@ class ShareSet(models.Model):
 
     `client_shares` and `server_shares` count the shares on each side. `certificate` is signed by all parties,
     and is empty until they have finished. `until` is when a pending set is abandoned. `activation_token` is
-    the user's token that activated the set, and is stored until the wallet signer has seen it.
+    the user's token that activated the set, and is stored until the wallet signer has seen it. A set
+    `is_refilled` if the signer's report has activated it, after a restore of the database.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -138,6 +154,7 @@ class ShareSet(models.Model):
     server_ids = models.JSONField(default=list)
     certificate_hash = models.CharField(max_length=64, blank=True)
     certificate = models.BinaryField(default=bytes)
+    is_refilled = models.BooleanField(default=False, db_default=False)
     activation_token = models.TextField(blank=True)
     until = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
@@ -197,8 +214,7 @@ class Ceremony(models.Model):
 
     * `share_set` is the set that takes part, and `new_set` is the set that is created.
     * `order` is the document that binds the ceremony (`wire.wallets.wallet_order`), and `message` is the text
-    to
-      sign.
+      to sign. Under rules 2, `order` is the opening, `hello` is the signer's answer, and both sets are null.
     * `token` is the user's token, which is stored for the wallet signer to verify until the ceremony ends.
     * `new_server_ids` are the wallet signer's parties that had no share before.
     * `once` is the hash of the client's idempotency key.
@@ -208,7 +224,7 @@ class Ceremony(models.Model):
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     wallet = models.ForeignKey(Wallet, on_delete=models.PROTECT, related_name="ceremonies")
     signer = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
-    operation = models.CharField(max_length=8, choices=[(kind.value, kind.value) for kind in WalletOperation])
+    operation = models.CharField(max_length=8, choices=[(kind.value, kind.value) for kind in _OPERATIONS])
     share_set = models.ForeignKey(
         ShareSet, null=True, blank=True, on_delete=models.PROTECT, related_name="ceremonies"
     )
@@ -217,6 +233,7 @@ class Ceremony(models.Model):
     )
     room_id = models.UUIDField(unique=True)
     order = models.TextField()
+    hello = models.TextField(blank=True, default="", db_default="")
     message = models.TextField(blank=True)
     token = models.TextField(blank=True)
     once = models.CharField(max_length=64, null=True, blank=True, unique=True)
@@ -256,7 +273,7 @@ class Ceremony(models.Model):
         """Return the number of parties: all holders of a new share set, or else the threshold."""
         if self.new_set is not None:
             return self.new_set.size
-        return self.share_set.threshold if self.share_set else 0
+        return self.share_set.threshold if self.share_set else 2
 
     def __str__(self) -> str:
         return f"{self.operation} {self.id} ({self.state})"

@@ -3,18 +3,20 @@
 import json
 from base64 import b64encode
 from collections.abc import Iterable
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any
 
 from chains.wallet_chains import TAPROOT
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
-from quorate.waas.selectors import find_wallets_with_same_key
+from quorate.waas.selectors import active_backups, find_wallets_with_same_key, get_live_set
 from quorate.waas.share_layouts import layout_name, layout_of
 from wire.wallets.wallet_order import WalletOperation
+from wire.wallets.wallet_state import BACKUP, DEVICE, Operation, WalletState, share_set_id
 
 Json = dict[str, Any]
 # The chain names in Dynamic's credentials, which are CAIP-2 namespaces where these exist.
 _CHAINS = {"EVM": "eip155", "TEMPO": "tempo", "SVM": "solana", "BTC": "bip122"}
+_SET_TYPES = {DEVICE: ShareSetType.ROOT_USER, BACKUP: ShareSetType.OFFLINE_RECOVERY}
 
 
 def serialize_room(ceremony: Ceremony) -> Json:
@@ -31,7 +33,16 @@ def serialize_room(ceremony: Ceremony) -> Json:
         "shareSetId": str(new_set.pk) if new_set else None,
         **({"shareSetType": new_set.type} if new_set else {}),
         **({"accountAddress": wallet.address} if wallet.address else {}),
+        **({"hello": ceremony.hello, **_serialize_new_set(ceremony)} if ceremony.hello else {}),
     }
+
+
+def _serialize_new_set(ceremony: Ceremony) -> Json:
+    """Serialize the first share set that a ceremony under rules 2 deals, if any."""
+    if not ceremony.new_server_ids:
+        return {}
+    kind = Operation(ceremony.operation).deals[0]
+    return {"shareSetId": share_set_id(ceremony.new_server_ids[0]), "shareSetType": _SET_TYPES[kind]}
 
 
 def serialize_completion(ceremony: Ceremony) -> Json:
@@ -42,6 +53,7 @@ def serialize_completion(ceremony: Ceremony) -> Json:
         "walletId": str(ceremony.wallet_id),
         "shareSetId": str(share_set.pk) if share_set else None,
         "shareSetType": share_set.type if share_set else None,
+        **(_serialize_new_set(ceremony) if ceremony.hello else {}),
         **_serialize_same_key(ceremony),
     }
 
@@ -118,13 +130,27 @@ def _serialize_properties(wallet: Wallet) -> Json:
         "version": "V3",
         "settings": serialize_settings(wallet),
         **(_serialize_share_set(primary) if primary else {}),
-        "keyShares": [serialize_key_share(backup) for backup in primary.backups.all()] if primary else [],
+        "keyShares": [serialize_key_share(backup) for backup in active_backups(wallet)] if primary else [],
         "otherShareSets": [
             {**_serialize_share_set(share_set), "createdAt": _format_time(share_set.created_at)}
             for share_set in active
             if share_set != primary
         ],
+        **(_serialize_state(state) if (state := wallet.signed_state) else {}),
     }
+
+
+def _serialize_state(state: WalletState) -> Json:
+    layout = {"threshold": 2, "participants": 2, "thresholdSignatureScheme": "TWO_OF_TWO"}
+    sets = {
+        each: {"shareSetId": each.id, "shareSetType": _SET_TYPES[each.kind], **layout} for each in state.sets
+    }
+    primary = sets.pop(get_live_set(state))
+    others = [
+        {**fields, "createdAt": _format_time(datetime.fromtimestamp(each.created_at / 1000, UTC))}
+        for each, fields in sets.items()
+    ]
+    return {**primary, "otherShareSets": others}
 
 
 def _serialize_share_set(share_set: ShareSet) -> Json:

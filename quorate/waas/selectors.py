@@ -3,12 +3,13 @@
 import re
 from uuid import UUID
 
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from mpc.xpub import ExtendedPublicKey
 from quorate.waas.authentication import WalletCaller
-from quorate.waas.errors import malformed, not_active, not_found
+from quorate.waas.errors import malformed, not_active, not_found, upgraded
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
+from wire.wallets.wallet_state import LiveSet, WalletState
 
 # EVM and native SegWit addresses are case-insensitive. All other addresses are case-sensitive.
 _CASE_INSENSITIVE_PREFIXES = ("0x", "bc1")
@@ -51,16 +52,35 @@ def _first_or_404(wallets: "QuerySet[Wallet]") -> Wallet:
     return wallet
 
 
+def active_backups(wallet: Wallet) -> list[Backup]:
+    """Return the backups of the wallet's active share sets, oldest first.
+
+    A set that the wallet signer has refilled has lost its rows, so every stored file is offered for it.
+    """
+    active = ShareSet.objects.filter(wallet=wallet, state=ShareSetState.ACTIVE)
+    backups = list(Backup.objects.filter(share_set__in=active).order_by("created_at", "pk"))
+    if backups or not active.filter(is_refilled=True).exists():
+        return backups
+    return [
+        Backup(
+            id=file.pk,
+            location="dynamic",
+            external_id=str(file.pk),
+            password_encrypted=file.password_encrypted,
+        )
+        for file in wallet.stored_shares.order_by("created_at", "pk")
+    ]
+
+
 def list_backups(wallet: Wallet, ids: list[str] | None) -> list[tuple[Backup, StoredShare | None]]:
     """Return the backups of the wallet's active share sets, each with its stored ciphertext, if any.
 
     `ids` restricts the result to backups with these ids or external ids. None selects all backups.
     """
-    backups = Backup.objects.filter(share_set__wallet=wallet, share_set__state=ShareSetState.ACTIVE)
     stored = {str(share.pk): share for share in StoredShare.objects.filter(wallet=wallet)}
     return [
         (backup, stored.get(backup.external_id))
-        for backup in backups.order_by("created_at", "pk")
+        for backup in active_backups(wallet)
         if ids is None or {str(backup.pk), backup.external_id} & set(ids)
     ]
 
@@ -68,8 +88,11 @@ def list_backups(wallet: Wallet, ids: list[str] | None) -> list[tuple[Backup, St
 def get_active_share_set(wallet: Wallet, share_set_id: str = "") -> ShareSet:
     """Return the active share set with this id, or the user's own active set if no id is given.
 
-    Raises `WalletError` 400 for a malformed id, 404 for a set of another wallet, and 422 wallet_not_active.
+    Raises `WalletError` 400 for a malformed id, 404 for a set of another wallet, and 422 wallet_not_active or
+    wallet_upgraded.
     """
+    if wallet.state:
+        raise upgraded()
     sets = ShareSet.objects.filter(wallet=wallet)
     if not share_set_id:
         default_set = sets.filter(type=ShareSetType.ROOT_USER, state=ShareSetState.ACTIVE).first()
@@ -84,6 +107,18 @@ def get_active_share_set(wallet: Wallet, share_set_id: str = "") -> ShareSet:
     if share_set.state != ShareSetState.ACTIVE:
         raise not_active(f"Share set {share_set.pk} is {share_set.state}. Use the active share set.")
     return share_set
+
+
+def get_live_set(state: WalletState, share_set_id: str = "") -> LiveSet:
+    """Return the state's set with this id, or else its first device's set, or else its backup's set.
+
+    Raises `WalletError` 400 or 422.
+    """
+    wanted = share_set_id and str(parse_uuid(share_set_id, "shareSetId"))
+    for each in (*state.devices, state.backup):
+        if wanted in ("", each.id):
+            return each
+    raise not_active(f"Share set {wanted} is not one of the wallet's live share sets.")
 
 
 def get_ceremony(caller: WalletCaller, room_id: str) -> Ceremony:
@@ -108,8 +143,7 @@ def find_wallets_with_same_key(wallet: Wallet) -> list[Wallet]:
         user=wallet.user_id,
         issuer__in=("", wallet.issuer),
         created_at__lt=wallet.created_at,
-        share_sets__state__in=(ShareSetState.ACTIVE, ShareSetState.PENDING),
-    )
+    ).filter(Q(counter__gt=0) | Q(share_sets__state__in=(ShareSetState.ACTIVE, ShareSetState.PENDING)))
     key, candidates = _signing_key(wallet), earlier.exclude(root_key="").distinct().order_by("created_at")
     return [other for other in candidates if _signing_key(other) == key]
 

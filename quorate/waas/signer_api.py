@@ -1,4 +1,4 @@
-"""The long-poll endpoint for wallet signers, POST /node/v1/wallets. It works like `tss.nodes.http_views`."""
+"""The endpoints for wallet signers, below /node/v1/wallets. They work like `tss.nodes.http_views`."""
 
 import time
 
@@ -39,3 +39,13 @@ async def sync(request: HttpRequest) -> HttpResponse:
             "server_time": time.time_ns() // 1_000_000,
         }
     )
+
+
+@csrf_exempt
+async def states(request: HttpRequest) -> HttpResponse:
+    """Store a wallet signer's records in the coordinator's copy."""
+    try:
+        node_request = parse_node_request(request)
+        return JsonResponse(await run_in_thread(lambda: signer_sync.store_wallets(node_request)))
+    except ServiceError as error:
+        return build_error_response(error)

@@ -4,12 +4,19 @@ The signer trusts nothing in the response. It verifies the user's token and ever
 (R32).
 """
 
+import logging
 from base64 import b64decode
 from dataclasses import dataclass, field
 
+from django.db.models import F, Sum
+
+from chains.wallet_chains import ChainError
+from foundation.runtime import pubsub
 from mpc.certificate import MAX_CERTIFICATE_BYTES
-from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState
-from quorate.waas.services import outcomes
+from mpc.errors import MPCError
+from quorate.waas.models import Ceremony, CeremonyState, Environment, ShareSet, ShareSetState, Wallet
+from quorate.waas.services import outcomes, states
+from quorate.waas.services.backups import activation_key
 from quorate.waas.services.outcomes import InvalidReportError
 from tss.nodes import handlers, last_seen
 from vaults.models import Node
@@ -18,6 +25,10 @@ from wire.codec.canonical_json import Json
 from wire.codec.fields import FieldReader, WireError
 from wire.node_api.node_api_limits import MAX_CODE, MAX_REASON, MAX_WAIT_MS, MAX_WALLET_ITEMS
 from wire.wallets.room import MAX_PARTY_ID
+from wire.wallets.wallet_report import MAX_REPORTS, NO_STORE, STORE_DOWN, STORE_OK, WalletReport
+from wire.wallets.wallet_state import MAX_SIGNED
+
+logger = logging.getLogger("quorate.api")
 
 JOINED, SUCCEEDED, FAILED = "joined", "succeeded", "failed"
 
@@ -47,6 +58,7 @@ class WalletSignerSync:
         # The signer enters an empty room once, after all other rooms, and returns when the user has joined.
         waiting = (
             Ceremony.objects.filter(signer=self.node, state__in=outcomes.RUNNING_STATES)
+            .annotate(witness=F("wallet__state"))
             .alias(is_empty=outcomes.has_empty_room())
             .exclude(is_empty=True, state=CeremonyState.OPEN)
             .order_by("is_empty", "created_at")
@@ -61,6 +73,9 @@ class WalletSignerSync:
                     "order": ceremony.order,
                     "message": ceremony.message,
                     "token": ceremony.token,
+                    "state": ceremony.witness,
+                    "open": ceremony.state == CeremonyState.OPEN,
+                    **({"new_set_id": str(ceremony.new_set_id)} if ceremony.new_set_id else {}),
                 }
                 for ceremony in waiting.exclude(pk__in=self.running)[:MAX_WALLET_ITEMS]
             ],
@@ -90,6 +105,8 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
     last_seen.update_last_seen(node, software)
     unseen = ShareSet.objects.filter(wallet__user__environment__signer=node).exclude(activation_token="")
     unseen.filter(certificate_hash__in=[digest.hex() for digest in activated]).update(activation_token="")
+    if activated:
+        pubsub.notify([activation_key(digest.hex()) for digest in activated])
     errors = []
     for position, item in enumerate(reports):
         try:
@@ -97,6 +114,30 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
         except (WireError, InvalidReportError) as error:
             errors.append({"item": f"reports[{position}]", "message": str(error)})
     return WalletSignerSync(node, tuple(text for text in running if parse_id(text)), wait_ms, errors)
+
+
+def store_wallets(request: handlers.NodeRequest) -> dict[str, Json]:
+    """Copy the records that a wallet signer reports, and return the response. Raises `ServiceError`.
+
+    Only a request without wallets gets the `total`, because that sum reads all of the signer's wallets.
+    """
+    node = handlers.authenticate(request)
+    with handlers.read_body(request) as fields:
+        status = fields.text("second_store", choices=("", STORE_OK, STORE_DOWN, NO_STORE), empty=True)
+        items = fields.list("wallets", max_length=MAX_REPORTS)
+    if status:
+        Environment.objects.filter(signer=node).exclude(second_store=status).update(second_store=status)
+    listings = {}
+    for item in items:
+        try:
+            report = WalletReport.from_json(item, "wallet")
+            if listing := states.store_report(signer_id=node.pk, report=report):
+                listings[report.wallet_id] = listing.to_json()
+        except (WireError, MPCError, ChainError) as error:
+            logger.warning("A wallet of the signer %s was not stored: %s", node.pk, error)
+    wallets = Wallet.objects.filter(user__environment__signer=node)
+    total = 0 if items else wallets.aggregate(total=Sum("revision", default=0))["total"]
+    return {"total": total, "listings": listings}
 
 
 def _store_report(node: Node, fields: FieldReader) -> None:
@@ -109,12 +150,15 @@ def _store_report(node: Node, fields: FieldReader) -> None:
     code = fields.text("code", max_length=MAX_CODE, empty=True)
     detail = fields.text("detail", max_length=MAX_REASON, empty=True)
     party = fields.text("party", max_length=MAX_PARTY_ID, empty=True)
+    hello = fields.text("hello", max_length=MAX_SIGNED) if fields.has("hello") else ""
     fields.end()
     ceremonies = Ceremony.objects.filter(signer=node).select_related("wallet", "new_set")
     ceremony = ceremonies.filter(pk=key).first() if key else None
     if ceremony is None:
         raise InvalidReportError("the ceremony does not exist or belongs to another wallet signer")
-    if state == JOINED:
+    if hello:
+        outcomes.record_hello(ceremony=ceremony, text=hello)
+    elif state == JOINED:
         outcomes.record_joined(ceremony=ceremony, server_ids=server_ids, new_server_ids=new_server_ids)
     elif state == SUCCEEDED:
         outcomes.record_success(ceremony=ceremony, certificate=certificate)

@@ -50,7 +50,7 @@ class StoreSnapshot:
         scratch.execute("CREATE TABLE key_order (name, key, PRIMARY KEY (name, key)) WITHOUT ROWID")
         scratch.execute("CREATE TABLE table_rows (name, row)")
         with store.database.read_snapshot():
-            self.node_state = _read_node_state(node)
+            self.node_state = read_node_state(node)
             self.certificates = store.anchors.all_trusted(data_key)
             records, undecided = store.shares.to_back_up(), store.shares.undecided()
             kept = examine(store, store.shares.retired(), clock())
@@ -154,7 +154,7 @@ def _room_key_stores(node: SignerNode) -> dict[str, RoomKeyStore]:
     }
 
 
-def _read_node_state(node: SignerNode) -> BackupContents:
+def read_node_state(node: SignerNode) -> BackupContents:
     store, data_key = node.store, node.data_key
     # Pins and anchors are authenticated with the data key, so that a row which somebody else wrote into the
     # store is not trusted after a restore.

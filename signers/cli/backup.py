@@ -24,7 +24,7 @@ _LISTED_ROOM_KEYS = 20
 _file_argument = click.argument(
     "path", metavar="FILE", type=click.Path(path_type=Path), help="The backup file, or a kit or its folder."
 )
-_password_option = click.option(
+password_option = click.option(
     "--backup-password-file",
     type=click.Path(path_type=Path),
     help="A file (mode 600) whose first line is the backup password. By default, the command prompts for"
@@ -44,7 +44,7 @@ def backup() -> None:
 @click.argument(
     "path", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path), help="The backup file."
 )
-@_password_option
+@password_option
 @pass_context
 def make(context: CliContext, path: Path, backup_password_file: Path | None) -> None:
     """Write a backup to the new FILE.
@@ -53,7 +53,7 @@ def make(context: CliContext, path: Path, backup_password_file: Path | None) -> 
     """
     with context.unlock_node() as node:
         backup_file = backup_restore.create_backup(
-            node, path, _read_backup_password(backup_password_file, new=True)
+            node, path, read_backup_password(backup_password_file, new=True)
         )
         _notify_coordinator(node)
     click.echo(f"Wrote {path.name} and verified that the password decrypts it.")
@@ -62,7 +62,7 @@ def make(context: CliContext, path: Path, backup_password_file: Path | None) -> 
 
 @backup.command()
 @_file_argument
-@_password_option
+@password_option
 @pass_context
 def verify(context: CliContext, path: Path, backup_password_file: Path | None) -> None:
     """Verify the backup FILE of any node.
@@ -70,14 +70,14 @@ def verify(context: CliContext, path: Path, backup_password_file: Path | None) -
     Checks the password, and each share against its certificate. No secret is revealed.
     """
     backup_file = file_format.read(path)
-    backup_restore.verify_backup(backup_file, _read_backup_password(backup_password_file))
+    backup_restore.verify_backup(backup_file, read_backup_password(backup_password_file))
     click.echo(f"The backup {path.name} is valid.")
     _print_summary(backup_file)
 
 
 @backup.command()
 @_file_argument
-@_password_option
+@password_option
 @pass_context
 def drill(context: CliContext, path: Path, backup_password_file: Path | None) -> None:
     """Test that this node can be restored from FILE.
@@ -87,7 +87,7 @@ def drill(context: CliContext, path: Path, backup_password_file: Path | None) ->
     """
     backup_file = file_format.read(path)
     with context.unlock_node() as node:
-        backup_restore.run_restore_test(node, backup_file, _read_backup_password(backup_password_file))
+        backup_restore.run_restore_test(node, backup_file, read_backup_password(backup_password_file))
         _notify_coordinator(node)
     click.echo(f"The restore test passed: a node restored from {path.name} has the same keys as this node.")
     _print_summary(backup_file)
@@ -95,7 +95,7 @@ def drill(context: CliContext, path: Path, backup_password_file: Path | None) ->
 
 @backup.command()
 @click.argument("folder", type=click.Path(path_type=Path), help="An existing folder for the backups.")
-@_password_option
+@password_option
 @click.option(
     "--days",
     type=click.IntRange(0, 365),
@@ -112,7 +112,7 @@ def keep(context: CliContext, folder: Path, backup_password_file: Path | None, d
     """
     with context.unlock_node() as node:
         result = rotation.rotate_backups(
-            node, folder, _read_backup_password(backup_password_file, new=True), days
+            node, folder, read_backup_password(backup_password_file, new=True), days
         )
         if result.created:
             _notify_coordinator(node)
@@ -147,7 +147,7 @@ def resume_rules(context: CliContext, yes: bool) -> None:
 
 @click.command()
 @_file_argument
-@_password_option
+@password_option
 @pass_context
 def restore(context: CliContext, path: Path, backup_password_file: Path | None) -> None:
     """Restore a node from the backup FILE.
@@ -159,7 +159,7 @@ def restore(context: CliContext, path: Path, backup_password_file: Path | None) 
         # This check comes first, or a node that has lost its key file would get a new and wrong one.
         if store.initialised:
             raise NodeError("already_initialised", "this folder already contains a node")
-        contents = backup_restore.open_backup(backup_file, _read_backup_password(backup_password_file))
+        contents = backup_restore.open_backup(backup_file, read_backup_password(backup_password_file))
         click.echo("Setting the password or key that will unlock the restored node.", err=True)
         backup_restore.restore_node(contents, store, context.new_node_secret(), context.state)
         card, restored = store.card(), governance_status.restore_status(store)
@@ -173,7 +173,7 @@ def restore(context: CliContext, path: Path, backup_password_file: Path | None) 
         click.echo(restored)
 
 
-def _read_backup_password(path: Path | None, *, new: bool = False) -> UnlockSecret:
+def read_backup_password(path: Path | None, *, new: bool = False) -> UnlockSecret:
     """Read the backup's password from the file at `path`, or prompt for it if there is no file."""
     if path is not None:
         return encryption.read_password_file(path, new=new)

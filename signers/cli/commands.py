@@ -45,7 +45,7 @@ HELP_SECTIONS = {
     "Back up and restore": ("backup", "restore", "quarantine", "erasures"),
     "Import and export private keys": ("import", "export", "private-keys"),
     "Maintain and troubleshoot": ("self-test", "log", "audit", "evidence", "clock", "change-password"),
-    "Use the node API and user wallets": ("api", "wallet-signer", "wallet-party"),
+    "Use the node API and user wallets": ("api", "wallet-signer", "wallet-store", "wallet-party"),
 }
 # The modules of this package, each with its commands. The function of `a-b` is `a_b`, or `a_b_` if that
 # name is taken.
@@ -70,6 +70,7 @@ _MODULES = {
     "shares": ("keys", "shares", "evidence", "quarantine"),
     "systemd_unit": ("unit",),
     "trust": ("pin", "unpin", "pins", "anchor"),
+    "wallet_store": ("wallet-store",),
     "wallets": ("wallet-signer", "wallet-party"),
 }
 

@@ -47,6 +47,7 @@ _SYSTEM_UNIT_FOLDER = Path("/etc/systemd/system")
     " variables that the key command needs.",
 )
 @click.option("--page", is_flag=True, help="Also run the node's web page, where you can approve requests.")
+@click.option("--wallet-signer", is_flag=True, help="Run `wallet-signer` instead of `run`.")
 @click.option(
     "--to",
     type=click.Path(path_type=Path),
@@ -61,6 +62,7 @@ def unit(
     backup_password_file: Path | None,
     environment_file: Path | None,
     page: bool,
+    wallet_signer: bool,
     to: Path | None,
 ) -> None:
     """Write systemd units that run and back up this node.
@@ -71,6 +73,8 @@ def unit(
     if sys.platform == "win32":
         raise click.UsageError("Windows has no systemd. Use `app`, which can start the node at login.")
     _check_can_run_unattended(context, environment_file)
+    command = "wallet-signer" if wallet_signer else "run"
+    second_store = [_require_second_store(context)] if wallet_signer else []
     backups = (backups or context.sibling_path(".backups")).absolute()
     password_file = (backup_password_file or context.sibling_path(".backup-password")).absolute()
     as_root = os.geteuid() == 0
@@ -78,10 +82,10 @@ def unit(
     node_command = (*product.command_line("signer"), *context.with_explicit_state().to_arguments())
     units = NodeUnits(
         name=name,
-        run=(*node_command, "run"),
+        run=(*node_command, command),
         back_up=(*node_command, "backup", "keep", str(backups), "--backup-password-file", str(password_file)),
         user=context.state.owner() if as_root else "",
-        writable=(context.state.absolute(), backups),
+        writable=(context.state.absolute(), backups, *second_store),
         environment_file=environment_file.absolute() if environment_file else None,
         page=(*node_command, "confirm-page", "--keep") if page else (),
     )
@@ -109,10 +113,21 @@ def unit(
         )
     commands = _start_commands(name, as_root, page)
     if start:
-        _run_commands(commands, context)
+        _run_commands(commands, context.format_command(command))
         click.echo(f"Started {name}.")
     else:
         click.echo("\nNext:" + "".join(f"\n  {' '.join(command)}" for command in commands))
+
+
+def _require_second_store(context: CliContext) -> Path:
+    # The import is here, so that a vault's node loads no code for wallets.
+    from signers.wallets.rules import RULES_FILE, find_second_store
+
+    folder = find_second_store(context.state / RULES_FILE)
+    if folder is None:
+        command = context.format_command("wallet-store", "init", "FOLDER")
+        raise NodeError("second_store_down", f"{RULES_FILE} has no second_store: run `{command}` first")
+    return folder
 
 
 def _check_can_run_unattended(context: CliContext, environment_file: Path | None) -> None:
@@ -184,7 +199,7 @@ def _start_commands(name: str, as_root: bool, page: bool) -> list[tuple[str, ...
     ]
 
 
-def _run_commands(commands: list[tuple[str, ...]], context: CliContext) -> None:
+def _run_commands(commands: list[tuple[str, ...]], manual_command: str) -> None:
     for command in commands:
         try:
             result = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -194,6 +209,5 @@ def _run_commands(commands: list[tuple[str, ...]], context: CliContext) -> None:
         if failure:
             raise NodeError(
                 "not_started",
-                f"{' '.join(command)}: {failure}; to start the node without systemd, run:"
-                f" {context.format_command('run')}",
+                f"{' '.join(command)}: {failure}; to start the node without systemd, run: {manual_command}",
             )

@@ -21,9 +21,11 @@ from signers.store.engine.database import PerThreadDatabase
 from signers.store.engine.encryption import write_private_text
 from signers.store.engine.opening import open_database
 from signers.wallets.device import DeviceParams, DeviceResult, WalletDevice
+from signers.wallets.rules import RULES_FILE, find_second_store
+from signers.wallets.second_store import SecondStore
 from signers.wallets.signer import WalletSigner
+from signers.wallets.state_store import StateStore
 from signers.workflow.node import create_node
-from wire.wallets.signer_proof import make_signer_proof
 from wire.wallets.wallet_order import DOMAIN
 
 _CONNECTIONS = 8
@@ -51,11 +53,11 @@ def wallet_signer(context: CliContext, coordinator: str) -> None:
             domain=DOMAIN,
             holder=node.identity.node_id,
         )
-        public_keys = node.identity.signing_key + node.identity.encryption_key
-        prove_party = partial(make_signer_proof, public_keys, node.identity.sign)
-        WalletSigner(keys, transport, HttpRelay(url), context.state / "wallets.toml", prove_party).run(
-            time.sleep, ensure_lock
+        rules_path = context.state / RULES_FILE
+        store = StateStore(
+            keys, node.identity, SecondStore(node.identity, partial(find_second_store, rules_path))
         )
+        WalletSigner(store, transport, HttpRelay(url), rules_path).run(time.sleep, ensure_lock)
 
 
 @click.command("wallet-party")

@@ -7,10 +7,15 @@ from mpc.errors import MPCError
 from mpc.protocol import BROADCAST
 from signers.rooms.errors import DISAGREEMENT, WRONG_ROSTER, CeremonyFailed
 from signers.rooms.join_room import JoinedRoom
+from signers.rooms.room_channel import RoomChannel
 from wire.codec.fields import WireError
 from wire.wallets.room import parse_party_id
 
 _PROTOCOL = "introduction/1"
+
+
+def open_introduction(room: JoinedRoom) -> RoomChannel:
+    return room.open_channel(room.params.digest(_PROTOCOL), _PROTOCOL)
 
 
 def exchange_certificates(room: JoinedRoom, certificate: bytes) -> dict[str, bytes]:
@@ -18,7 +23,7 @@ def exchange_certificates(room: JoinedRoom, certificate: bytes) -> dict[str, byt
 
     A party without a share passes b"". The exchange uses round 0 of the room. Raises CeremonyFailed.
     """
-    channel = room.open_channel(room.params.digest(_PROTOCOL), _PROTOCOL)
+    channel = open_introduction(room)
     announced = channel.exchange(0, channel.seal(0, {BROADCAST: certificate}))
     return {room.params.roster[position - 1]: body for position, body in announced.items()}
 

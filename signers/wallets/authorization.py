@@ -2,6 +2,7 @@
 
 from hashlib import sha256
 
+from chains.wallet_chains import WalletChain
 from mpc.signing import SIGN_ED25519
 from signers.errors import RefusalError
 from signers.wallets.records import WalletRecord, WalletRecords
@@ -15,7 +16,7 @@ from wire.wallets.wallet_order import WalletOperation, WalletOrder
 
 def authorize_ceremony(
     request: WalletCeremonyRequest, rules: WalletRules, records: WalletRecords, now: int
-) -> None:
+) -> UserToken:
     """Verify that the wallet's user requested this ceremony and that the operator's rules allow it.
 
     The user's token must come from an issuer that is listed in `rules`. The use of the token is recorded, as
@@ -24,7 +25,9 @@ def authorize_ceremony(
     order = request.order
     environment_rules = rules_for(rules, order.environment_id)
     token = verify_token(request.token, order.environment_id, environment_rules, now)
-    _check_operation(order, environment_rules)
+    is_sign = order.operation is WalletOperation.SIGN
+    right = signing_right(order_chain(order), formatted=order.formatted) if is_sign else order.operation
+    require_right(right, environment_rules)
     if rules.is_strict:
         _check_layout(order, environment_rules)
     if sha256(request.message.encode()).hexdigest() != order.message_hash and order.message_hash:
@@ -38,6 +41,7 @@ def authorize_ceremony(
     # The room ID would not identify the ceremony, because the coordinator could reuse it for another order.
     order_hash = sha256(order.encode()).digest()
     records.record_token_use(token, order_hash, environment_rules.ceremonies_per_token, now)
+    return token
 
 
 def verify_token(text: str, environment_id: str, rules: EnvironmentRules, now: int) -> UserToken:
@@ -65,20 +69,21 @@ def require_wallet_owner(records: WalletRecords, wallet_id: str, token: UserToke
         or (wallet.environment_id, wallet.subject) != (token.environment_id, token.subject)
         or records.issuer_of(wallet_id) not in ("", token.issuer)
     ):
-        raise RefusalError("wallet_unknown", "the wallet signer has no such wallet for this user")
+        raise unknown_wallet()
     return wallet
 
 
-def _check_operation(order: WalletOrder, rules: EnvironmentRules) -> None:
-    """Raise `RefusalError` unless the environment's rules allow the order's operation."""
-    name: str = order.operation
-    # A bare digest needs its own permission, because it hides what it authorizes (R18).
-    if (
-        order.operation is WalletOperation.SIGN
-        and order.formatted
-        and order_chain(order).protocol != SIGN_ED25519
-    ):
-        name = SIGN_DIGEST
+def unknown_wallet() -> RefusalError:
+    return RefusalError("wallet_unknown", "the wallet signer has no such wallet for this user")
+
+
+def signing_right(chain: WalletChain, *, formatted: bool) -> str:
+    """Return the right that a signature needs. A bare digest has its own, as it hides its meaning (R18)."""
+    return SIGN_DIGEST if formatted and chain.protocol != SIGN_ED25519 else WalletOperation.SIGN
+
+
+def require_right(name: str, rules: EnvironmentRules) -> None:
+    """Raise `RefusalError` unless the environment's rules allow the operation `name`."""
     if name not in rules.operations:
         raise RefusalError(
             "operation_not_allowed", f"wallets.toml does not allow the operation {name} in this environment"

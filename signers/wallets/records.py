@@ -40,9 +40,6 @@ class WalletRecords(Table):
         """Return the issuer of the wallet's owner, or "" if the wallet was created before release 0.6.0."""
         return self._value("SELECT issuer FROM wallet_records WHERE wallet_id = ?", wallet_id, default="")
 
-    def set_share_set(self, wallet_id: str, share_set: str) -> None:
-        self._execute("UPDATE wallets SET share_set = ? WHERE wallet_id = ?", share_set, wallet_id)
-
     def record_token_use(self, token: UserToken, order_hash: bytes, limit: int, now: int) -> None:
         """Record that `token` starts the ceremony of an order. Repeating the same order counts once.
 

@@ -2,6 +2,7 @@
 
 - `version`: 1 or 2. Version 2 refuses `sign-ecdsa/1`, and requires the operation export for a layout in which
   the user's shares reach the threshold.
+- `second_store`: the absolute path of the folder that `wallet-store init` has prepared.
 - `[[environment]]`: an application for whose wallets this signer holds shares.
     - `id`: the environment's ID.
     - `operations`: any of create, import, refresh, reshare, sign, sign-digest and export. sign-digest allows
@@ -20,10 +21,11 @@ from typing import Annotated
 
 from signers.checks.rules.toml_file import TomlId, TomlTable, read_toml, table_list, text_list
 from signers.errors import NodeError, RefusalError
-from wire.codec.record import integer
+from wire.codec.record import integer, text
 from wire.wallets.user_token import Issuer
 from wire.wallets.wallet_order import WalletOperation
 
+RULES_FILE = "wallets.toml"
 SIGN_DIGEST = "sign-digest"
 OPERATIONS = (*WalletOperation, SIGN_DIGEST)
 _MAX_CEREMONIES = 1_000_000
@@ -47,6 +49,7 @@ class WalletRules(TomlTable):
 
     version: Annotated[int, integer(low=1)] = LATEST
     environments: Annotated[tuple[EnvironmentRules, ...], table_list(EnvironmentRules, "environment")] = ()
+    second_store: Annotated[str, text()] = ""
 
     @property
     def is_strict(self) -> bool:
@@ -60,6 +63,8 @@ def load_rules(path: Path) -> WalletRules:
     Raises NodeError `bad_policy`, whose message names the invalid entry.
     """
     rules = read_toml(path, WalletRules) or WalletRules()
+    if rules.second_store and not Path(rules.second_store).is_absolute():
+        raise NodeError("bad_policy", f"second_store: {rules.second_store} must be an absolute path")
     ids = [environment.id for environment in rules.environments]
     for environment_id in ids:
         if ids.count(environment_id) > 1:
@@ -67,6 +72,12 @@ def load_rules(path: Path) -> WalletRules:
     if not rules.is_strict:
         _warn_about_version_1(path)
     return rules
+
+
+def find_second_store(rules_path: Path) -> Path | None:
+    """Return the folder of the second store, if the rules name one."""
+    folder = load_rules(rules_path).second_store
+    return Path(folder) if folder else None
 
 
 @cache

@@ -10,26 +10,40 @@ import threading
 import time
 from base64 import b64encode
 from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 
+from mpc.encoding import tagged_hash
 from signers import __version__
 from signers.coordinator.backoff import BackOff
 from signers.coordinator.transport import HttpTransport, TransportError, parse_response
 from signers.errors import NodeError, RefusalError
 from signers.rooms.errors import CeremonyFailed
-from signers.rooms.key_store import NEW, RoomKey, RoomKeyStore
-from signers.rooms.keygen_reshare import HelloNotes
+from signers.rooms.key_store import NEW, RoomKey
+from signers.rooms.party import RoomParty
 from signers.rooms.relay_client import Relay
 from signers.store.engine.database import LockTakenOver
+from signers.store.store import clock
 from signers.wallets.authorization import authorize_ceremony, require_wallet_owner, verify_token
 from signers.wallets.records import WalletRecords
-from signers.wallets.rules import WalletRules, load_rules, rules_for
-from signers.wallets.sync_messages import Activation, WalletCeremonyRequest, WalletSyncResponse
-from signers.wallets.wallet_shares import RoomEmpty, WalletShares
+from signers.wallets.rules import load_rules, rules_for
+from signers.wallets.second_store import StoreDown
+from signers.wallets.state_room import StateRoom
+from signers.wallets.state_store import StateStore
+from signers.wallets.stored_wallet import StoredWallet
+from signers.wallets.sync_messages import Activation, RoomOffer, WalletCeremonyRequest, WalletSyncResponse
+from signers.wallets.upkeep import Upkeep
+from signers.wallets.wallet_shares import RoomEmpty, WalletShares, certified_statement, wait_for_user
 from wire.codec.canonical_json import Json
 from wire.node_api.node_api_limits import MAX_REASON, MAX_WAIT_MS
-from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
+from wire.wallets.signer_proof import make_signer_proof
+from wire.wallets.user_token import UserToken
+from wire.wallets.wallet_order import ROLE, RoomInvitation, WalletOperation, WalletOrder
+from wire.wallets.wallet_report import MAX_LISTED_SETS, ListedSet, Listing
+from wire.wallets.wallet_state import Operation
 
 log = logging.getLogger("quorate.wallets")
 
@@ -43,18 +57,23 @@ _REPORT_TIMEOUT_S = 60.0
 _SHORT_WAIT_MS = 2000
 
 
-class WalletSigner:
-    """The main loop of the wallet signer. `keys` is a thread-safe key store for the domain `wallet`."""
+class _Rollback(Exception):
+    """A signal that undoes a transaction."""
 
-    def __init__(
-        self,
-        keys: RoomKeyStore,
-        transport: HttpTransport,
-        relay: Relay,
-        rules_path: Path,
-        prove_party: HelloNotes,
-    ) -> None:
-        self._wallet_shares = WalletShares(keys, relay, _CEREMONY_TIMEOUT_S, prove_party)
+
+class WalletSigner:
+    """The main loop of the wallet signer, and its ceremonies under rules 1."""
+
+    def __init__(self, store: StateStore, transport: HttpTransport, relay: Relay, rules_path: Path) -> None:
+        keys, identity = store.disk.keys, store.identity
+        prove_party = partial(
+            make_signer_proof, identity.signing_key + identity.encryption_key, identity.sign
+        )
+        self._wallet_shares = WalletShares(
+            keys, relay, _CEREMONY_TIMEOUT_S, prove_party, self._check_still_live
+        )
+        self._store, self._relay = store, relay
+        self.upkeep = Upkeep(store, transport, rules_path)
         self._records = WalletRecords(keys.database)
         self._transport, self._rules_path = transport, rules_path
         self._lock = threading.Lock()
@@ -70,6 +89,7 @@ class WalletSigner:
         `ensure_lock` confirms that this process still has the database lock (see `NodeDatabase`). Raises
         LockTakenOver.
         """
+        threading.Thread(target=self.upkeep.run, daemon=True).start()
         back_off = BackOff()
         while True:
             try:
@@ -78,6 +98,8 @@ class WalletSigner:
                 back_off.succeeded()
             except TransportError as error:
                 log.warning("event=unreachable code=%s detail=%s", error.code, error.message)
+                # The coordinator may return with an older database.
+                self.upkeep.request_sweep()
                 sleep(back_off.next_pause())
             except LockTakenOver:
                 raise
@@ -116,21 +138,14 @@ class WalletSigner:
                 return
             threading.Thread(target=self._handle_request, args=(request,), daemon=True).start()
 
-    def _handle_request(self, request: WalletCeremonyRequest) -> None:
+    def _handle_request(self, request: WalletCeremonyRequest | RoomOffer) -> None:
         """Authorize and run one ceremony, and report its result to the coordinator."""
-        order = request.order
-        with self._lock:
-            # A user can join late, even if the token has expired since the request.
-            now = self._postponed.pop(_request_key(request), int(time.time()))
+        order = request.opening if isinstance(request, RoomOffer) else request.order
         try:
-            rules = load_rules(self._rules_path)
-            authorize_ceremony(request, rules, self._records, now)
-            certificate = self._run_ceremony(request, rules)
-            self._report(request.ceremony_id, "succeeded", certificate=b64encode(certificate).decode())
+            result = self._run_room(request) if isinstance(request, RoomOffer) else self._run_order(request)
+            self._report(request.ceremony_id, "succeeded", **result)
         except RoomEmpty:
-            # This frees the thread. The coordinator offers the ceremony again when the user has joined.
-            with self._lock:
-                self._postponed[_request_key(request)] = now
+            pass  # This frees the thread. The coordinator offers the ceremony again when the user has joined.
         except LockTakenOver:
             # The ceremony will be offered to the process that took over, and `run` ends this process.
             log.error("event=taken_over room=%s", order.room_id)
@@ -151,62 +166,130 @@ class WalletSigner:
             with self._lock:
                 self._running.discard(request.ceremony_id)
 
-    def _run_ceremony(self, request: WalletCeremonyRequest, rules: WalletRules) -> bytes:
+    def _run_room(self, offer: RoomOffer) -> dict[str, Json]:
+        """Run an operation under rules 2, and return the fields of its last report."""
+        if offer.is_open:
+            raise CeremonyFailed("given_up", "the wallet signer has left this room: start again")
+        room = StateRoom(offer, self._store, self._rules_path, self.upkeep.publish)
+        if offer.opening.operation is Operation.STATUS:
+            return {"hello": room.hello}
+        announce = partial(self._report, offer.ceremony_id, "joined", hello=room.hello)
+        room.run(self._relay, _CEREMONY_TIMEOUT_S, announce)
+        return {}
+
+    def _run_order(self, request: WalletCeremonyRequest) -> dict[str, Json]:
+        """Run a ceremony under rules 1, and return the fields of its last report."""
+        with self._lock:
+            # A user can join late, even if the token has expired since the request.
+            now = self._postponed.pop(_request_key(request), int(time.time()))
+        try:
+            return {"certificate": b64encode(self._run_ceremony(request, now)).decode()}
+        except RoomEmpty:
+            with self._lock:
+                self._postponed[_request_key(request)] = now
+            raise
+
+    def _run_ceremony(self, request: WalletCeremonyRequest, now: int) -> bytes:
         """Run the ceremony with the user's parties. Return the new certificate, or b"" if there is none."""
-        order = request.order
+        order, rules, keys = request.order, load_rules(self._rules_path), self._wallet_shares.keys
+        authorize = partial(authorize_ceremony, request, rules, self._records, now)
+        wallet = self._store.load(order.wallet_id, request.witness)
+        with suppress(_Rollback), keys.database.transaction():
+            token = authorize()
+            _require_live(wallet, order.share_set)
+            if wallet.is_frozen and order.operation.makes_shares:
+                raise StoreDown
+            if not order.share_set:
+                # Nothing is stored for a new wallet until the user's parties have proved their keys.
+                raise _Rollback
         if order.operation.makes_shares and (new_keys := self._wallet_shares.resume(order)):
-            return self._confirm_shares(order, new_keys)
-        old, new = self._select_parties(order)
-        if order.recipient in {key.party_id for key in old}:
-            raise RefusalError("export_refused", "the private key cannot be exported to the wallet signer")
-        self._wallet_shares.enter_room(order, [*old, *new])
-        ids, new_ids = [key.party_id for key in old], [key.party_id for key in new]
-        self._report(request.ceremony_id, "joined", server_ids=ids, new_server_ids=new_ids)
-        if old:
-            self._wallet_shares.wait_for_user(order, old[0])
+            return self._confirm_shares(request, new_keys)
+        own = (
+            self._join_wallet(request)
+            if order.share_set
+            else self._join_new_wallet(request, token, authorize)
+        )
         if order.operation.makes_shares:
-            new_keys = self._wallet_shares.make_shares(RoomInvitation(order, (*ids, *new_ids)), [*old, *new])
-            return self._confirm_shares(order, new_keys)
+            invitation = RoomInvitation(order, tuple(key.party_id for key in own))
+            return self._confirm_shares(request, self._wallet_shares.make_shares(invitation, own))
         if order.operation is WalletOperation.SIGN:
-            self._wallet_shares.sign(order, old, request.message, allow_older=not rules.is_strict)
+            self._wallet_shares.sign(order, own, request.message, allow_older=not rules.is_strict)
         else:
-            self._wallet_shares.export(order, old)
+            self._wallet_shares.export(order, own)
+            # This copies the mark of the export to the second store.
+            self._store.load(order.wallet_id)
         return b""
 
-    def _confirm_shares(self, order: WalletOrder, new_keys: list[RoomKey]) -> bytes:
-        """Return the certificate of `new_keys`. For a new wallet, also send it to the user's device."""
+    def _join_wallet(self, request: WalletCeremonyRequest) -> list[RoomKey]:
+        """Join the room of an existing wallet, and return the server's keys. Only a reshare adds parties."""
+        order, keys = request.order, self._wallet_shares.keys
+        old, new = self._set_active_share_set(order.wallet_id, order.share_set), []
+        if order.recipient in {key.party_id for key in old}:
+            raise RefusalError("export_refused", "the private key cannot be exported to the wallet signer")
+        if order.operation is WalletOperation.RESHARE:
+            old = old[: order.server_shares]
+            missing = order.server_shares - len(old)
+            # A NEW key with a source is left over from an interrupted refresh, and is not a separate party.
+            new = [key for key in keys.owned_by(order.wallet_id) if key.state == NEW and not key.source][
+                :missing
+            ]
+            new += [self._wallet_shares.create_party(order.wallet_id) for _ in range(missing - len(new))]
+        self._enter_room(request, [*map(keys.load_party, old)], [*map(keys.load_party, new)])
+        return [*old, *new]
+
+    def _join_new_wallet(
+        self, request: WalletCeremonyRequest, token: UserToken, authorize: Callable[[], object]
+    ) -> list[RoomKey]:
+        """Join the room of a creation or an import, and store its owner and keys after the user's proofs."""
+        order, keys = request.order, self._wallet_shares.keys
+        parties = [self._derive_party(order, token, number) for number in range(order.server_shares)]
+        self._enter_room(request, parties, [])
+        self._wallet_shares.wait_for_client_proofs(order, parties)
+        with self._store.lock(order.wallet_id), keys.database.transaction():
+            authorize()
+            stored = {key.party_id: key for key in keys.owned_by(order.wallet_id)}
+            return [
+                stored.get(x.name) or keys.create(ROLE, order.wallet_id, clock(), party=x) for x in parties
+            ]
+
+    def _derive_party(self, order: WalletOrder, token: UserToken, number: int) -> RoomParty:
+        """Return a party that the signer finds again after a restart, without having stored it."""
+        tag, owner = "quorate/wallet-party/v1", (token.issuer.encode(), token.subject.encode())
+        seed = tagged_hash(tag, self._store.identity.secret(), order.encode(), *owner, bytes([number]))
+        return RoomParty(tagged_hash(tag, b"\0", seed) + tagged_hash(tag, b"\1", seed))
+
+    def _enter_room(self, request: WalletCeremonyRequest, old: list[RoomParty], new: list[RoomParty]) -> None:
+        """Enter the room with the current and the joining parties, report that, and wait for the user."""
+        if not old:
+            raise RefusalError("malformed_order", "the order gives the wallet signer no share")
+        self._wallet_shares.enter_room(request.order, [*old, *new])
+        ids, new_ids = [party.name for party in old], [party.name for party in new]
+        self._report(request.ceremony_id, "joined", server_ids=ids, new_server_ids=new_ids)
+        wait_for_user(self._relay, request.order.room_id, old[0])
+
+    def _confirm_shares(self, request: WalletCeremonyRequest, new_keys: list[RoomKey]) -> bytes:
+        """Commit `new_keys` and return their certificate. For a new wallet, also send it to the device."""
+        order, share_set = request.order, certified_statement(new_keys[0]).certificate_hash().hex()
+        with self._store.lock(order.wallet_id):
+            # Loading copies the new shares, and they are not live unless that has succeeded.
+            wallet = self._store.load(order.wallet_id)
+            _require_live(wallet, share_set)
+            if request.new_set_id:
+                listing = wallet.listing or Listing(order.chain, order.address_type, order.imported)
+                sets = [each for each in listing.sets if each.hash in wallet.hashes - {share_set}]
+                listing = replace(
+                    listing, sets=(*sets[: MAX_LISTED_SETS - 1], ListedSet(share_set, request.new_set_id))
+                )
+                self._store.commit(wallet, replace(wallet, listing_text=listing.encode().decode()))
         if order.operation is WalletOperation.CREATE:
             self._wallet_shares.send_receipt(order, new_keys[0])
         return new_keys[0].certificate
 
-    def _select_parties(self, order: WalletOrder) -> tuple[list[RoomKey], list[RoomKey]]:
-        """Return the server's parties for `order` as two lists: its current parties, and those that join.
-
-        Only a reshare has parties that join. Raises `RefusalError` `wallet_not_active`.
-        """
-        shares: list[RoomKey] = []
-        if order.share_set:
-            shares = self._wallet_shares.find_shares(order.wallet_id, order.share_set)
-            if not shares:
-                raise RefusalError(
-                    "wallet_not_active",
-                    "the wallet signer does not hold a share of this share set, or has already erased it",
-                )
-            self._set_active_share_set(order.wallet_id, order.share_set)
-        if order.operation not in (WalletOperation.CREATE, WalletOperation.IMPORT, WalletOperation.RESHARE):
-            return shares, []
-        shares = shares[: order.server_shares]
-        # A NEW key with a source is left over from an interrupted refresh, and is not a separate party.
-        fresh = [
-            key
-            for key in self._wallet_shares.keys.owned_by(order.wallet_id)
-            if key.state == NEW and not key.source
-        ]
-        missing = order.server_shares - len(shares)
-        fresh += [self._wallet_shares.create_party(order.wallet_id) for _ in range(missing - len(fresh))]
-        # Fresh parties are the server's current parties in a new wallet, and the joining ones in a reshare.
-        fresh = fresh[:missing]
-        return (shares, fresh) if order.share_set else (fresh, [])
+    def _check_still_live(self, order: WalletOrder) -> None:
+        """Stop a room whose share is still stored although it was replaced, as while the store is down."""
+        wallet = self._store.disk.read_head(order.wallet_id)
+        if wallet.state or wallet.dirty:
+            _require_live(self._store.disk.read(order.wallet_id), order.share_set)
 
     def _activate(self, activation: Activation) -> None:
         """Verify the user's activation of a share set, and erase the sets that it replaces (R26)."""
@@ -224,9 +307,18 @@ class WalletSigner:
             log.info("event=not_activated wallet=%s code=%s", activation.wallet_id, error.code)
         self._activated.add(activation.share_set)
 
-    def _set_active_share_set(self, wallet_id: str, share_set: str) -> None:
-        self._records.set_share_set(wallet_id, share_set)
-        self._wallet_shares.erase_superseded(wallet_id, share_set)
+    def _set_active_share_set(self, wallet_id: str, share_set: str) -> list[RoomKey]:
+        """Activate a share set, and return its keys. The sets that it replaces are erased in both stores."""
+        with self._store.lock(wallet_id):
+            wallet = self._store.disk.read_head(wallet_id)
+            if wallet.share_set != share_set:
+                wallet = self._store.load(wallet_id)
+                _require_live(wallet, share_set)
+                wallet = self._store.restrict(wallet, replace(wallet, share_set=share_set))
+            if not wallet.dirty:
+                # The commit has erased the usable keys, and this erases the unfinished ones.
+                self._wallet_shares.erase_superseded(wallet_id, wallet.share_set)
+            return self._wallet_shares.find_shares(wallet_id, share_set)
 
     def _report(self, ceremony_id: str, state: str, **fields: Json) -> None:
         """Report a ceremony's state to the coordinator, retrying for up to a minute.
@@ -266,6 +358,19 @@ class WalletSigner:
             "reports": list(reports),
         }
         return parse_response(self._transport.call(PATH, body, wait_ms / 1000), WalletSyncResponse.parse)
+
+
+def _require_live(wallet: StoredWallet, share_set: str) -> None:
+    """Raise NodeError unless the wallet is under rules 1, and may use `share_set` if that is not empty."""
+    if wallet.state:
+        raise CeremonyFailed("wallet_upgraded", "this wallet has moved to the new rules: use `openWallet`")
+    if share_set and share_set not in wallet.pruned().hashes:
+        raise CeremonyFailed(
+            "wallet_not_active",
+            "the wallet signer does not hold a share of this share set, or has already erased it",
+        )
+    if wallet.is_frozen and share_set not in {"", wallet.share_set, *wallet.copied}:
+        raise StoreDown
 
 
 def _request_key(request: WalletCeremonyRequest) -> bytes:

@@ -1,27 +1,47 @@
 """The messages that the coordinator sends to the wallet signer. All of them are untrusted claims."""
 
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Annotated
+from typing import Annotated, TypeVar
 
+from signers.wallets.stored_wallet import HAS_STATE
 from wire.codec.canonical_json import CanonicalError, Json
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import HexHash, Id, Record, text
 from wire.node_api.node_api_limits import MAX_WALLET_ITEMS, MAX_WALLET_MESSAGE
 from wire.wallets.user_token import MAX_TOKEN
 from wire.wallets.wallet_order import WalletOrder
+from wire.wallets.wallet_state import MAX_SIGNED, Opening
+
+T = TypeVar("T", Opening, WalletOrder)
 
 
 @dataclass(frozen=True)
 class WalletCeremonyRequest:
-    """A ceremony that a user has requested.
+    """A ceremony that a user has requested under rules 1.
 
-    `message` is the text to sign, or "" for other operations. `token` is the user's token.
+    `message` is the text to sign, or "" for other operations. `token` is the user's token. `witness` is the
+    coordinator's copy of the wallet's state, and `new_set_id` its ID for the set that the ceremony creates.
     """
 
     ceremony_id: str
     order: WalletOrder
     message: str
     token: str = field(repr=False)
+    witness: str = ""
+    new_set_id: str = ""
+
+
+@dataclass(frozen=True)
+class RoomOffer:
+    """A ceremony under rules 2. It `is_open` if the signer has already sent a hello for it."""
+
+    ceremony_id: str
+    opening: Opening
+    message: str
+    token: str = field(repr=False)
+    witness: str = ""
+    is_open: bool = False
 
 
 @dataclass(frozen=True)
@@ -40,7 +60,7 @@ class WalletSyncResponse:
     `malformed_ids` lists the IDs of ceremonies whose order this version cannot parse.
     """
 
-    requests: tuple[WalletCeremonyRequest, ...]
+    requests: tuple[WalletCeremonyRequest | RoomOffer, ...]
     malformed_ids: tuple[str, ...]
     activations: tuple[Activation, ...]
 
@@ -57,17 +77,31 @@ class WalletSyncResponse:
         fields.list("errors", max_length=MAX_WALLET_ITEMS)
         fields.integer("server_time")
         fields.end()
-        requests = tuple(entry for entry in parsed if isinstance(entry, WalletCeremonyRequest))
+        requests = tuple(entry for entry in parsed if not isinstance(entry, str))
         return cls(requests, tuple(entry for entry in parsed if isinstance(entry, str)), activations)
 
 
-def _parse_ceremony_request(fields: FieldReader) -> WalletCeremonyRequest | str:
+def _parse_ceremony_request(fields: FieldReader) -> WalletCeremonyRequest | RoomOffer | str:
     """Parse one ceremony, or return only its ID if its order cannot be parsed."""
     ceremony_id = fields.identifier("ceremony_id")
     text = fields.text("order", max_length=1 << 16)
     message = fields.text("message", max_length=MAX_WALLET_MESSAGE, empty=True)
     token = fields.text("token", max_length=MAX_TOKEN)
-    try:
-        return WalletCeremonyRequest(ceremony_id, WalletOrder.parse(text.encode()), message, token)
-    except (WireError, CanonicalError):
-        return ceremony_id
+    # A coordinator from before 0.6.0 sends none of these three fields.
+    witness = fields.text("state", max_length=MAX_SIGNED, empty=True) if fields.has("state") else ""
+    new_set_id = fields.identifier("new_set_id") if fields.has("new_set_id") else ""
+    is_open = fields.has("open") and fields.boolean("open")
+    with suppress(WireError, CanonicalError):
+        opening = Opening.parse(text.encode())
+        return RoomOffer(ceremony_id, _checked(opening), message, token, witness, is_open)
+    with suppress(WireError, CanonicalError):
+        order = _checked(WalletOrder.parse(text.encode()))
+        return WalletCeremonyRequest(ceremony_id, order, message, token, witness, new_set_id)
+    return ceremony_id
+
+
+def _checked(order: T) -> T:
+    # Such an ID is the owner of another wallet's keys, and would open them to the rules without proofs.
+    if order.wallet_id.startswith(f"{HAS_STATE}:"):
+        raise WireError("order.wallet_id", "is reserved")
+    return order

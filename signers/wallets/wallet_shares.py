@@ -20,9 +20,11 @@ from signers.errors import NodeError
 from signers.rooms import key_export, signing
 from signers.rooms.ceremonies import RoomCeremonies
 from signers.rooms.errors import TIMED_OUT, CeremonyFailed
-from signers.rooms.join_room import RoomJoinParams
+from signers.rooms.join_room import JoinedRoom, RoomJoinParams
 from signers.rooms.key_store import BOUND, NEW, READY, RoomKey, RoomKeyStore
 from signers.rooms.keygen_reshare import HelloNotes
+from signers.rooms.party import RoomParty
+from signers.rooms.pre_dealing import open_introduction
 from signers.rooms.relay_client import Relay, RoomConnection
 from signers.rooms.room_channel import RoomChannel
 from signers.threads import run_concurrently
@@ -42,12 +44,19 @@ class RoomEmpty(Exception):
 class WalletShares:
     """The wallet shares of one device or wallet signer.
 
-    They are stored as keys of the domain `wallet`, with the wallet ID as each key's owner.
+    They are stored as keys of the domain `wallet`, with the wallet ID as each key's owner. `check_order` runs
+    before each message of a ceremony, and can raise CeremonyFailed.
     """
 
     def __init__(
-        self, keys: RoomKeyStore, relay: Relay, timeout_s: float, hello_notes: HelloNotes | None = None
+        self,
+        keys: RoomKeyStore,
+        relay: Relay,
+        timeout_s: float,
+        hello_notes: HelloNotes | None = None,
+        check_order: Callable[[WalletOrder], None] = lambda order: None,
     ) -> None:
+        self._check_order = check_order
         self.keys, self._relay, self._timeout_s = keys, relay, timeout_s
         self._ceremonies = RoomCeremonies(keys, lambda: time.time_ns() // 1_000_000, hello_notes=hello_notes)
         self._erase_lock = threading.Lock()
@@ -64,19 +73,27 @@ class WalletShares:
             if key.state == READY and certified_statement(key).certificate_hash().hex() == share_set
         ]
 
-    def enter_room(self, order: WalletOrder, keys: Sequence[RoomKey]) -> None:
-        """Register the parties of `keys` in the order's room, without waiting. Raises TransportError."""
-        for key in keys:
-            party = self.keys.load_party(key)
+    def enter_room(self, order: WalletOrder, parties: Sequence[RoomParty]) -> None:
+        """Register `parties` in the order's room, without waiting. Raises TransportError."""
+        for party in parties:
             self._relay.poll_room(order.room_id, RoomRequest(party.name, party.ticket(order.room_id), -1))
 
-    def wait_for_user(self, order: WalletOrder, key: RoomKey) -> None:
-        """Wait a few seconds for the order's room to fill. Raises RoomEmpty or CeremonyFailed."""
-        deadline = time.monotonic() + EMPTY_ROOM_S
-        try:
-            RoomConnection(self._relay, order.room_id, self.keys.load_party(key), deadline).join()
-        except CeremonyFailed as error:
-            raise (RoomEmpty() if error.code == TIMED_OUT else error) from None
+    def wait_for_client_proofs(self, order: WalletOrder, parties: Sequence[RoomParty]) -> None:
+        """Wait until each of the user's parties has signed the first message of a creation or an import.
+
+        That message binds the order and the roster, in which this side has `parties`. Raises CeremonyFailed.
+        """
+        params = RoomJoinParams(self._relay, order.room_id, self._timeout_s, order.encode())
+        party_ids = (*order.client_ids, *(party.name for party in parties))
+        room = JoinedRoom.join(params, parties[0], domain=self.keys.domain, role=ROLE, party_ids=party_ids)
+        if order.operation is WalletOperation.IMPORT:
+            channel = open_introduction(room)
+        else:
+            context = room.params.key_gen_context(
+                order.threshold, (order_chain(order).curve,), allow_single=False
+            )
+            channel = room.open_channel(context.session_id(), context.protocol)
+        channel.exchange(0, (), senders=order.client_ids)
 
     def make_shares(
         self, invitation: RoomInvitation, keys: Sequence[RoomKey], private_key: bytes = b""
@@ -220,14 +237,12 @@ class WalletShares:
         return self._ceremonies.reshare(key, join_params, party_ids, order.threshold)
 
     def _join_params(self, order: WalletOrder, key: RoomKey) -> RoomJoinParams:
+        def before_send() -> None:
+            self._require_stored(key.key_id)
+            self._check_order(order)
+
         # The encoded order binds the session to the operation, wallet, share set, message and room (R32).
-        return RoomJoinParams(
-            self._relay,
-            order.room_id,
-            self._timeout_s,
-            order.encode(),
-            partial(self._require_stored, key.key_id),
-        )
+        return RoomJoinParams(self._relay, order.room_id, self._timeout_s, order.encode(), before_send)
 
     def _require_stored(self, key_id: str) -> None:
         """Raise CeremonyFailed if the key was erased after its ceremony had loaded it.
@@ -254,6 +269,14 @@ class WalletShares:
         kept_ids = {"", *(key.key_id for key in keys if key.share and is_kept(key))}
         # A key without a share stays as long as its source does.
         return [key for key in keys if (key.key_id if key.share else key.source) not in kept_ids]
+
+
+def wait_for_user(relay: Relay, room_id: str, party: RoomParty) -> tuple[str, ...]:
+    """Wait a few seconds for a room to fill, and return its parties. Raises RoomEmpty or CeremonyFailed."""
+    try:
+        return RoomConnection(relay, room_id, party, time.monotonic() + EMPTY_ROOM_S).join()
+    except CeremonyFailed as error:
+        raise (RoomEmpty() if error.code == TIMED_OUT else error) from None
 
 
 def _retry_while_busy(function: Callable[[], T]) -> T:

@@ -270,3 +270,10 @@ groups:
         annotations:
           summary: The RPC providers of a chain are failing, so its transfers are neither broadcast nor tracked.
           runbook_url: docs/operators/alerts.md#quoraterpcproviderfailing
+      - alert: QuorateWalletSecondStore
+        expr: quorate_wallet_second_store_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A wallet signer has no working second store, so one lost disk could lose wallets.
+          runbook_url: docs/operators/alerts.md#quoratewalletsecondstore

@@ -23,7 +23,7 @@ from quorate.waas.authentication import WalletCaller, authenticate, authenticate
 from quorate.waas.errors import WalletError, not_found
 from quorate.waas.models import Ceremony, Wallet
 from quorate.waas.selectors import get_wallet, parse_uuid
-from quorate.waas.services.backups import CeremonyUnreportedError
+from quorate.waas.services.backups import ActivationUnseenError, CeremonyUnreportedError
 from vaults.api.body import RequestBody
 from vaults.api.errors import describe_request
 from vaults.errors import RateLimitError
@@ -97,18 +97,26 @@ class WalletView(View):
             raise WalletError(405, "method_unsupported", f"This path supports only these methods: {allowed}.")
         authenticator = authenticate_backup if self.backup_tokens else authenticate
         run = partial(_authenticate_and_run, handler, authenticator, request, ids)
-        try:
-            result = await run_in_thread(run)
-        except CeremonyUnreportedError as error:
-            # The user's party can finish the ceremony before the wallet signer has reported that to the
-            # coordinator.
-            await ceremony_responses.wait_for_end(error.ceremony)
-            result = await run_in_thread(run)
+        result = await _run_after_signer(run)
         if isinstance(result, Ceremony):
             return await ceremony_responses.respond(
                 result, request, check=lambda: authenticator(_bearer_token(request))
             )
         return HttpResponse(status=204) if result is None else JsonResponse(result)
+
+
+async def _run_after_signer(run: Callable[[], Any]) -> Any:
+    """Run a handler, and repeat it after each report of the wallet signer that it has to wait for."""
+    try:
+        try:
+            return await run_in_thread(run)
+        except CeremonyUnreportedError as error:
+            # The user's party can finish the ceremony before the wallet signer has reported that.
+            await ceremony_responses.wait_for_end(error.ceremony)
+            return await run_in_thread(run)
+    except ActivationUnseenError as error:
+        await ceremony_responses.wait_for_activation(error.share_set)
+        return await run_in_thread(run)
 
 
 def _authenticate_and_run(

@@ -1,5 +1,6 @@
 """Wallet API handlers that start, show and cancel ceremonies, and that create rooms."""
 
+import re
 from typing import Any
 
 from quorate.waas import share_layouts
@@ -7,13 +8,14 @@ from quorate.waas.api.base import WalletApiRequest
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony
 from quorate.waas.representation import serialize_ceremony
-from quorate.waas.selectors import get_active_share_set, get_ceremony, parse_uuid
+from quorate.waas.selectors import get_active_share_set, get_ceremony, get_live_set, parse_uuid
 from quorate.waas.services import outcomes, start_ceremony
 from quorate.waas.share_layouts import ShareLayout, layout_of
 from vaults.api.body import RequestBody
 from wire.codec.fields import WireError
 from wire.node_api.node_api_limits import MAX_WALLET_MESSAGE
 from wire.wallets.room import parse_party_id
+from wire.wallets.wallet_state import Opening, Operation, WalletState
 
 _MAX_IDS = 100
 _MAX_ROOMS = 20
@@ -42,8 +44,61 @@ def _create_wallet(request: WalletApiRequest, *, imported: bool) -> Ceremony:
     )
 
 
+def open_room(request: WalletApiRequest) -> Ceremony:
+    """Start an operation under rules 2. The device chooses the id of a new wallet."""
+    body = request.body
+    operation, nonce, set_id = body.text("operation"), body.text("nonce"), body.optional_text("shareSetId")
+    if operation not in tuple(Operation):
+        raise malformed("operation", f"must be one of {', '.join(Operation)}")
+    if not re.fullmatch("[0-9a-f]{64}", nonce):
+        raise malformed("nonce", "must be 64 lower-case hex digits")
+    if set_id and operation in (Operation.STATUS, Operation.CREATE, Operation.UPGRADE):
+        raise malformed("shareSetId", f"must be empty for {operation}")
+    if body.optional_text("addressType") and body.text("chain") != "BTC":
+        raise malformed("addressType", "must be empty unless the chain is BTC")
+    opening = Opening(
+        operation=Operation(operation),
+        environment_id=str(request.caller.environment.pk),
+        wallet_id=str(parse_uuid(request.ids["wallet_id"], "walletId")),
+        room_id="",
+        chain=body.text("chain"),
+        address_type=body.optional_text("addressType"),
+        share_set_id=set_id and str(parse_uuid(set_id, "shareSetId")),
+        nonce=nonce,
+    )
+    return start_ceremony.open_room(
+        caller=request.caller, opening=opening, idempotency_key=request.idempotency_key
+    )
+
+
+def _open_room_for_dynamic(
+    request: WalletApiRequest,
+    state: WalletState,
+    operation: Operation,
+    message: str = "",
+    room_id: str = "",
+    address_type: str = "",
+) -> Ceremony:
+    """Serve one of Dynamic's requests under rules 2. The signer compares `message` with the device's."""
+    opening = Opening(
+        operation=operation,
+        environment_id=state.environment_id,
+        wallet_id=state.wallet_id,
+        room_id=room_id and str(parse_uuid(room_id, "roomId")),
+        chain=state.chain,
+        address_type=address_type or state.address_type,
+        share_set_id=get_live_set(state, request.body.optional_text("shareSetId")).id,
+        nonce="",
+    )
+    return start_ceremony.open_room(
+        caller=request.caller, opening=opening, idempotency_key=request.idempotency_key, message=message
+    )
+
+
 def refresh(request: WalletApiRequest) -> Ceremony:
-    """Start a key share refresh, which gives the same parties new shares."""
+    """Start a key share refresh, which gives the same holders new shares."""
+    if state := request.wallet.signed_state:
+        return _open_room_for_dynamic(request, state, Operation.REFRESH)
     share_set = get_active_share_set(request.wallet, request.body.optional_text("shareSetId"))
     return start_ceremony.refresh(caller=request.caller, wallet=request.wallet, share_set=share_set)
 
@@ -73,6 +128,9 @@ def sign(request: WalletApiRequest) -> Ceremony:
         raise malformed("message", f"must have at most {MAX_WALLET_MESSAGE} characters")
     room_id = request.body.optional_text("roomId")
     bitcoin = request.body.optional_object("bitcoinConfig") or RequestBody({})
+    if state := request.wallet.signed_state:
+        address_type = bitcoin.optional_text("addressType")
+        return _open_room_for_dynamic(request, state, Operation.SIGN, message, room_id, address_type)
     return start_ceremony.sign(
         caller=request.caller,
         wallet=request.wallet,
@@ -87,6 +145,9 @@ def sign(request: WalletApiRequest) -> Ceremony:
 
 def export(request: WalletApiRequest) -> Ceremony:
     """Start the ceremony that reveals the whole private key to the user alone."""
+    if state := request.wallet.signed_state:
+        recipient = _parse_party_id(request.body.text("exportId"), "exportId")
+        return _open_room_for_dynamic(request, state, Operation.EXPORT, recipient)
     return start_ceremony.export(
         caller=request.caller,
         wallet=request.wallet,
@@ -97,7 +158,9 @@ def export(request: WalletApiRequest) -> Ceremony:
 
 def create_rooms(request: WalletApiRequest) -> dict[str, Any]:
     """Create empty rooms for later ceremonies, sized for a layout's threshold or for all its parties."""
-    if "wallet_id" in request.ids:
+    if "wallet_id" in request.ids and request.wallet.state:
+        layout = share_layouts.NAMED_LAYOUTS["TWO_OF_TWO"]
+    elif "wallet_id" in request.ids:
         layout = layout_of(get_active_share_set(request.wallet))
     else:
         layout = _parse_layout(request.body, "thresholdSignatureScheme", 0)

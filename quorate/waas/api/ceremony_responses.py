@@ -20,8 +20,9 @@ from foundation.runtime import long_poll, pubsub
 from foundation.runtime.thread_pool import run_in_thread
 from quorate.waas.api.errors import error_body
 from quorate.waas.errors import WalletError
-from quorate.waas.models import Ceremony, CeremonyState
+from quorate.waas.models import Ceremony, CeremonyState, ShareSet
 from quorate.waas.representation import serialize_completion, serialize_room
+from quorate.waas.services.backups import activation_key
 from quorate.waas.services.outcomes import RUNNING_STATES, ceremony_key, expire
 from vaults.api.stream_limit import StreamSlot
 from wire.wallets.wallet_order import WalletOperation
@@ -60,6 +61,17 @@ async def respond(ceremony: Ceremony, request: ASGIRequest, check: Callable[[], 
 async def wait_for_end(ceremony: Ceremony) -> None:
     """Wait for an open ceremony to end, but no longer than a client waits for a response."""
     await _wait_for_state_change(ceremony, CeremonyState.OPEN, _SIGNER_WAIT_S)
+
+
+async def wait_for_activation(share_set: ShareSet) -> None:
+    """Wait for the wallet signer to confirm an activation, but no longer than a client waits."""
+    deadline = asyncio.get_running_loop().time() + _SIGNER_WAIT_S
+    is_seen = ShareSet.objects.filter(pk=share_set.pk, activation_token="").exists
+    async with pubsub.subscribe(activation_key(share_set.certificate_hash)) as subscription:
+        first = await run_in_thread(is_seen)
+        await long_poll.poll_until(
+            bool, first, is_seen, subscription=subscription, deadline=deadline, recheck_s=_RECHECK_S
+        )
 
 
 async def _stream_events(ceremony: Ceremony, check: Callable[[], object]) -> AsyncIterator[str]:

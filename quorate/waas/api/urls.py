@@ -45,6 +45,8 @@ _USERS: dict[str, dict[str, WalletHandler]] = {
     "aleo/<path:rest>": _unsupported(_CHAINS),
 }
 _WALLETS: dict[str, dict[str, WalletHandler]] = {
+    "rooms": {"POST": ceremonies.open_room},
+    "state": {"GET": wallets.show_state},
     "refresh": {"POST": ceremonies.refresh},
     "reshare": {"POST": ceremonies.reshare},
     "signMessage": {"POST": ceremonies.sign},

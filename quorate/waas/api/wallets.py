@@ -8,6 +8,7 @@ from quorate.waas.representation import serialize_key_share, serialize_settings,
 from quorate.waas.selectors import (
     caller_wallets,
     get_active_share_set,
+    get_live_set,
     get_wallet_by_address,
     list_backups,
     parse_uuid,
@@ -89,6 +90,12 @@ def recover_key_shares(request: WalletApiRequest) -> dict[str, Any]:
     }
 
 
+def show_state(request: WalletApiRequest) -> dict[str, Any]:
+    """Return the coordinator's copy of the wallet's signed state, and all stored backup files."""
+    files = request.wallet.stored_shares.order_by("created_at", "pk").values_list("content", flat=True)
+    return {"state": request.wallet.state, "files": list(files)}
+
+
 def issue_backup_token(request: WalletApiRequest) -> dict[str, Any]:
     """Issue a short-lived token that is valid only for storing and recovering backups."""
     return {"token": request.caller.backup_token()}
@@ -96,7 +103,9 @@ def issue_backup_token(request: WalletApiRequest) -> dict[str, Any]:
 
 def change_settings(request: WalletApiRequest) -> dict[str, Any]:
     """Update the wallet's settings, which record whether the user has denied delegated access."""
-    if request.body.optional_text("shareSetId"):
+    if state := request.wallet.signed_state:
+        get_live_set(state, request.body.optional_text("shareSetId"))
+    elif request.body.optional_text("shareSetId"):
         get_active_share_set(request.wallet, request.body.optional_text("shareSetId"))
     denied = request.body.boolean("hasDeniedDelegatedAccess")
     wallet = backups.set_delegation_denied(caller=request.caller, wallet=request.wallet, denied=denied)

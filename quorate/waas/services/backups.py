@@ -10,10 +10,11 @@ from django.utils import timezone
 from foundation.runtime import pubsub
 from quorate.relay import services as relay
 from quorate.waas.authentication import WalletCaller
-from quorate.waas.errors import WalletError, not_active, not_found
+from quorate.waas.errors import WalletError, not_active, not_found, upgraded
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, StoredShare, Wallet
 from quorate.waas.services.outcomes import expire
-from quorate.waas.services.start_ceremony import announce, signer_key
+from quorate.waas.services.start_ceremony import signer_key
+from quorate.waas.services.states import announce_activation, find_files
 
 # The limit for the backups of one share set, and for the ciphertexts to which no backup refers yet.
 _MAX_STORED = 100
@@ -42,13 +43,27 @@ class CeremonyUnreportedError(WalletError):
         self.ceremony = ceremony
 
 
+class ActivationUnseenError(WalletError):
+    """Only this database knows of an activation, so the device must not erase its old share set yet."""
+
+    def __init__(self, share_set: ShareSet) -> None:
+        message = "The wallet signer has not confirmed the activation yet. Retry the request."
+        super().__init__(422, "wallet_service_connection_error", message)
+        self.share_set = share_set
+
+
+def activation_key(certificate_hash: str) -> str:
+    """Return the key on which the signer's confirmation is announced (`foundation.runtime.pubsub`)."""
+    return f"wallet-activation:{certificate_hash}"
+
+
 def store_shares(
     *, caller: WalletCaller, wallet: Wallet, contents: Sequence[str], password_encrypted: bool
 ) -> list[StoredShare]:
     """Store the client's encrypted shares, and prune the oldest unreferenced shares beyond the limit.
 
-    A share is referenced if a backup of a pending or active set names it. Raises `WalletError` 422 if the
-    shares are not password-encrypted and the environment is not custodial (R32).
+    A share is referenced if the wallet's state, or a backup of a pending or active set, names it. Raises
+    `WalletError` 422 if the shares are not password-encrypted and the environment is not custodial (R32).
     """
     _check_encrypted(caller, password_encrypted)
     with transaction.atomic():
@@ -59,6 +74,8 @@ def store_shares(
         live_states = (ShareSetState.PENDING, ShareSetState.ACTIVE)
         backups = Backup.objects.filter(share_set__wallet=wallet, share_set__state__in=live_states)
         referenced = set(backups.values_list("external_id", flat=True))
+        if state := wallet.signed_state:
+            referenced |= {str(ids[0]) for ids in find_files(wallet, state.backup_files).values()}
         newest = (
             StoredShare.objects.filter(wallet=wallet).order_by("-created_at").values_list("pk", flat=True)
         )
@@ -76,6 +93,8 @@ def register_backups(
     nothing. Raises `WalletError` 404 for an unknown set, and 422 for a set that is unfinished or was
     replaced.
     """
+    if wallet.state:
+        raise upgraded()
     for location in locations:
         _check_encrypted(caller, location.password_encrypted)
     expire(wallet=wallet)
@@ -88,6 +107,8 @@ def register_backups(
             message = f"locations: a share set can have at most {_MAX_STORED} backups"
             raise WalletError(422, "too_many_backups", message)
     share_set.refresh_from_db()
+    if share_set.activation_token and caller.environment.second_store:
+        raise ActivationUnseenError(share_set)
     return share_set, backups
 
 
@@ -128,15 +149,9 @@ def _activate(caller: WalletCaller, share_set: ShareSet) -> None:
             return  # An identical concurrent request has activated the set.
         # The exception also rolls back the superseding of the old set.
         raise not_active("The share set was abandoned before it could be activated. Start the refresh again.")
-    environment = caller.environment
-    ids = {"wallet_id": str(share_set.wallet_id), "share_set_id": str(share_set.pk)}
-    announce(caller, "quorate.wallet.share_set_activated", **ids)
-    pubsub.notify([signer_key(environment.signer_id)])
-    caller.actor.record_audit_event(
-        "wallet.share_set_activated",
-        f"wallet:{share_set.wallet_id}",
-        {"share_set": str(share_set.pk), "certificate_hash": share_set.certificate_hash},
-        environment.organisation_id,
+    pubsub.notify([signer_key(caller.environment.signer_id)])
+    announce_activation(
+        caller.actor, caller.environment, share_set.wallet_id, share_set.pk, share_set.certificate_hash
     )
 
 

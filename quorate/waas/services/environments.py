@@ -1,31 +1,42 @@
 """Services that create wallet environments and manage the issuers of their users' tokens."""
 
+from uuid import uuid4
+
 from django.db import transaction
 
 from quorate.waas.models import Environment, IssuerKey
 from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Node, Organisation
-from vaults.selectors import retired_nodes
+from vaults.selectors import parse_id, retired_nodes
 from vaults.text_validation import validate_name
 from wire.wallets.user_token import Issuer, TokenError
 
 
 def create_environment(
-    *, actor: Actor, organisation: Organisation, name: str, signer: Node, custodial: bool = False
+    *,
+    actor: Actor,
+    organisation: Organisation,
+    name: str,
+    signer: Node,
+    custodial: bool = False,
+    id: str = "",
 ) -> Environment:
     """Create an environment whose server shares the node `signer` holds under its own rules.
 
-    Raises `ServiceError`.
+    `id` gives it the id of an environment that was lost with the database. Raises `ServiceError`.
     """
     name = validate_name(name, field="name", max_length=100)
     if signer.organisation_id not in (None, organisation.pk):
         raise invalid("signer", "belongs to another organisation")
     if retired_nodes().contains(signer):
         raise invalid("signer", "is retired")
+    key = parse_id(id) if id else uuid4()
+    if key is None or Environment.objects.filter(pk=key).exists():
+        raise invalid("id", "must be a UUID that no environment has")
     with transaction.atomic():
         environment = Environment.objects.create(
-            organisation=organisation, name=name, signer=signer, custodial=custodial
+            id=key, organisation=organisation, name=name, signer=signer, custodial=custodial
         )
         detail = {"name": name, "signer": signer.pk, "custodial": custodial}
         _audit(actor, "wallet_environment.created", environment, detail)

@@ -1,6 +1,6 @@
 """State changes of wallet ceremonies, caused by the wallet signer's reports, cancellation or expiry.
 
-Nothing in this module activates a share set.
+Nothing in this module activates a share set under rules 1.
 """
 
 from datetime import timedelta
@@ -18,32 +18,48 @@ from mpc.xpub import ExtendedPublicKey
 from quorate.relay import services as relay
 from quorate.relay.errors import RelayError
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet
+from quorate.waas.services import states
+from wire.codec.fields import WireError
 from wire.wallets.room_session import is_bound_to_room
 from wire.wallets.wallet_order import DOMAIN, EMPTY_ROOM_S, RoomInvitation, WalletOrder
+from wire.wallets.wallet_state import Hello, Operation
 
 RUNNING_STATES = (CeremonyState.WAITING, CeremonyState.OPEN)
+_WITHOUT_ABORT = ("cancelled", "expired", "given_up", "internal")
 
 
 class InvalidReportError(Exception):
     """A wallet signer's report does not match its ceremony."""
 
 
-def record_joined(*, ceremony: Ceremony, server_ids: list[str], new_server_ids: list[str]) -> None:
-    """Record that the wallet signer's parties have joined the room. Repeating the report changes nothing.
+def record_hello(*, ceremony: Ceremony, text: str) -> None:
+    """Record the wallet signer's answer to an opening, and copy its state. Raises `WireError`."""
+    hello = Hello.verify(text, ceremony.signer_id)
+    if hello.opening != ceremony.order:
+        raise WireError("hello", "belongs to another ceremony")
+    if hello.state and hello.state != ceremony.wallet.state:
+        states.store_state(signer_id=ceremony.signer_id, text=hello.state)
+    if ceremony.operation == Operation.STATUS:
+        with transaction.atomic():
+            _finish_ceremony(ceremony, state=CeremonyState.SUCCEEDED, hello=text)
+    else:
+        _open(ceremony, text, hello=text, server_ids=[hello.party], new_server_ids=list(hello.new_parties))
 
-    The ceremony becomes open, the room gets its purpose, and the waiting client is notified.
-    """
+
+def record_joined(*, ceremony: Ceremony, server_ids: list[str], new_server_ids: list[str]) -> None:
+    """Record that the wallet signer's parties have joined the room. Repeating the report changes nothing."""
     invitation = RoomInvitation(parse_order(ceremony), (*server_ids, *new_server_ids))
+    _open(ceremony, invitation.encode().decode(), server_ids=server_ids, new_server_ids=new_server_ids)
+
+
+def _open(ceremony: Ceremony, purpose: str, **fields: Any) -> None:
+    """Open a waiting ceremony, give its room its purpose, and notify the waiting client."""
     try:
         with transaction.atomic():
             waiting = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.WAITING)
-            if not waiting.update(
-                state=CeremonyState.OPEN, server_ids=server_ids, new_server_ids=new_server_ids
-            ):
+            if not waiting.update(state=CeremonyState.OPEN, **fields):
                 return
-            relay.set_room_purpose(
-                room_id=ceremony.room_id, size=ceremony.room_size, purpose=invitation.encode().decode()
-            )
+            relay.set_room_purpose(room_id=ceremony.room_id, size=ceremony.room_size, purpose=purpose)
             pubsub.notify([ceremony_key(ceremony)])
     except RelayError as error:
         # The client supplied a room that does not fit this ceremony.
@@ -73,7 +89,9 @@ def record_failure(*, ceremony: Ceremony, code: str, detail: str, party: str) ->
             ceremony, state=CeremonyState.FAILED, code=code, detail=detail, failed_party=party
         )
         if ended:
-            relay.close_room(room_id=ceremony.room_id)
+            # Under rules 2, the device must still be able to read the signer's reason in the room.
+            if not ceremony.hello or code in _WITHOUT_ABORT:
+                relay.close_room(room_id=ceremony.room_id)
             if ceremony.new_set_id:
                 _abandon_pending_sets(pk=ceremony.new_set_id)
 

@@ -1,17 +1,17 @@
 """Services that start wallet ceremonies, each in a room for the wallet signer and the user's parties."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
 from typing import Any
-from uuid import UUID
+from uuid import UUID, uuid4
 
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
 from chains.wallet_chains import ChainError, get_wallet_chain
 from foundation.app_settings import app_settings
-from foundation.events import outbox
 from foundation.runtime import db_clock, pubsub
 from mpc.encoding import tagged_hash
 from mpc.xpub import ExtendedPublicKey
@@ -19,11 +19,13 @@ from quorate.relay import services as relay
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet, WalletUser
-from quorate.waas.selectors import caller_wallets, get_active_share_set
+from quorate.waas.selectors import caller_wallets, get_active_share_set, get_wallet
 from quorate.waas.services.outcomes import RUNNING_STATES, expire, has_empty_room, parse_order
+from quorate.waas.services.states import announce
 from quorate.waas.share_layouts import ShareLayout, layout_of, validate_layout
 from vaults.errors import RateLimitError
 from wire.wallets.wallet_order import WalletOperation, WalletOrder
+from wire.wallets.wallet_state import Opening, Operation
 
 _RETRY_S = 10
 
@@ -44,10 +46,7 @@ def create_wallet(
     """
     operation = WalletOperation.IMPORT if imported else WalletOperation.CREATE
     validate_layout(layout, client_ids)
-    try:
-        get_wallet_chain(chain, address_type)
-    except ChainError as error:
-        raise WalletError(422, error.code, str(error)) from None
+    _check_chain(chain, address_type)
     try:
         with transaction.atomic():
             user, _ = WalletUser.objects.get_or_create(
@@ -155,8 +154,41 @@ def export(*, caller: WalletCaller, wallet: Wallet, share_set: ShareSet, recipie
         ceremony = _create_ceremony(
             caller, wallet, WalletOperation.EXPORT, share_set=share_set, recipient=recipient
         )
-        announce(caller, "quorate.wallet.exported", wallet_id=str(wallet.pk), recipient=recipient)
+        announce(caller.environment, "quorate.wallet.exported", wallet_id=str(wallet.pk), recipient=recipient)
     return ceremony
+
+
+def open_room(*, caller: WalletCaller, opening: Opening, idempotency_key: str, message: str = "") -> Ceremony:
+    """Start a ceremony under rules 2, in a new room unless the opening names one. Raises `WalletError`.
+
+    Only the wallet signer judges the request, because this database may be older than the wallet.
+    """
+    _check_chain(opening.chain, opening.address_type)
+    wallet = caller_wallets(caller).filter(pk=opening.wallet_id).first() or _reserve_wallet(caller, opening)
+    try:
+        with transaction.atomic():
+            _check_open_ceremony_limits(caller)
+            is_status = opening.operation is Operation.STATUS
+            room_id = opening.room_id or str(uuid4() if is_status else relay.create_room(size=2).pk)
+            return _offer(caller, wallet, replace(opening, room_id=room_id), idempotency_key, message=message)
+    except IntegrityError:
+        existing = _find_by_idempotency_key(caller, idempotency_key, is_opening=True)
+        if existing is None:
+            raise WalletError(422, "room_unusable", "roomId: the room has already been used") from None
+        order = replace(opening, room_id=str(existing.room_id)).encode().decode()
+        if order != existing.order or (existing.state in RUNNING_STATES and message != existing.message):
+            raise _idempotency_mismatch_error() from None
+        return existing
+
+
+def _reserve_wallet(caller: WalletCaller, opening: Opening) -> Wallet:
+    """Create a wallet's row without an address. Raises `WalletError` 404 if it is another user's."""
+    user, _ = WalletUser.objects.get_or_create(environment=caller.environment, subject=caller.token.subject)
+    owner = {"user": user, "issuer": caller.token.issuer}
+    Wallet.objects.get_or_create(
+        pk=opening.wallet_id, defaults={**owner, "chain": opening.chain, "address_type": opening.address_type}
+    )
+    return get_wallet(caller, opening.wallet_id)
 
 
 def create_rooms(*, size: int, count: int) -> list[UUID]:
@@ -239,7 +271,6 @@ def _create_ceremony(
 
     `layout` describes the share set to create, if any. `details` are additional fields of the order.
     """
-    now = db_clock.now()
     _check_open_ceremony_limits(caller)
     with transaction.atomic():
         new_set = None
@@ -249,7 +280,7 @@ def _create_ceremony(
                 threshold=layout.threshold,
                 client_shares=layout.client,
                 server_shares=layout.server,
-                until=now + timedelta(seconds=app_settings.WALLET_PENDING_S),
+                until=db_clock.now() + timedelta(seconds=app_settings.WALLET_PENDING_S),
             )
         size = layout.size if layout else share_set.threshold if share_set else 0
         room_id = room_id or relay.create_room(size=size).pk
@@ -267,22 +298,37 @@ def _create_ceremony(
             server_shares=layout.server if layout else 0,
             **{"address_type": wallet.address_type, **details},
         )
-        ceremony = Ceremony.objects.create(
-            wallet=wallet,
-            signer=caller.environment.signer,
-            operation=operation,
-            share_set=share_set,
-            new_set=new_set,
-            room_id=room_id,
-            order=order.encode().decode(),
-            message=message,
-            token=caller.text,
-            once=_hash_idempotency_key(caller, idempotency_key) if idempotency_key else None,
-            expires_at=now + timedelta(seconds=app_settings.CEREMONY_DEADLINE_S),
+        return _offer(
+            caller, wallet, order, idempotency_key, share_set=share_set, new_set=new_set, message=message
         )
-        pubsub.notify([signer_key(ceremony.signer_id)])
-        _audit(caller, ceremony, {"operation": operation.value, "room_id": str(room_id)})
+
+
+def _offer(
+    caller: WalletCaller, wallet: Wallet, order: WalletOrder | Opening, idempotency_key: str, **fields: Any
+) -> Ceremony:
+    """Store a ceremony in the caller's transaction, and notify the wallet signer."""
+    ceremony = Ceremony.objects.create(
+        wallet=wallet,
+        signer=caller.environment.signer,
+        operation=order.operation,
+        room_id=UUID(order.room_id),
+        order=order.encode().decode(),
+        token=caller.text,
+        once=_hash_idempotency_key(caller, idempotency_key) if idempotency_key else None,
+        expires_at=db_clock.now() + timedelta(seconds=app_settings.CEREMONY_DEADLINE_S),
+        **fields,
+    )
+    pubsub.notify([signer_key(ceremony.signer_id)])
+    if order.operation is not Operation.STATUS:
+        _audit(caller, ceremony, {"operation": order.operation.value, "room_id": order.room_id})
     return ceremony
+
+
+def _check_chain(chain: str, address_type: str) -> None:
+    try:
+        get_wallet_chain(chain, address_type)
+    except ChainError as error:
+        raise WalletError(422, error.code, str(error)) from None
 
 
 def _check_open_ceremony_limits(caller: WalletCaller) -> None:
@@ -310,22 +356,20 @@ def _check_open_ceremony_limits(caller: WalletCaller) -> None:
             )
 
 
-def announce(caller: WalletCaller, type: str, **fields: str) -> None:
-    """Emit a webhook event about a wallet. Call this in the transaction that changes the wallet."""
-    data = {"data_type": "Wallet", "environment_id": str(caller.environment.pk), **fields}
-    outbox.emit(organisation_id=str(caller.environment.organisation_id), type=type, data=data)
-
-
 def signer_key(node_id: str) -> str:
     """Return the key on which new work for a wallet signer is announced (`foundation.runtime.pubsub`)."""
     return f"wallet-signer:{node_id}"
 
 
-def _find_by_idempotency_key(caller: WalletCaller, idempotency_key: str) -> Ceremony | None:
+def _find_by_idempotency_key(
+    caller: WalletCaller, idempotency_key: str, *, is_opening: bool = False
+) -> Ceremony | None:
     """Return the ceremony that the caller started earlier with this idempotency key, or None."""
     if not idempotency_key:
         return None
     ceremony = Ceremony.objects.filter(once=_hash_idempotency_key(caller, idempotency_key)).first()
+    if ceremony and is_opening == bool(ceremony.share_set_id or ceremony.new_set_id):
+        raise _idempotency_mismatch_error()
     # The stored hashes do not include the issuer.
     if ceremony and not caller_wallets(caller).filter(pk=ceremony.wallet_id).exists():
         raise _idempotency_mismatch_error()

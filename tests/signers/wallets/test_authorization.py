@@ -66,6 +66,7 @@ class Signer:
         self.rules_path.write_text(rules_text("create", "refresh", "sign"))
         database = open_database(folder)
         migrate(database)
+        self.database = database
         self.book = WalletRecords(database)
         self.ask(order(WalletOperation.CREATE), token())
 
@@ -120,7 +121,7 @@ def test_R32_a_used_token_cannot_authorize_another_message_in_the_same_room(sign
 
 def test_R32_an_existing_wallet_cannot_be_created_again_by_any_user(signer: Signer) -> None:
     assert signer.refusal(order(WalletOperation.CREATE), token(sub="mallory")) == "wallet_unknown"
-    signer.book.set_share_set(WALLET, SET)
+    signer.database.execute("UPDATE wallets SET share_set = ?", (SET,))
     assert signer.refusal(order(WalletOperation.CREATE), token()) == "wallet_exists"
 
 

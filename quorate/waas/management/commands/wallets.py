@@ -37,6 +37,7 @@ class Command(BaseCommand):
             action="store_true",
             help="accept backups that are not encrypted with the user's password",
         )
+        create.add_argument("--id", default="", help="the id of a lost environment (default: a new id)")
         create.add_argument("--user", help="with --test-issuer, also print a token for this user")
         create.add_argument(
             "--test-issuer",
@@ -91,6 +92,7 @@ def _create(options: dict[str, Any]) -> dict[str, Any]:
         name=options["name"],
         signer=signer,
         custodial=options["custodial"],
+        id=options["id"],
     )
     output: dict[str, Any] = {"environment_id": str(environment.pk)}
     if options["test_issuer"]:

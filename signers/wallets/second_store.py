@@ -1,0 +1,163 @@
+"""The wallet signer's second store: a folder on another disk, with one encrypted file for each wallet.
+
+The files are encrypted under a key that follows from the node's identity, which the folder has in a backup.
+So the folder and the backup password are enough to restore the signer.
+"""
+
+import re
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, TypeVar
+
+from mpc.encoding import tagged_hash
+from signers.backups import file_format
+from signers.errors import NodeError, RefusalError
+from signers.platforms import files
+from signers.store.engine.encryption import AssociatedData, DataKey, write_new_private_file
+from signers.store.identity import NodeIdentity
+from signers.threads import start_thread
+from wire.wallets.wallet_order import DOMAIN
+
+T = TypeVar("T")
+NODE_FILE = "node.quorate"
+# wallets.toml is stored like a wallet, under this name.
+RULES = "rules"
+_WAIT_S = 2.0
+_FILE_NAME = re.compile(r"(\w+)\.([1-9][0-9]{0,14})")
+
+
+class StoreDown(RefusalError):
+    """The second store cannot be used. `cause` is for the operator, and is not sent to users."""
+
+    def __init__(self, cause: str = "") -> None:
+        super().__init__(
+            "second_store_down",
+            "the wallet signer's second store is unavailable or not set up: try again later",
+        )
+        self.cause = cause
+
+
+def record_name(wallet_id: str) -> str:
+    return sha256(wallet_id.encode()).hexdigest()
+
+
+class SecondStore:
+    """Thread-safe access to the folder that `locate` returns. All methods raise StoreDown.
+
+    `failures` counts the failed accesses. A write that has failed may still arrive.
+    """
+
+    def __init__(self, identity: NodeIdentity, locate: Callable[[], Path | None]) -> None:
+        self.locate, self.failures = locate, 0
+        self._node_id = identity.node_id
+        self._key = DataKey(tagged_hash("quorate/wallet-store/v1", identity.secret()))
+        self._busy = threading.Lock()
+        self._last_failed: Future[Any] | None = None
+
+    def read(self, name: str) -> tuple[int, bytes]:
+        """Return the highest revision of a record, or 0, with its contents, or b"" if they are damaged."""
+
+        def read(root: Path) -> tuple[int, bytes]:
+            folder = _folder_of(root, name)
+            revision = _revisions_in(folder).get(name, 0)
+            sealed = (folder / f"{name}.{revision}").read_bytes() if revision else b""
+            try:
+                contents = self._key.open(self._associated_data(name, revision), sealed)
+            except NodeError:
+                return revision, b""
+            # A crash may have interrupted the write's deletions.
+            with suppress(OSError):
+                _delete_below(folder, name, revision)
+            return revision, contents
+
+        return self._access(read)
+
+    def write(self, name: str, revision: int, contents: bytes) -> None:
+        """Write a new revision durably, and delete the lower ones. An existing file is never replaced."""
+        sealed = self._key.seal(self._associated_data(name, revision), contents)
+
+        def write(root: Path) -> None:
+            folder = _folder_of(root, name)
+            if not _revisions_in(folder):
+                files.make_private_folder(folder)
+                # A durable write in each parent also makes the names of new folders durable.
+                for parent in folder.relative_to(root).parents:
+                    _write_probe(root / parent)
+            write_new_private_file(folder / f"{name}.{revision}", sealed)
+            _delete_below(folder, name, revision)
+
+        self._access(write)
+
+    def probe(self) -> None:
+        """Check that the store accepts writes."""
+        self._access(_write_probe)
+
+    def revisions(self) -> dict[str, int]:
+        """Return the highest revision of each wallet's record, by name."""
+        revisions: dict[str, int] = {}
+        for folder in self._access(lambda root: [x for x in _entries(root / "wallets") if len(x.name) == 3]):
+            revisions |= self._access(partial(lambda each, _: _revisions_in(each), folder))
+        return revisions
+
+    def _access(self, job: Callable[[Path], T]) -> T:
+        """Run `job` alone and in its own thread, because a network mount can block for ever."""
+        root = self.locate()
+        if root is None:
+            raise StoreDown("wallets.toml has no second_store")
+        if (self._last_failed and not self._last_failed.done()) or not self._busy.acquire(timeout=_WAIT_S):
+            raise StoreDown(f"{root} does not respond")
+
+        def run() -> T:
+            try:
+                # The folder of a missing mount must not pass for an empty store.
+                if file_format.read_first_part(root / NODE_FILE).label.node_id != self._node_id:
+                    raise NodeError("foreign_backup", "it is the second store of another node")
+                return job(root)
+            finally:
+                self._busy.release()
+
+        future = start_thread(run)
+        try:
+            return future.result(_WAIT_S)
+        except (OSError, NodeError) as error:
+            self._last_failed, self.failures = future, self.failures + 1
+            raise StoreDown(f"{root}: {str(error) or 'no response'}") from None
+
+    def _associated_data(self, name: str, revision: int) -> AssociatedData:
+        return AssociatedData("wallet-record", self._node_id, domain=DOMAIN, group_id=name, epoch=revision)
+
+
+def _folder_of(root: Path, name: str) -> Path:
+    return root if name == RULES else root / "wallets" / name[:3]
+
+
+def _entries(folder: Path) -> list[Path]:
+    # Unlike `glob`, this does not take an unreadable folder for an empty one.
+    try:
+        return list(folder.iterdir())
+    except FileNotFoundError:
+        return []
+
+
+def _revisions_in(folder: Path) -> dict[str, int]:
+    matches = (_FILE_NAME.fullmatch(path.name) for path in _entries(folder))
+    return dict(sorted((match[1], int(match[2])) for match in matches if match))
+
+
+def _delete_below(folder: Path, name: str, revision: int) -> None:
+    """Delete a record's lower revisions and unfinished files, which may have shares that were erased."""
+    for path in _entries(folder):
+        match = _FILE_NAME.match(path.name.lstrip("."))
+        if match and match[1] == name and int(match[2]) < revision:
+            path.unlink(missing_ok=True)
+
+
+def _write_probe(folder: Path) -> None:
+    (folder / ".probe").unlink(missing_ok=True)
+    write_new_private_file(folder / ".probe", b"\n")
+    (folder / ".probe").unlink()
