@@ -1,14 +1,15 @@
 """Services for rooms: create a room, admit parties until it is full, and store each message exactly once."""
 
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
-from django.db.models import F, QuerySet
+from django.db.models import F, Q, QuerySet
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
+from foundation.db import CompiledQuery
 from foundation.runtime import pubsub
 from mpc.session import MAX_PARTICIPANTS
 from quorate.relay.errors import RelayError
@@ -55,7 +56,10 @@ def set_room_purpose(*, room_id: UUID, size: int, purpose: str) -> None:
 
 def get_room_purpose(*, room_id: UUID) -> str:
     """Return the room's purpose, or "" if none is set. Raises `RelayError` with the code unknown_room."""
-    return _get_active_room(room_id).purpose
+    room = Room.objects.filter(pk=room_id, expires_at__gt=timezone.now()).first()
+    if room is None:
+        raise _unknown_room_error()
+    return room.purpose
 
 
 def close_room(*, room_id: UUID) -> None:
@@ -81,16 +85,18 @@ def join_and_submit(*, room_id: UUID, request: RoomRequest) -> RoomPollResult:
     Raises `RelayError` with the code unknown_room, room_full or room_not_full, or with a code of
     `_store_envelope`.
     """
-    room = _join(room_id, request.party)
+    size, parties = _read_roster(room_id)
+    if request.party not in parties:
+        _join(room_id, size, request.party)
+        size, parties = _read_roster(room_id)
     if request.envelopes:
-        parties = _sorted_party_ids(room)
-        if len(parties) != room.size:
+        if len(parties) != size:
             raise RelayError(
                 409, "room_not_full", "the room accepts messages only after all parties have joined"
             )
         for data in request.envelopes:
-            _store_envelope(room, parties, request.party, data)
-    return read_messages(room_id=room_id, request=request)
+            _store_envelope(room_id, parties, request.party, data)
+    return _poll_result(room_id, request, size, parties)
 
 
 def read_messages(*, room_id: UUID, request: RoomRequest) -> RoomPollResult:
@@ -98,19 +104,19 @@ def read_messages(*, room_id: UUID, request: RoomRequest) -> RoomPollResult:
 
     Raises `RelayError` with the code unknown_room.
     """
-    room = _get_active_room(room_id)
-    parties = _sorted_party_ids(room)
-    if len(parties) != room.size or request.round < 0:
-        return RoomPollResult(RoomResponse(room.size, parties, ()), complete=len(parties) == room.size)
+    return _poll_result(room_id, request, *_read_roster(room_id))
+
+
+def _poll_result(room_id: UUID, request: RoomRequest, size: int, parties: tuple[str, ...]) -> RoomPollResult:
+    if len(parties) != size or request.round < 0:
+        return RoomPollResult(RoomResponse(size, parties, ()), complete=len(parties) == size)
     position = parties.index(request.party) + 1
-    for_party = Message.objects.filter(room=room, recipient__in=(0, position)).exclude(sender=position)
-    envelopes = [
-        bytes(message.envelope) for message in for_party.filter(type=ROUND_MESSAGE, round=request.round)
-    ]
+    rows = _messages_for(room_id=room_id, position=position, round=request.round)
+    envelopes = [bytes(data) for kind, _, data in rows if kind == ROUND_MESSAGE]
     # Only one ABORT per sender is returned, so that a flood of them cannot hide the other messages.
-    aborts = {message.sender: bytes(message.envelope) for message in for_party.filter(type=ABORT)}
-    complete = len(envelopes) >= room.size - 1 or bool(aborts)
-    return RoomPollResult(RoomResponse(room.size, parties, (*envelopes, *aborts.values())), complete=complete)
+    aborts = {sender: bytes(data) for kind, sender, data in rows if kind == ABORT}
+    complete = len(envelopes) >= size - 1 or bool(aborts)
+    return RoomPollResult(RoomResponse(size, parties, (*envelopes, *aborts.values())), complete=complete)
 
 
 def room_key(room_id: UUID) -> str:
@@ -118,25 +124,41 @@ def room_key(room_id: UUID) -> str:
     return f"room:{room_id}"
 
 
-def _get_active_room(room_id: UUID) -> Room:
-    room = Room.objects.filter(pk=room_id, expires_at__gt=timezone.now()).first()
-    if room is None:
-        raise RelayError(404, "unknown_room", "the room does not exist or has expired")
-    return room
+def _unknown_room_error() -> RelayError:
+    return RelayError(404, "unknown_room", "the room does not exist or has expired")
 
 
-def _join(room_id: UUID, name: str) -> Room:
-    """Add the party `name` to the room unless it has already joined, and return the room."""
-    room = _get_active_room(room_id)
-    if Party.objects.filter(room=room, name=name).exists():
-        return room
+@CompiledQuery
+def _roster_rows(room_id: UUID, now: datetime) -> "QuerySet[Room, tuple[int, str | None]]":
+    return Room.objects.filter(pk=room_id, expires_at__gt=now).values_list("size", "parties__name")
+
+
+@CompiledQuery
+def _messages_for(room_id: UUID, position: int, round: int) -> "QuerySet[Message, tuple[int, int, bytes]]":
+    messages = Message.objects.filter(
+        Q(recipient=0) | Q(recipient=position), Q(round=round) | Q(type=ABORT), room=room_id
+    )
+    return messages.exclude(sender=position).values_list("type", "sender", "envelope")
+
+
+def _read_roster(room_id: UUID) -> tuple[int, tuple[str, ...]]:
+    """Return the room's size and its sorted party ids. Raises `RelayError` with the code unknown_room."""
+    rows = _roster_rows(room_id=room_id, now=timezone.now())
+    if not rows:
+        raise _unknown_room_error()
+    # The ids are sorted in Python, because databases collate text differently.
+    return rows[0][0], tuple(sorted(name for _, name in rows if name))
+
+
+def _join(room_id: UUID, size: int, name: str) -> None:
+    """Add the party `name` to the room. Raises `RelayError` with the code room_full."""
     rooms = Room.objects.filter(pk=room_id)
     try:
         with transaction.atomic():
             # This compare-and-swap ensures that only one party gets the last place.
             if not rooms.filter(joined__lt=F("size")).update(joined=F("joined") + 1):
-                raise RelayError(409, "room_full", f"the room is full: all {room.size} parties have joined")
-            Party.objects.create(room=room, name=name)
+                raise RelayError(409, "room_full", f"the room is full: all {size} parties have joined")
+            Party.objects.create(room_id=room_id, name=name)
             # A full room lives longer, so that a party that crashes can still fetch the messages that it
             # missed.
             expires_at = timezone.now() + timedelta(seconds=app_settings.ROOM_KEPT_S)
@@ -144,10 +166,9 @@ def _join(room_id: UUID, name: str) -> Room:
                 pubsub.notify([room_key(room_id)])
     except IntegrityError:
         pass  # The same party joined in a concurrent request.
-    return room
 
 
-def _store_envelope(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
+def _store_envelope(room_id: UUID, parties: tuple[str, ...], name: str, data: bytes) -> None:
     """Verify an envelope and store it in its slot. Storing the same bytes again changes nothing.
 
     Raises `RelayError` with the code bad_envelope, foreign_sender, bad_signature, slot_taken or
@@ -157,7 +178,7 @@ def _store_envelope(room: Room, parties: tuple[str, ...], name: str, data: bytes
         envelope = Envelope.parse(data)
     except EnvelopeError as error:
         raise RelayError(400, "bad_envelope", str(error)) from None
-    if envelope.sender != parties.index(name) + 1 or envelope.recipient > room.size:
+    if envelope.sender != parties.index(name) + 1 or envelope.recipient > len(parties):
         raise RelayError(
             400,
             "foreign_sender",
@@ -170,23 +191,18 @@ def _store_envelope(room: Room, parties: tuple[str, ...], name: str, data: bytes
     slot = {"type": kind, "round": round, "sender": sender, "recipient": recipient}
     try:
         with transaction.atomic():
-            Message.objects.create(room=room, **slot, envelope=data)
+            Message.objects.create(room_id=room_id, **slot, envelope=data)
             max_stored_bytes = app_settings.ROOM_BYTES - len(data)
-            rooms = Room.objects.filter(pk=room.pk, stored_bytes__lte=max_stored_bytes)
+            rooms = Room.objects.filter(pk=room_id, stored_bytes__lte=max_stored_bytes)
             if not rooms.update(stored_bytes=F("stored_bytes") + len(data)):
                 raise RelayError(
                     413, "room_overflows", "the messages in the room would exceed its size limit"
                 )
-            pubsub.notify([room_key(room.pk)])
+            pubsub.notify([room_key(room_id)])
     except IntegrityError:
-        if bytes(Message.objects.get(room=room, **slot).envelope) != data:
+        if bytes(Message.objects.get(room_id=room_id, **slot).envelope) != data:
             raise RelayError(
                 409,
                 "slot_taken",
                 "a different message was already sent in this slot; use a new room for each ceremony",
             ) from None
-
-
-def _sorted_party_ids(room: Room) -> tuple[str, ...]:
-    # The ids are sorted in Python, because databases collate text differently.
-    return tuple(sorted(Party.objects.filter(room=room).values_list("name", flat=True)))

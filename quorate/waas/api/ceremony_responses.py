@@ -15,6 +15,7 @@ from uuid import UUID
 from django.core.handlers.asgi import ASGIRequest
 from django.http import JsonResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
+from django.utils import timezone
 
 from foundation.runtime import long_poll, pubsub
 from foundation.runtime.thread_pool import run_in_thread
@@ -122,5 +123,10 @@ async def _wait_for_state_change(ceremony: Ceremony, state: str, seconds: float)
 
 
 def _reload_ceremony(ceremony_id: UUID) -> Ceremony:
+    ceremonies = Ceremony.objects.select_related("wallet", "new_set", "share_set")
+    ceremony = ceremonies.get(pk=ceremony_id)
+    # A signature that is not overdue has nothing to expire, and saves three queries here.
+    if ceremony.new_set is None and ceremony.expires_at > timezone.now():
+        return ceremony
     expire(pk=ceremony_id)
-    return Ceremony.objects.select_related("wallet", "new_set", "share_set").get(pk=ceremony_id)
+    return ceremonies.get(pk=ceremony_id)
