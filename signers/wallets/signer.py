@@ -145,7 +145,8 @@ class WalletSigner:
             result = self._run_room(request) if isinstance(request, RoomOffer) else self._run_order(request)
             self._report(request.ceremony_id, "succeeded", **result)
         except RoomEmpty:
-            pass  # This frees the thread. The coordinator offers the ceremony again when the user has joined.
+            # This frees the thread. The coordinator offers the ceremony again when the user has joined.
+            log.info("event=room_empty room=%s", order.room_id)
         except LockTakenOver:
             # The ceremony will be offered to the process that took over, and `run` ends this process.
             log.error("event=taken_over room=%s", order.room_id)
