@@ -4,12 +4,18 @@ import type { SecretRequest } from "./backups/secrets.js";
 import { refuseUnknown, requireArgument } from "./errors.js";
 import type { Signature } from "./mpc/signing.js";
 import type {
+  AddDeviceOptions,
   CallOptions,
   ClientOptions,
   CreateOptions,
+  DeviceInfo,
+  DeviceOptions,
+  NewSecret,
   OpenOptions,
   RefreshOptions,
-  RestoreOptions, AddDeviceOptions, DeviceInfo, DeviceOptions, NewSecret, Revocation, Secret,
+  RestoreOptions,
+  Revocation,
+  Secret,
   WalletInfo,
   WalletStatus,
 } from "./types.js";
@@ -78,7 +84,11 @@ export function checkClientOptions(options: ClientOptions): ClientOptions {
   return { ...options, url: String(url).replace(/\/$/, "") };
 }
 
-export function createClient(device: Device, onClose = () => {}, withLock: OpeningLock = (_chain, _signal, work) => work()): WalletClient {
+export function createClient(
+  device: Device,
+  onClose = () => {},
+  withLock: OpeningLock = (_chain, _signal, work) => work(),
+): WalletClient {
   const closed = new AbortController();
   const endOf = ({ signal }: CallOptions) => AbortSignal.any([closed.signal, signal ?? closed.signal]);
   async function run<Name extends keyof Operations>(
@@ -119,7 +129,9 @@ export function createClient(device: Device, onClose = () => {}, withLock: Openi
       const [callOptions, protection] = split(options);
       const { password, newPassword }: Record<string, string> = protection;
       const prompts = { current: { password }, next: { password: newPassword } };
-      await withSecrets(prompts, endOf(callOptions), (secrets) => run("refresh", callOptions, secrets, info.id, protection));
+      await withSecrets(prompts, endOf(callOptions), (secrets) =>
+        run("refresh", callOptions, secrets, info.id, protection),
+      );
     },
     exportPrivateKey: (options) => ask("exportPrivateKey", SECRET, options, info.id),
     upgrade: (options) => ask("upgrade", [...NEW_SECRET, ...DEVICE], options, info.id),
@@ -127,7 +139,8 @@ export function createClient(device: Device, onClose = () => {}, withLock: Openi
     revokeDevice: (id, options) => ask("revokeDevice", SECRET, options, info.id, id),
     logOut: (options) => ask("logOut", ["anotherDeviceWorks", ...SECRET], options, info.id),
     changeBackup: (options) => ask("changeBackup", [...NEW_SECRET, "current"], options, info.id),
-    requireBackupSecret: (required, options) => ask("requireBackupSecret", SECRET, options, info.id, required),
+    requireBackupSecret: (required, options) =>
+      ask("requireBackupSecret", SECRET, options, info.id, required),
     status: (options) => run("status", options, info.id),
   });
   return {
@@ -136,7 +149,8 @@ export function createClient(device: Device, onClose = () => {}, withLock: Openi
       return toWallet(await withLock(options?.chain, endOf({ ...options }), open));
     },
     createWallet: async (options) => toWallet(await run("createWallet", ...split(options))),
-    restoreWallet: async (options) => toWallet(await ask("restoreWallet", ["walletId", "files", "deviceLabel", ...SECRET], options)),
+    restoreWallet: async (options) =>
+      toWallet(await ask("restoreWallet", ["walletId", "files", "deviceLabel", ...SECRET], options)),
     listWallets: async (options) => (await run("listWallets", options)).map(toWallet),
     listMissingWallets: (options) => run("listMissingWallets", options),
     close() {

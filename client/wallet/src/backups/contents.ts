@@ -105,7 +105,8 @@ function parseShares(shares: unknown, id: string, backup: string): WalletRecord 
   const [chain] = asText(local("key_id")).split(":");
   const certificate = base64.decode(asText(field(shares, 0, "certificate")));
   const { participants, pureDealers, domain } = verifyCertificate(certificate).context;
-  if (!isChain(chain) || domain !== DOMAIN || participants.length - pureDealers !== THRESHOLD) return undefined;
+  if (!isChain(chain) || domain !== DOMAIN || participants.length - pureDealers !== THRESHOLD)
+    return undefined;
   const party = fromHex(asText(local("party")));
   const { index } = at(
     participants.filter((member) => member.nodeId === roomParty(party).id),

@@ -13,13 +13,15 @@ const ALGORITHMS = [-7, -8, -257];
 type PasskeyFile = { rp_id: string; salt: string; passkeys: { id: string; nonce: string; sealed: string }[] };
 
 export const hasWebAuthn = () => Boolean(globalThis.PublicKeyCredential);
-const descriptors = (ids: string[]) => ids.map((id) => ({ type: "public-key" as const, id: fromHex(id).slice() }));
+const descriptors = (ids: string[]) =>
+  ids.map((id) => ({ type: "public-key" as const, id: fromHex(id).slice() }));
 const prfInput = ({ salt }: PasskeyFile) => ({ prf: { eval: { first: fromHex(salt).slice() } } });
 
 /** Wait for a WebAuthn prompt, and return the passkey's id, and its wrapping key if it gave a PRF output. */
 async function prompted(request: Promise<Credential | null>) {
   const credential = (await request.catch(({ name }: Error) => {
-    if (["NotAllowedError", "AbortError"].includes(name)) throw new WalletError("cancelled", "No passkey was used.");
+    if (["NotAllowedError", "AbortError"].includes(name))
+      throw new WalletError("cancelled", "No passkey was used.");
     throw new WalletError("backup_failed", `The browser refused the passkey (${name}).`, name);
   })) as PublicKeyCredential;
   const [id, { prf }] = [new Uint8Array(credential.rawId), credential.getClientExtensionResults()];
@@ -57,13 +59,25 @@ const cipher = (key: Bytes, nonce: string) => xchacha20poly1305(key, fromHex(non
 
 /** Return the code, or undefined if the chosen passkey does not decrypt it. */
 export async function unwrapCode(file: PasskeyFile, signal: AbortSignal): Promise<string | undefined> {
-  const { id, key } = await assertPasskey(file, file.passkeys.map((each) => each.id), signal);
+  const { id, key } = await assertPasskey(
+    file,
+    file.passkeys.map((each) => each.id),
+    signal,
+  );
   const entry = file.passkeys.find((each) => each.id === id);
-  return key && entry && attempt(() => new TextDecoder().decode(cipher(key, entry.nonce).decrypt(fromHex(entry.sealed))));
+  return (
+    key &&
+    entry &&
+    attempt(() => new TextDecoder().decode(cipher(key, entry.nonce).decrypt(fromHex(entry.sealed))))
+  );
 }
 
 /** Create and test the passkeys, and return their file. Return undefined if PRF does not work. */
-export async function wrapCode(code: string, { userName, rpId, count = 1 }: PasskeyOptions, signal: AbortSignal) {
+export async function wrapCode(
+  code: string,
+  { userName, rpId, count = 1 }: PasskeyOptions,
+  signal: AbortSignal,
+) {
   if (!hasWebAuthn()) return undefined;
   if ((await PublicKeyCredential.getClientCapabilities?.())?.["extension:prf"] === false) return undefined;
   const file: PasskeyFile = { rp_id: rpId ?? location.hostname, salt: toHex(randomBytes(32)), passkeys: [] };

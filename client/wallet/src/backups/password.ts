@@ -10,7 +10,10 @@ const CODE_LENGTH = 28;
 
 /** Return the form that a node derives its key from (RFC 8265, OpaqueString, without outer spaces). */
 export function normalizePassword(password: string): string {
-  return password.replace(/\p{Zs}/gu, " ").normalize().trim();
+  return password
+    .replace(/\p{Zs}/gu, " ")
+    .normalize()
+    .trim();
 }
 
 export function isPassword(password: unknown): password is string {
@@ -29,7 +32,11 @@ export function requirePassword(password: unknown): string {
 
 const formatCode = (characters: string) => CODE_PREFIX + characters.replace(/.{4}/g, "-$&");
 const compact = (text: string) =>
-  text.replace(/[\s\u2010-\u2015\u2212-]/g, "").toUpperCase().replace(/O/g, "0").replace(/[IL]/g, "1");
+  text
+    .replace(/[\s\u2010-\u2015\u2212-]/g, "")
+    .toUpperCase()
+    .replace(/O/g, "0")
+    .replace(/[IL]/g, "1");
 
 export function generateCode(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(CODE_LENGTH));

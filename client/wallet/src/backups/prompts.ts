@@ -14,7 +14,10 @@ export type Prompts = { current?: Secret; next?: NewSecret; isRestore?: boolean 
 function checkPrompts(current: Secret, { password, passkey }: NewSecret): void {
   refuseUnknown(current, ["password", "code"]);
   const isAsk = (ask: unknown) => ["undefined", "string", "function"].includes(typeof ask);
-  requireArgument([current.password, current.code, password].every(isAsk), "A password or code must be a string or a function.");
+  requireArgument(
+    [current.password, current.code, password].every(isAsk),
+    "A password or code must be a string or a function.",
+  );
   if (passkey === undefined) return;
   refuseUnknown(passkey, ["userName", "rpId", "count", "showCode"]);
   const { userName, rpId = userName, count = 1, showCode } = passkey;
@@ -59,16 +62,25 @@ class User {
     if (passkey) {
       const code = generateCode();
       const passkeyFile = await wrapCode(code, passkey, this.signal);
-      if (passkeyFile) return this.wait(() => passkey.showCode(code)).then(() => ({ password: code, passkeyFile }));
+      if (passkeyFile)
+        return this.wait(() => passkey.showCode(code)).then(() => ({ password: code, passkeyFile }));
       if (password === undefined) {
-        throw new WalletError("backup_failed", "This passkey cannot encrypt a backup. Offer a password.", "no_prf");
+        throw new WalletError(
+          "backup_failed",
+          "This passkey cannot encrypt a backup. Offer a password.",
+          "no_prf",
+        );
       }
     }
     requireArgument(password !== undefined, "A new backup needs the option passkey or password.");
     return { password: requirePassword(await this.ask(password)) };
   }
 
-  async giveSecret({ password, code }: Secret, { hash, passkeyFile }: SecretRequest, isRestore = false): Promise<string> {
+  async giveSecret(
+    { password, code }: Secret,
+    { hash, passkeyFile }: SecretRequest,
+    isRestore = false,
+  ): Promise<string> {
     const typed = hash ? (code ?? password) : password;
     if (passkeyFile && hasWebAuthn()) {
       const unwrapped = await unwrapCode(JSON.parse(passkeyFile), this.signal).catch((error) => {

@@ -10,7 +10,12 @@ export type BackupSecret = { password: string; passkeyFile?: string };
 /** `current` has the password under "", and each code under the hash of its backup file. */
 export type Secrets = { current: Record<string, string>; next?: BackupSecret };
 /** `fallback` is the call's result if the user gives no secret. */
-export type SecretRequest = { need: "current" | "next"; hash?: string; passkeyFile?: string; fallback?: WalletInfo };
+export type SecretRequest = {
+  need: "current" | "next";
+  hash?: string;
+  passkeyFile?: string;
+  fallback?: WalletInfo;
+};
 
 export class SecretNeeded extends WalletError {
   constructor(readonly request: SecretRequest) {

@@ -23,7 +23,11 @@ type Slot = Pick<Envelope, "type" | "round" | "sender" | "recipient">;
 /** The other party's signed abort. */
 export class PeerLeft extends WalletError {
   constructor(readonly peerCode: string) {
-    super("ceremony_failed", `The other party left the ceremony: ${peerCode || "no reason given"}.`, "peer_left");
+    super(
+      "ceremony_failed",
+      `The other party left the ceremony: ${peerCode || "no reason given"}.`,
+      "peer_left",
+    );
   }
 }
 

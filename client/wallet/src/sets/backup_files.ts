@@ -15,12 +15,15 @@ export async function listFiles({ options, api }: Call, id: string): Promise<str
 }
 
 export async function addFiles({ options, api }: Call, id: string, files: string[]): Promise<void> {
-  for (const file of files) await (options.backups ? options.backups.add(id, file) : api.storeBackup(id, file));
+  for (const file of files)
+    await (options.backups ? options.backups.add(id, file) : api.storeBackup(id, file));
 }
 
 /** Return those of `files` that the state names, in its order. */
 export function currentFiles(record: StateRecord, files = record.files): string[] {
-  return (stateOf(record)?.backup_files ?? []).flatMap((hash) => files.find((file) => fileHash(file) === hash) ?? []);
+  return (stateOf(record)?.backup_files ?? []).flatMap(
+    (hash) => files.find((file) => fileHash(file) === hash) ?? [],
+  );
 }
 
 async function keepFiles(call: Call, record: StateRecord, offered: string[]): Promise<void> {
@@ -32,7 +35,10 @@ async function keepFiles(call: Call, record: StateRecord, offered: string[]): Pr
 export async function requireStored(call: Call, id: string, files: string[]): Promise<void> {
   const stored = await listFiles(call, id);
   if (!files.every((file) => stored.includes(file))) {
-    throw new WalletError("backup_failed", "A backup could not be read back. The store must keep every file.");
+    throw new WalletError(
+      "backup_failed",
+      "A backup could not be read back. The store must keep every file.",
+    );
   }
 }
 
@@ -41,7 +47,11 @@ export async function syncFiles(call: Call, record: StateRecord, rules1File?: st
   const stored = await listFiles(call, record.id);
   await keepFiles(call, record, stored);
   const files = rules1File ? [rules1File] : currentFiles(record);
-  await addFiles(call, record.id, files.filter((file) => !stored.includes(file)));
+  await addFiles(
+    call,
+    record.id,
+    files.filter((file) => !stored.includes(file)),
+  );
   return files;
 }
 
@@ -57,7 +67,8 @@ export function currentSecret(call: Call, hash = "", passkeyFile = ""): string {
 /** Return the backup's set, which must stay in memory. `given` replaces the backup store. */
 export async function openBackup(call: Call, record: StateRecord, given?: string[]): Promise<UserSet> {
   const hashes = stateOf(record)?.backup_files ?? [];
-  if (currentFiles(record).length < hashes.length) await keepFiles(call, record, given ?? (await listFiles(call, record.id)));
+  if (currentFiles(record).length < hashes.length)
+    await keepFiles(call, record, given ?? (await listFiles(call, record.id)));
   const [file, passkeyFile] = hashes.map((hash) => record.files.find((each) => fileHash(each) === hash));
   if (!file) throw new WalletError("bad_backup", `The current backup of wallet ${record.id} was not found.`);
   const secret = currentSecret(call, hashes.length > 1 ? fileHash(file) : "", passkeyFile);
@@ -65,7 +76,8 @@ export async function openBackup(call: Call, record: StateRecord, given?: string
   const wallet = call.opened.get(file) ?? (await readBackup(parseFile(file), record.id, secret));
   call.opened.set(file, wallet);
   const { sets, party } = wallet;
-  if (hashOf(at(sets, 0)) !== backupHash(record)) throw new WalletError("bad_backup", "The file does not have the backup's share.");
+  if (hashOf(at(sets, 0)) !== backupHash(record))
+    throw new WalletError("bad_backup", "The file does not have the backup's share.");
   if (record.attemptedAt !== counterOf(record)) {
     Object.assign(record, { intended: "", isConfirmed: true });
     await call.saveRecord(record);

@@ -12,21 +12,49 @@ import type { ListedSet, Terms } from "../wire/wallet_state.js";
 import { addFiles, openBackup, requireStored, syncFiles } from "./backup_files.js";
 import { dealSet } from "./dealing.js";
 import {
-  counterOf, fileHash, hasPendingSet, listedDevices, listedSets, liveDevice, ownDevices, type StateRecord, stateOf, type UserSet, usableDevice,
+  counterOf,
+  fileHash,
+  hasPendingSet,
+  listedDevices,
+  listedSets,
+  liveDevice,
+  ownDevices,
+  type StateRecord,
+  stateOf,
+  type UserSet,
+  usableDevice,
 } from "./records.js";
-import { asDevice, fetchStatus, type Order, openAsDevice, openRoom, type Room, retrying, startSession, stateChanged } from "./room.js";
+import {
+  asDevice,
+  fetchStatus,
+  type Order,
+  openAsDevice,
+  openRoom,
+  type Room,
+  retrying,
+  startSession,
+  stateChanged,
+} from "./room.js";
 
 /** Deal new sets, make the user's halves durable beside the current ones, and only then let the signer commit. */
-async function change(room: Room, kinds: ListedSet["kind"][], order: Order & { source?: UserSet }): Promise<void> {
+async function change(
+  room: Room,
+  kinds: ListedSet["kind"][],
+  order: Order & { source?: UserSet },
+): Promise<void> {
   const { call, record } = room;
   const secret = kinds.includes("backup") ? await newSecret(call, record) : undefined;
   const newParties = kinds.map(() => randomBytes(64));
   const session = startSession(room, { ...order, newParties });
   const [base, sets] = [counterOf(record), [] as UserSet[]];
   for (const [position, kind] of kinds.entries()) {
-    sets.push(await dealSet(room, session, { position, kind }, at(newParties, position), order.source ?? sets[0]));
+    sets.push(
+      await dealSet(room, session, { position, kind }, at(newParties, position), order.source ?? sets[0]),
+    );
   }
-  const files = secret ? await storeBackup(room, at(sets, sets.length - 1), secret, order.source?.backup) : [];
+  const files = secret
+    ? await storeBackup(room, at(sets, sets.length - 1), secret, order.source?.backup)
+    : [];
   const stored = { sets: sets.map(hashOf), backup_files: files.map(fileHash) };
   if (kinds.includes("device")) record.sets.push({ ...at(sets, 0), base });
   if (secret) Object.assign(record, { intended: at(stored.backup_files, 0), attemptedAt: base });
@@ -67,17 +95,28 @@ async function storeBackup({ call, record }: Room, set: UserSet, secret: BackupS
 }
 
 /** Make a wallet's first state: of a new key, or of the key that `source` shares under rules 1. */
-export async function establish(call: Call, record: StateRecord, terms: Terms, source?: UserSet): Promise<void> {
+export async function establish(
+  call: Call,
+  record: StateRecord,
+  terms: Terms,
+  source?: UserSet,
+): Promise<void> {
   const { next } = call.secrets;
   // Otherwise a typing error would become the password of the only usable backup.
-  if (source?.backup && next && !next.passkeyFile) await readBackup(parseFile(source.backup), record.id, next.password);
+  if (source?.backup && next && !next.passkeyFile)
+    await readBackup(parseFile(source.backup), record.id, next.password);
   const room = await openRoom(call, record, source ? "upgrade" : "create");
   if (record.state) throw stateChanged();
   await change(room, ["device", "backup"], { ...terms, source });
 }
 
 /** Open the backup, and deal a set from it unless this device has one. The state must be fresh. */
-export async function addDevice(call: Call, record: StateRecord, label = "", files?: string[]): Promise<void> {
+export async function addDevice(
+  call: Call,
+  record: StateRecord,
+  label = "",
+  files?: string[],
+): Promise<void> {
   const source = await openBackup(call, record, files);
   if (usableDevice(record)) return;
   const listed = () => listedSets(record).find(({ hash }) => hash === hashOf(source));
@@ -121,7 +160,9 @@ export async function revoke(call: Call, record: StateRecord, target: string, pr
     const { room, own } = await openAsDevice(call, record, "revoke", liveDevice);
     const remains = ({ device_id }: ListedSet) => ![target, ...record.blocked].includes(device_id);
     const isLogout = own.device_id === target;
-    const needsBackup = isLogout ? provesBackup || !listedDevices(record).some(remains) : stateOf(record)?.guarded;
+    const needsBackup = isLogout
+      ? provesBackup || !listedDevices(record).some(remains)
+      : stateOf(record)?.guarded;
     const backup = needsBackup ? await openBackup(call, record) : undefined;
     if (isLogout && backup) await requireStored(call, record.id, await syncFiles(call, record));
     await remember(true);

@@ -21,7 +21,13 @@ const [USER, SIGNER] = [1, 2];
 type Plan = { position: number; kind: ListedSet["kind"] };
 
 /** The receivers are participants 1 and 2. The holders of `source` only deal, as participants 3 and 4. */
-export function setContext(digest: Bytes, { position, kind }: Plan, receivers: string[], curve: Curve, source?: Statement): SessionContext {
+export function setContext(
+  digest: Bytes,
+  { position, kind }: Plan,
+  receivers: string[],
+  curve: Curve,
+  source?: Statement,
+): SessionContext {
   const holders = source?.context.participants.slice(0, THRESHOLD) ?? [];
   const ids = [...receivers, ...holders.map(({ nodeId }) => nodeId)];
   return {
@@ -34,7 +40,11 @@ export function setContext(digest: Bytes, { position, kind }: Plan, receivers: s
     manifestHash: taggedHash("quorate/room-roster/v1", ...ids),
     previousCertificateHash: source ? certificateHash(source) : EMPTY,
     threshold: THRESHOLD,
-    participants: ids.map((nodeId, k) => ({ index: k + 1, nodeId, verifyKey: parsePartyId(nodeId).verifyKey })),
+    participants: ids.map((nodeId, k) => ({
+      index: k + 1,
+      nodeId,
+      verifyKey: parsePartyId(nodeId).verifyKey,
+    })),
     curves: [curve],
     dealers: holders.map(({ index }) => ({ index: THRESHOLD + index, sourceIndex: index })),
     pureDealers: holders.length,
@@ -42,7 +52,13 @@ export function setContext(digest: Bytes, { position, kind }: Plan, receivers: s
   };
 }
 
-export async function dealSet({ call, record, hello }: Room, session: Session, plan: Plan, party: Bytes, source?: UserSet): Promise<UserSet> {
+export async function dealSet(
+  { call, record, hello }: Room,
+  session: Session,
+  plan: Plan,
+  party: Bytes,
+  source?: UserSet,
+): Promise<UserSet> {
   const share = source && shareOf(source);
   const receivers = [roomParty(party).id, at(hello.new_parties, plan.position)];
   const context = setContext(session.digest, plan, receivers, CHAINS[record.chain].curve, share?.statement);

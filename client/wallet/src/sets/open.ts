@@ -25,7 +25,9 @@ export function openWallet(call: Call, chain: Chain, terms: Terms, files?: strin
   return retrying(call, async () => {
     for (const record of ofChain(call.records)) {
       if (!record.sets.length || rules1Wallets(call).some(({ id }) => id === record.id)) continue;
-      const status = usableDevice(record) ? tolerate(fetchStatus(call, record, impatient(call))) : fetchStatus(call, record);
+      const status = usableDevice(record)
+        ? tolerate(fetchStatus(call, record, impatient(call)))
+        : fetchStatus(call, record);
       if (await status) await repair(call, record);
       if (usableDevice(record)) return confirm(call, record);
     }
@@ -36,8 +38,15 @@ export function openWallet(call: Call, chain: Chain, terms: Terms, files?: strin
     const stored = ofChain([...call.records.filter(({ state }) => state), ...rules1Wallets(call)]);
     const listed = await call.api.listWallets();
     const ids = new Set([...stored, ...listed.filter((each) => each.chain === chain)].map(({ id }) => id));
-    if (ids.size) return restoreFirst(call, [...ids].map((id) => recordFor(call, id, chain)), terms, files);
-    if (files?.length) throw new WalletError("bad_backup", "The coordinator lists no wallet for these files.");
+    if (ids.size)
+      return restoreFirst(
+        call,
+        [...ids].map((id) => recordFor(call, id, chain)),
+        terms,
+        files,
+      );
+    if (files?.length)
+      throw new WalletError("bad_backup", "The coordinator lists no wallet for these files.");
     // All attempts use one id, so at most one of them commits.
     const draft = ofChain(call.records)[0] ?? recordFor(call, crypto.randomUUID(), chain);
     await call.saveRecord(draft);
@@ -127,7 +136,10 @@ async function openRules1Backup(call: Call, { id, chain }: StateRecord, held: st
   const source = heldSet(opened, held);
   if (!source) throw failure;
   const stored = call.wallets.find((wallet) => wallet.id === id)?.sets ?? [];
-  if (opened.some((each) => each.chain !== chain) || stored.some((set) => rootKeyOf(set) !== rootKeyOf(source))) {
+  if (
+    opened.some((each) => each.chain !== chain) ||
+    stored.some((set) => rootKeyOf(set) !== rootKeyOf(source))
+  ) {
     throw new WalletError("bad_backup", "The backup is of another chain's wallet, or of another key.");
   }
   return source;

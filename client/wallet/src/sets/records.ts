@@ -43,9 +43,12 @@ export const rootKeyOf = (set: ShareSet) => encodeRootKey(at(statementOf(set).cu
 export const stateOf = (record: StateRecord) => bodyOf(record.state) as State | undefined;
 export const counterOf = (record: StateRecord) => stateOf(record)?.counter ?? 0;
 export const listedSets = (record: StateRecord) => stateOf(record)?.sets ?? [];
-export const listedDevices = (record: StateRecord) => listedSets(record).filter(({ kind }) => kind === "device");
-export const backupHash = (record: StateRecord) => listedSets(record).find(({ kind }) => kind === "backup")?.hash ?? "";
-export const hasPendingSet = (record: StateRecord) => record.sets.some(({ base }) => base >= counterOf(record));
+export const listedDevices = (record: StateRecord) =>
+  listedSets(record).filter(({ kind }) => kind === "device");
+export const backupHash = (record: StateRecord) =>
+  listedSets(record).find(({ kind }) => kind === "backup")?.hash ?? "";
+export const hasPendingSet = (record: StateRecord) =>
+  record.sets.some(({ base }) => base >= counterOf(record));
 export const findRecord = (call: Call, id: string) => call.records.find((record) => record.id === id);
 
 /** Return the wallet's record. A new record is stored by the first `saveRecord`. */
@@ -67,7 +70,9 @@ export type OwnDevice = ReturnType<typeof ownDevices>[number];
 
 /** Return the set with which the signer lets this device act. */
 export const liveDevice = (record: StateRecord) =>
-  ownDevices(record).findLast((own) => !record.lost.includes(own.hash) && !record.blocked.includes(own.device_id));
+  ownDevices(record).findLast(
+    (own) => !record.lost.includes(own.hash) && !record.blocked.includes(own.device_id),
+  );
 
 /** Return the live set, unless the user has begun to log out. */
 export function usableDevice(record: StateRecord): OwnDevice | undefined {
@@ -89,13 +94,18 @@ export async function applyState(
   const older = call.wallets.find(({ id, isDraft }) => id === record.id && !isDraft);
   const keys = [...(older?.sets ?? []), ...record.sets.filter(isListed)].map(rootKeyOf);
   if ([...keys, (stateOf(record) ?? state).root_key].some((key) => key !== state.root_key)) {
-    throw new WalletError("refused", "The signer has another key under this wallet's id.", "wallet_ambiguous");
+    throw new WalletError(
+      "refused",
+      "The signer has another key under this wallet's id.",
+      "wallet_ambiguous",
+    );
   }
   if (isNew) {
     record.state = text;
     record.sets = record.sets.filter((set) => isListed(set) || set.base >= state.counter);
     record.files = record.files.filter((file) => state.backup_files.includes(fileHash(file)));
-    if (state.backup_files.includes(record.intended)) Object.assign(record, { intended: "", isConfirmed: true });
+    if (state.backup_files.includes(record.intended))
+      Object.assign(record, { intended: "", isConfirmed: true });
   }
   const revoking = record.revoking.filter((id) => state.sets.some((set) => set.device_id === id));
   const lost = held ? hashes.filter((hash) => !held.includes(hash)) : record.lost;

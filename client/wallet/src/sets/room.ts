@@ -11,8 +11,22 @@ import type { Call } from "../wallets/call.js";
 import { CHAINS } from "../wallets/chains.js";
 import { hashOf, type ShareSet, shareOf } from "../wallets/records.js";
 import { asList, asText, canonicalJson, field, parseJson } from "../wire/json.js";
-import { channelId, type Operation, orderDigest, type Terms, UNUSED_TERMS, verifyHello } from "../wire/wallet_state.js";
-import { applyState, counterOf, hasPendingSet, type OwnDevice, type StateRecord, usableDevice } from "./records.js";
+import {
+  channelId,
+  type Operation,
+  orderDigest,
+  type Terms,
+  UNUSED_TERMS,
+  verifyHello,
+} from "../wire/wallet_state.js";
+import {
+  applyState,
+  counterOf,
+  hasPendingSet,
+  type OwnDevice,
+  type StateRecord,
+  usableDevice,
+} from "./records.js";
 
 const PROTOCOL = "wallet/2";
 const ROUND_STORED = 9;
@@ -21,7 +35,14 @@ const MAX_RETRIES = 3;
 /** After these refusals, a new room or the current state lets the device decide better. */
 const RETRIED = [
   ...["given_up", "unknown_room", "room_full", "token_expired"],
-  ...["state_changed", "set_not_live", "refresh_needed", "backup_required", "wallet_exists", "wallet_upgraded"],
+  ...[
+    "state_changed",
+    "set_not_live",
+    "refresh_needed",
+    "backup_required",
+    "wallet_exists",
+    "wallet_upgraded",
+  ],
 ];
 
 export type Room = Awaited<ReturnType<typeof openRoom>>;
@@ -33,13 +54,31 @@ export const stateChanged = () =>
   new WalletError("refused", "The wallet has changed during the call. Repeat the call.", "state_changed");
 
 /** Get the signer's hello, and apply its state. The nonce shows that the hello is fresh. */
-export async function openRoom(call: Call, record: StateRecord, operation: Operation, shareSetId = "", signal = call.signal) {
+export async function openRoom(
+  call: Call,
+  record: StateRecord,
+  operation: Operation,
+  shareSetId = "",
+  signal = call.signal,
+) {
   call.report({ step: "connecting" });
   const { name: chain, addressType } = CHAINS[record.chain];
-  const { roomId, nonce, text } = await call.api.openRoom(record.id, { operation, chain, addressType, shareSetId }, signal);
+  const { roomId, nonce, text } = await call.api.openRoom(
+    record.id,
+    { operation, chain, addressType, shareSetId },
+    signal,
+  );
   const hello = verifyHello(text, call.options.walletSigner);
   const ids = { environment_id: call.options.environmentId, wallet_id: record.id, room_id: roomId };
-  const opening = { v: 2, operation, ...ids, chain, address_type: addressType, share_set_id: shareSetId, nonce };
+  const opening = {
+    v: 2,
+    operation,
+    ...ids,
+    chain,
+    address_type: addressType,
+    share_set_id: shareSetId,
+    nonce,
+  };
   if (hello.opening !== canonicalJson(opening)) {
     throw ceremonyFailed("bad_invitation", "The room is not for the operation that this device requested.");
   }
@@ -71,7 +110,12 @@ export async function retrying<T>(call: Call, work: (isRetry: boolean) => Promis
 }
 
 /** Open a room in which this device's own set acts. */
-export async function openAsDevice(call: Call, record: StateRecord, operation: Operation, select = usableDevice) {
+export async function openAsDevice(
+  call: Call,
+  record: StateRecord,
+  operation: Operation,
+  select = usableDevice,
+) {
   const own = select(record);
   if (!own) throw noShare(record.id);
   const room = await openRoom(call, record, operation, own.id);
@@ -95,7 +139,10 @@ export function asDevice<T>(
 }
 
 /** Write and prove the order, which then leaves with the session's first request. */
-export function startSession({ call, record, roomId, hello, text }: Room, { source, backup, newParties = [], ...terms }: Order) {
+export function startSession(
+  { call, record, roomId, hello, text }: Room,
+  { source, backup, newParties = [], ...terms }: Order,
+) {
   const secret = randomBytes(64);
   const party = roomParty(secret);
   const order = canonicalJson({

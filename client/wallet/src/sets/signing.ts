@@ -25,7 +25,11 @@ export function signAsDevice(call: Call, record: StateRecord, payload: Payload):
     const reason = set.banned ? "banned_peer" : record.stale.includes(hash) && "restored";
     if (!reason) return runSigning(room, set, payload);
     if (set.banned || hasRefreshed) {
-      throw new WalletError("refresh_needed", `The wallet must be refreshed before it signs (${reason}).`, reason);
+      throw new WalletError(
+        "refresh_needed",
+        `The wallet must be refreshed before it signs (${reason}).`,
+        reason,
+      );
     }
     await call.api.cancelCeremony();
     await refreshDevice(call, record);
@@ -34,7 +38,11 @@ export function signAsDevice(call: Call, record: StateRecord, payload: Payload):
   });
 }
 
-async function runSigning(room: Room, set: UserSet, { content, text, formatted }: Payload): Promise<Signature> {
+async function runSigning(
+  room: Room,
+  set: UserSet,
+  { content, text, formatted }: Payload,
+): Promise<Signature> {
   const { call, record } = room;
   const [{ protocol }, share] = [CHAINS[record.chain], shareOf(set)];
   const { digest, exchange } = startSession(room, { source: set, message: text, formatted });

@@ -1,13 +1,13 @@
 /** One call of the public API: its user, the user's stored wallets, and its end. */
 import { randomBytes } from "@noble/hashes/utils.js";
 import type { Secrets } from "../backups/secrets.js";
-import type { StateRecord } from "../sets/records.js";
 import { noShare, WalletError } from "../errors.js";
 import { type Bytes, taggedHash, toHex } from "../mpc/encoding.js";
 import { roomParty } from "../rooms/party.js";
 import { RoomConnection } from "../rooms/relay_client.js";
 import { RoomChannel } from "../rooms/room_channel.js";
 import type { RoomParams } from "../rooms/session_params.js";
+import type { StateRecord } from "../sets/records.js";
 import type { ClientOptions, Progress } from "../types.js";
 import { encodeRecords, parseRecords, type WalletRecord } from "./records.js";
 import type { WalletApi } from "./wallet_api.js";

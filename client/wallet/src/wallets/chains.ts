@@ -42,7 +42,9 @@ export const isChain = (name: unknown): name is Chain =>
   typeof name === "string" && Object.hasOwn(CHAINS, name);
 
 export const findChain = (state: State) =>
-  Object.keys(CHAINS).filter(isChain).find((chain) => CHAINS[chain].name === state.chain && CHAINS[chain].addressType === state.address_type);
+  Object.keys(CHAINS)
+    .filter(isChain)
+    .find((chain) => CHAINS[chain].name === state.chain && CHAINS[chain].addressType === state.address_type);
 
 export function describe({ id, chain }: { id: string; chain: Chain }, set: ShareSet): WalletInfo {
   const { publicKey } = walletKey(chain, statementOf(set));

@@ -9,14 +9,43 @@ import { type Bytes, utf8 } from "../mpc/encoding.js";
 import { currentFiles, currentSecret, openBackup } from "../sets/backup_files.js";
 import { changeBackup, logOut, refreshDevice, revoke, setGuard } from "../sets/changes.js";
 import { confirm, openWallet, restoreFirst, rules1Wallets, upgrade } from "../sets/open.js";
-import { backupHash, findRecord, hasPendingSet, listedDevices, listedSets, liveDevice, ownDevices, recordFor, type StateRecord, stateOf, usableDevice } from "../sets/records.js";
+import {
+  backupHash,
+  findRecord,
+  hasPendingSet,
+  listedDevices,
+  listedSets,
+  liveDevice,
+  ownDevices,
+  recordFor,
+  type StateRecord,
+  stateOf,
+  usableDevice,
+} from "../sets/records.js";
 import { fetchStatus, retrying } from "../sets/room.js";
 import { exportAsDevice, signAsDevice } from "../sets/signing.js";
-import type { AddDeviceOptions, Chain, CreateOptions, DeviceInfo, DeviceOptions, OpenOptions, WalletInfo, WalletStatus } from "../types.js";
+import type {
+  AddDeviceOptions,
+  Chain,
+  CreateOptions,
+  DeviceInfo,
+  DeviceOptions,
+  OpenOptions,
+  WalletInfo,
+  WalletStatus,
+} from "../types.js";
 import { field, isUuid } from "../wire/json.js";
 import { verifyState } from "../wire/wallet_state.js";
 import type { Call } from "./call.js";
-import { CHAINS, describe, digestPayload, findChain, isChain, messagePayload, type Payload } from "./chains.js";
+import {
+  CHAINS,
+  describe,
+  digestPayload,
+  findChain,
+  isChain,
+  messagePayload,
+  type Payload,
+} from "./chains.js";
 import type { WalletRecord } from "./records.js";
 import { restore } from "./restore.js";
 import { create, refresh } from "./share_change.js";
@@ -46,7 +75,10 @@ function requireFlag(name: string, value: unknown): boolean {
 }
 
 function requireFiles(files: unknown = []): void {
-  requireArgument(Array.isArray(files) && files.every((file) => typeof file === "string"), "The option files must be a list of strings.");
+  requireArgument(
+    Array.isArray(files) && files.every((file) => typeof file === "string"),
+    "The option files must be a list of strings.",
+  );
 }
 
 function deviceTerms({ deviceLabel = "", requireBackupSecret = false }: DeviceOptions) {
@@ -71,7 +103,11 @@ async function findRules2(call: Call, id: string): Promise<StateRecord | undefin
 async function requireRules2(call: Call, id: string): Promise<StateRecord> {
   const record = await findRules2(call, id);
   if (record) return record;
-  throw new WalletError("refused", `Wallet ${call.wallet(id).id} is under rules 1. Call upgrade first.`, "upgrade_needed");
+  throw new WalletError(
+    "refused",
+    `Wallet ${call.wallet(id).id} is under rules 1. Call upgrade first.`,
+    "upgrade_needed",
+  );
 }
 
 /** Return a record for a wallet of which the coordinator has a signed state. Only its chain is used. */
@@ -94,7 +130,8 @@ function asking<Rest extends unknown[], T>(operation: (call: Call, ...rest: Rest
       if (error instanceof SecretNeeded) return error.request;
       if (!call.backedUp?.intended) throw error;
       const { code, message } = toWalletError(error);
-      const advice = "The new backup may be in use. Keep the new secret and any old secret, and repeat the call.";
+      const advice =
+        "The new backup may be in use. Keep the new secret and any old secret, and repeat the call.";
       throw new WalletError(code, `${message} ${advice}`, "outcome_unknown");
     }
   };
@@ -109,7 +146,10 @@ async function signPayload(call: Call, id: string, payload: (chain: Chain) => Pa
 async function refreshRules1(call: Call, wallet: WalletRecord, options: object): Promise<void> {
   const password = backupPassword(options, ["password", "newPassword", SKIP_BACKUP]);
   const { backup } = at(wallet.sets, 0);
-  requireArgument(password || !backup, "A refresh makes the wallet's backup useless, so it needs a password.");
+  requireArgument(
+    password || !backup,
+    "A refresh makes the wallet's backup useless, so it needs a password.",
+  );
   if (field(options, "newPassword")) {
     // The interrupted refresh may have a backup under the old password, so its shares are replaced too.
     if (wallet.checkpoint) await refresh(call, wallet, password);
@@ -233,8 +273,10 @@ export const OPERATIONS = {
     setGuard(call, await requireRules2(call, id), requireFlag("The first argument", required)),
   ),
 
-  signMessage: (call: Call, id: string, message: string | Bytes) => signPayload(call, id, (chain) => messagePayload(chain, message)),
-  signDigest: (call: Call, id: string, digest: Bytes) => signPayload(call, id, (chain) => digestPayload(chain, digest)),
+  signMessage: (call: Call, id: string, message: string | Bytes) =>
+    signPayload(call, id, (chain) => messagePayload(chain, message)),
+  signDigest: (call: Call, id: string, digest: Bytes) =>
+    signPayload(call, id, (chain) => digestPayload(chain, digest)),
   exportPrivateKey: asking(async (call, id: string) => {
     const record = await findRules2(call, id);
     return record ? exportAsDevice(call, record) : exportPrivateKey(call, call.wallet(id));

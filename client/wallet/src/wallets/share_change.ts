@@ -105,7 +105,8 @@ async function backUp(
   } else {
     location = await api.storeBackup(wallet.id, file);
     // A refresh first attaches its backup to the old set, because that activates nothing.
-    const setId = firstSetId ?? requireId((await api.listWallets()).find(({ id }) => id === wallet.id)?.shareSetId);
+    const setId =
+      firstSetId ?? requireId((await api.listWallets()).find(({ id }) => id === wallet.id)?.shareSetId);
     await api.register(wallet.id, setId, [location]);
   }
   if (!(await listBackups(call, wallet.id)).includes(file)) {

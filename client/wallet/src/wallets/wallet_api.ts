@@ -1,9 +1,9 @@
 /** The coordinator's wallet API (docs/api/wallets.md). Everything that it returns is only a claim. */
 import { randomBytes } from "@noble/hashes/utils.js";
-import { toHex } from "../mpc/encoding.js";
 import { base64urlnopad } from "@scure/base";
 import { ceremonyFailed, WalletError } from "../errors.js";
 import { bestEffort, requestJson } from "../http.js";
+import { toHex } from "../mpc/encoding.js";
 import { attempt } from "../mpc/errors.js";
 import type { Chain, ClientOptions } from "../types.js";
 import { asList, asText, field, isUuid, parseJson } from "../wire/json.js";
@@ -66,7 +66,12 @@ export class WalletApi {
   openRoom(walletId: string, body: Record<string, string>, signal: AbortSignal) {
     return this.withRoomToken(async () => {
       const nonce = toHex(randomBytes(32));
-      const response = await this.post(`${walletId}/rooms`, { ...body, nonce }, { "X-Idempotency-Key": nonce }, signal);
+      const response = await this.post(
+        `${walletId}/rooms`,
+        { ...body, nonce },
+        { "X-Idempotency-Key": nonce },
+        signal,
+      );
       const roomId = requireId(field(response, "roomId"));
       if (body.operation !== "status") this.openRoomId = roomId;
       return { roomId, nonce, text: asText(field(response, "hello")) };
@@ -89,9 +94,16 @@ export class WalletApi {
   async listWallets(): Promise<{ id: string; chain?: Chain; shareSetId: string }[]> {
     const all = field(await this.request("users", {}), "verifiedCredentials");
     // A proxy's error page must not look like a user without wallets.
-    if (!Array.isArray(all)) throw ceremonyFailed("bad_response", "The coordinator's list of wallets is malformed.");
+    if (!Array.isArray(all))
+      throw ceremonyFailed("bad_response", "The coordinator's list of wallets is malformed.");
     const setId = (wallet: unknown) => field(wallet, "walletProperties", "shareSetId");
-    return all.filter(setId).map((each) => ({ id: requireId(field(each, "id")), chain: listedChain(each), shareSetId: requireId(setId(each)) }));
+    return all
+      .filter(setId)
+      .map((each) => ({
+        id: requireId(field(each, "id")),
+        chain: listedChain(each),
+        shareSetId: requireId(setId(each)),
+      }));
   }
 
   /** Store a backup, and return its location for `register`. */

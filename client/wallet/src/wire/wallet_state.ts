@@ -9,7 +9,7 @@ import { nodeId } from "./signer_proof.js";
 const MAX_SIGNED_CHARACTERS = 32 * 1024;
 
 export type Operation =
-  | "status" | "create" | "upgrade" | "restore" | "refresh" | "backup" | "revoke" | "guard" | "sign" | "export";
+  "status" | "create" | "upgrade" | "restore" | "refresh" | "backup" | "revoke" | "guard" | "sign" | "export";
 
 export interface ListedSet {
   id: string;
@@ -64,11 +64,18 @@ function verify(tag: string, text: string, pinnedId: string): unknown {
   const signed = text.length <= MAX_SIGNED_CHARACTERS && parseJson(text);
   const bytes = (name: string) => attempt(() => fromHex(asText(field(signed, name)))) ?? EMPTY;
   const [keys, body] = [bytes("keys"), asText(field(signed, "body"))];
-  if (nodeId(keys) !== pinnedId || !isSigned(keys.subarray(0, 32), taggedHash(tag, body), bytes("signature"))) {
-    throw ceremonyFailed("wrong_signer", `The response is not from ${pinnedId}. Check the option walletSigner.`);
+  if (
+    nodeId(keys) !== pinnedId ||
+    !isSigned(keys.subarray(0, 32), taggedHash(tag, body), bytes("signature"))
+  ) {
+    throw ceremonyFailed(
+      "wrong_signer",
+      `The response is not from ${pinnedId}. Check the option walletSigner.`,
+    );
   }
   const fields = parseJson(body);
-  if (field(fields, "v") !== 1) throw ceremonyFailed("bad_response", "The wallet signer needs a newer package.");
+  if (field(fields, "v") !== 1)
+    throw ceremonyFailed("bad_response", "The wallet signer needs a newer package.");
   return fields;
 }
 
@@ -76,5 +83,7 @@ export const verifyState = (text: string, pinnedId: string) =>
   verify("quorate/wallet-state/v1", text, pinnedId) as State;
 export const verifyHello = (text: string, pinnedId: string) =>
   verify("quorate/wallet-hello/v1", text, pinnedId) as Hello;
-export const channelId = (hello: string, partyId: string) => taggedHash("quorate/wallet-channel/v1", hello, partyId);
-export const orderDigest = (channel: Bytes, order: string) => taggedHash("quorate/wallet-order/v2", channel, order);
+export const channelId = (hello: string, partyId: string) =>
+  taggedHash("quorate/wallet-channel/v1", hello, partyId);
+export const orderDigest = (channel: Bytes, order: string) =>
+  taggedHash("quorate/wallet-order/v2", channel, order);
