@@ -56,6 +56,7 @@ nav:
       - operators/retention.md
       - operators/failures.md
       - operators/restore.md
+      - operators/wallet-signer.md
       - operators/upgrading.md
       - operators/rolling-upgrades.md
       - operators/upgrading-older-releases.md

@@ -13,6 +13,9 @@ A file is a recovery kit (.zip), its folder or the backup inside it (.quorate). 
 m/44/60/0/0/INDEX, and those of its customers begin at index 100. No step is hardened, so an ordinary wallet
 does not find them from the root key. Import the key of each address, or the descriptors for Bitcoin.
 
+An embedded wallet needs the user's backup and the wallet signer's backup. If the user has a passkey, the
+password is the printed code.
+
 The program asks for the password of each file. `verify` does everything that `reveal` does except printing
 the keys. It exits with status 0 only if every file is valid and there are enough of them. Run `reveal` only
 on a machine that is offline and stays offline: anyone who sees its output controls all funds of these keys.
@@ -481,6 +484,8 @@ def explain_unused(share: Share, quorum: ShareSetFiles) -> str:
     """Explain why a share does not add to the chosen set of its group, or return "" for another group."""
     if share.set_id == quorum.share.set_id:
         return f"holds the same share as {quorum.held[share.index].file.name}"
+    if share.group_id == quorum.share.group_id and share.vault_id.startswith("wallet:"):
+        return "holds a share of another share set of this wallet: a user's file needs the wallet signer's"
     if share.group_id == quorum.share.group_id:
         return f"holds a share of epoch {share.epoch}, which cannot be combined with the shares of {quorum}"
     return ""

@@ -306,3 +306,15 @@ tests:
             exp_annotations:
               summary: Transfers must be resumed or cancelled after a restore. See the vault's Overview tab.
               runbook_url: docs/operators/alerts.md#quoratetransferheld
+  - interval: 1m
+    input_series:
+      - {series: quorate_wallet_second_store_failing, values: "0 1x10"}
+    alert_rule_test:
+      - {alertname: QuorateWalletSecondStore, eval_time: 3m, exp_alerts: []}
+      - alertname: QuorateWalletSecondStore
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: A wallet signer has no working second store, so one lost disk could lose wallets.
+              runbook_url: docs/operators/alerts.md#quoratewalletsecondstore

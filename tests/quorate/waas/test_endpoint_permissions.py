@@ -35,6 +35,8 @@ CALLS = {
     "ANY waas/env-policy-layer": UNSUPPORTED,
     "ANY waas/delegatedAccess/encryptionPublicKey": UNSUPPORTED,
     "ANY waas/aleo/<path:rest>": UNSUPPORTED,
+    "POST waas/<str:wallet_id>/rooms": OWN,
+    "GET waas/<str:wallet_id>/state": WALLET,
     "POST waas/<str:wallet_id>/refresh": WALLET,
     "POST waas/<str:wallet_id>/reshare": WALLET,
     "POST waas/<str:wallet_id>/signMessage": WALLET,
