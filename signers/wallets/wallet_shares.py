@@ -35,6 +35,8 @@ from wire.wallets.wallet_order import EMPTY_ROOM_S, ROLE, RoomInvitation, Wallet
 T = TypeVar("T")
 _BUSY_TIMEOUT_S = 10.0
 _ROUND_RECEIPT = 4
+MAX_LONG_WAITS, _LONG_WAIT_S = 16, 120.0
+_long_waits = threading.Semaphore(MAX_LONG_WAITS)
 
 
 class RoomEmpty(Exception):
@@ -272,11 +274,25 @@ class WalletShares:
 
 
 def wait_for_user(relay: Relay, room_id: str, party: RoomParty) -> tuple[str, ...]:
-    """Wait a few seconds for a room to fill, and return its parties. Raises RoomEmpty or CeremonyFailed."""
+    """Wait for a room to fill, and return its parties. Raises RoomEmpty or CeremonyFailed.
+
+    Only a few rooms are watched for longer than some seconds, so absent users cannot occupy the signer.
+    """
+
+    def join(seconds: float) -> tuple[str, ...]:
+        try:
+            return RoomConnection(relay, room_id, party, time.monotonic() + seconds).join()
+        except CeremonyFailed as error:
+            raise (RoomEmpty() if error.code == TIMED_OUT else error) from None
+
+    with suppress(RoomEmpty):
+        return join(EMPTY_ROOM_S)
+    if not _long_waits.acquire(blocking=False):
+        raise RoomEmpty
     try:
-        return RoomConnection(relay, room_id, party, time.monotonic() + EMPTY_ROOM_S).join()
-    except CeremonyFailed as error:
-        raise (RoomEmpty() if error.code == TIMED_OUT else error) from None
+        return join(_LONG_WAIT_S)
+    finally:
+        _long_waits.release()
 
 
 def _retry_while_busy(function: Callable[[], T]) -> T:

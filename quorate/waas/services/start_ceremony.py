@@ -335,7 +335,7 @@ def _check_open_ceremony_limits(caller: WalletCaller) -> None:
     """Raise `RateLimitError` if the user or the environment has too many open ceremonies.
 
     Each open ceremony occupies parties of the wallet signer, which other applications may share. The signer
-    does not wait in an empty room, so such a room counts only against its own user.
+    waits in only a few empty rooms, so such a room counts only against its own user.
     """
     signer = caller.environment.signer_id
     running = Ceremony.objects.filter(
