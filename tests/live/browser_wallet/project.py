@@ -15,6 +15,7 @@ from bin._wallet_example import NODE
 from tests.services import programs
 
 ISSUER = "https://shop.example"
+CHEAP_SCRYPT = "--import=./cheap_scrypt.mjs"
 
 
 class WalletProject:

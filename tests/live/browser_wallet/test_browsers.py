@@ -57,12 +57,16 @@ def test_the_worker_the_storage_and_the_lock(vite_project, application, snippet,
     vite_project.run("tabs.mjs", browser=browser_settings(name), **application)
 
 
+def test_passkeys_protect_the_backup(vite_project, application):
+    vite_project.run("passkeys.mjs", browser=browser_settings("chromium"), **application)
+
+
 @pytest.mark.timeout(1800)
 def test_a_wallet_signs_after_its_tab_closed_at_any_step(vite_project, application):
     vite_project.run("closed_tab.mjs", browser=browser_settings("chromium"), chain="evm", **application)
 
 
 @pytest.mark.parametrize("name", BROWSERS)
-def test_the_example_pays_on_both_chains_before_and_after_a_restore(vite_project, example_url, name):
+def test_the_example_pays_from_several_profiles(vite_project, example_url, name):
     SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     vite_project.run("example.mjs", browser=browser_settings(name), url=example_url, screenshots=SCREENSHOTS)

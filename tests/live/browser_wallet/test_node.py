@@ -7,8 +7,10 @@ from dataclasses import replace
 
 import pytest
 
+from bin._typescript import WALLET, provide_packages
 from product import ROOT
 from quickstart.nodes import DemoNode
+from tests.campaigns.releases import extract_release
 
 pytestmark = pytest.mark.campaign
 
@@ -18,6 +20,14 @@ ATTACK_TESTS = ("*_cheating", "keygen_*", "reshare_*", "pair_setup", "oblivious_
 @pytest.mark.parametrize("script", ["lifecycle", "lying_coordinator", "bans"])
 def test_the_device_keeps_its_promises(project, application, script):
     project.run(f"{script}.mjs", **application)
+
+
+def test_the_released_package_keeps_working_and_its_wallets_move(project, application, tmp_path):
+    extract_release("0.5.0", tmp_path / "release")
+    source, packages = tmp_path / "release/client/wallet", provide_packages(WALLET)
+    (source / "node_modules").symlink_to(packages)
+    project.run(packages / "typescript/bin/tsc", "--project", source)
+    project.run("released_package.mjs", released=source / "dist/node/index.js", **application)
 
 
 def test_the_adapters_work_with_their_libraries(vite_project, application):
@@ -32,10 +42,8 @@ def test_each_cheating_peer_of_the_python_tests_gets_the_same_verdict(project, t
     project.run("attacks.mjs", attacks=tmp_path / "attacks")
 
 
-def test_a_backup_opens_in_the_python_device_and_in_the_recovery_program(
-    project, application, coordinator, tmp_path
-):
-    wallet = json.loads(project.run("one_backup.mjs", **application))
+def assert_recovers(wallet, coordinator, tmp_path):
+    """Recover the key from the backups of the user and the signer, and return the user's two files."""
     own, signers, passwords = tmp_path / "user.quorate", tmp_path / "signer.quorate", tmp_path / "passwords"
     own.write_text(wallet["backup"])
     DemoNode("wallets", coordinator.folder / "wallets").back_up(signers)
@@ -47,7 +55,18 @@ def test_a_backup_opens_in_the_python_device_and_in_the_recovery_program(
     )
     assert wallet["address"] in printed
     assert wallet["privateKey"] in printed
+    return own, passwords
 
+
+def test_the_recovery_program_accepts_a_typed_code(project, application, coordinator, tmp_path):
+    assert_recovers(json.loads(project.run("one_code.mjs", **application)), coordinator, tmp_path)
+
+
+def test_a_backup_opens_in_the_python_device_and_in_the_recovery_program(
+    project, application, coordinator, tmp_path
+):
+    wallet = json.loads(project.run("one_backup.mjs", **application))
+    own, passwords = assert_recovers(wallet, coordinator, tmp_path)
     passwords.write_text(wallet["password"])
     first, second = (replace(coordinator.user("found"), token=token) for token in wallet["tokens"])
     DemoNode("found", first.device).run_command("restore", str(own), "--backup-password-file", str(passwords))

@@ -1,15 +1,17 @@
-"""The checks of the TypeScript wallet that bin/test runs. `bin/campaign browser-wallet` runs the others."""
+"""The checks of the TypeScript wallet that CI runs. `bin/campaign browser-wallet` runs the others."""
 
 import json
 import shutil
 import subprocess
 
+import pytest
 from coincurve import PublicKey
 
 from bin._typescript import WALLET, provide_packages, run_npm
 from bin._wallet_example import NODE
 from chains.wallet_chains import get_wallet_chain, personal_sign_message
 from mpc.message_hash import hash_message
+from tests.live.browser_wallet.project import CHEAP_SCRYPT
 from tests.wire.vectors import FILE
 
 
@@ -33,5 +35,10 @@ def test_a_live_signature_recovers_to_the_wallets_address(project, application):
     assert get_wallet_chain("EVM").address(key.format()) == signed["address"]
 
 
+@pytest.mark.story
+def test_users_manage_their_devices_and_backups(project, application):
+    project.run(CHEAP_SCRYPT, "device_sets.mjs", **application)
+
+
 def test_a_page_opens_one_wallet_that_the_signer_has_confirmed(project, application):
-    project.run("opening.mjs", **application)
+    project.run(CHEAP_SCRYPT, "opening.mjs", **application)

@@ -1,5 +1,12 @@
-/** The example's page: log in, create a wallet, receive, pay, refresh, clear the storage, and restore. */
-import { type CallOptions, connect, type Wallet, type WalletClient } from "quorate-wallet";
+/** The example's page: log in, open a wallet, receive, pay, and manage the devices and the backup. */
+import {
+  type CallOptions,
+  connect,
+  type DeviceInfo,
+  type NewSecret,
+  type Wallet,
+  type WalletClient,
+} from "quorate-wallet";
 import { post } from "./backend.ts";
 import { payEther, paySol } from "./payments.ts";
 
@@ -16,30 +23,43 @@ const copy = (selector: string) => document.importNode(find<HTMLTemplateElement>
 const password = () => find("#password").value;
 const show = (text: string) => find("#status").replaceChildren(text);
 
+async function showCode(code: string): Promise<void> {
+  const dialog = find<HTMLDialogElement>("#recovery");
+  [find("code", dialog).textContent, dialog.returnValue] = [code, ""];
+  dialog.showModal();
+  await new Promise((onclose) => Object.assign(dialog, { onclose }));
+  find("code", dialog).textContent = "";
+  if (dialog.returnValue !== "saved") throw new Error("The user has not saved the code.");
+}
+
+/** Without the option `code`, the package asks `password` for a recovery code too. */
+function secrets(): NewSecret {
+  return {
+    password,
+    passkey: find("#passkey").checked ? { userName: find("#user").value, showCode } : undefined,
+  };
+}
+
 function onClick(button: HTMLElement, action: (options: Required<CallOptions>) => Promise<string>): void {
   button.onclick = async () => {
     const controller = new AbortController();
     find("#cancel").onclick = () => controller.abort();
     [find("#controls").disabled, find("#cancel").hidden] = [true, false];
     show("Working…");
-    try {
-      const result = await action({
-        signal: controller.signal,
-        onProgress: ({ step, round, rounds }) =>
-          show(`Working: ${step.replace("_", " ")}${round ? `, round ${round} of ${rounds}` : ""}…`),
-      });
-      await showWallets();
-      show(result);
-    } catch (error) {
-      show(`Failed: ${(error as Error).message}`);
-    }
+    const explain = (error: Error) => `Failed: ${error.message}`;
+    const result = await action({
+      signal: controller.signal,
+      onProgress: ({ step, round, rounds }) =>
+        show(`Working: ${step.replace("_", " ")}${round ? `, round ${round} of ${rounds}` : ""}…`),
+    }).catch(explain);
+    // A failed call can have learned that this device is revoked.
+    show(client ? await showWallets().then(() => result, explain) : result);
     [find("#controls").disabled, find("#cancel").hidden] = [false, true];
   };
 }
 
 async function showWallets(): Promise<void> {
-  const present = await Promise.all((await client.listWallets()).map(walletCard));
-  find("#wallets").replaceChildren(...present, ...(await client.listMissingWallets()).map(missingCard));
+  find("#wallets").replaceChildren(...(await Promise.all((await client.listWallets()).map(walletCard))));
 }
 
 async function walletCard(wallet: Wallet): Promise<Node> {
@@ -47,7 +67,10 @@ async function walletCard(wallet: Wallet): Promise<Node> {
   const { symbol, pay, shop } = chain === "evm" ? EVM : SOLANA;
   const card = copy("#wallet");
   const recipient = find(".recipient", card);
-  const notice = (await wallet.status()).needsRefresh ? " (needs a refresh)" : "";
+  const { rules, needsRefresh, needsBackup } = await wallet.status();
+  const notice = `${needsRefresh ? " (needs a refresh)" : ""}${needsBackup ? " (needs a new backup)" : ""}`;
+  const devices = rules === 2 ? await wallet.listDevices() : [];
+  find("ul", card).replaceChildren(...devices.map((device) => deviceRow(wallet, device)));
   recipient.value = shop;
   find("section", card).className = chain;
   find("h2", card).textContent = `${await post("balance", { address })} ${symbol}${notice}`;
@@ -55,20 +78,27 @@ async function walletCard(wallet: Wallet): Promise<Node> {
   onClick(find(".receive", card), () => post("faucet", { address }).then(() => `Received 1 ${symbol}.`));
   onClick(find(".pay", card), async ({ signal }) => `Paid in ${await pay(wallet, recipient.value, signal)}.`);
   onClick(find(".refresh", card), async (options) => {
-    await wallet.refresh({ password: password(), ...options });
-    return "Refreshed the key shares and the backup.";
+    await wallet.refresh(options);
+    return "Refreshed the key shares of this device.";
+  });
+  onClick(find(".backup", card), async (options) => {
+    await wallet.changeBackup({ ...secrets(), ...options });
+    return "Changed the backup. The old backup no longer works.";
   });
   return card;
 }
 
-function missingCard(walletId: string): Node {
-  const card = copy("#missing");
-  find("code", card).textContent = walletId;
-  onClick(find(".restore", card), async (options) => {
-    const wallet = await client.restoreWallet({ walletId, password: password(), ...options });
-    return `Restored ${wallet.address}.`;
+function deviceRow(wallet: Wallet, { id, label, isCurrent, isRevoking }: DeviceInfo): Node {
+  const row = copy("#device");
+  const button = find("button", row);
+  find("span", row).textContent =
+    `${label}${isCurrent ? " (this device)" : ""}${isRevoking ? " (being revoked)" : ""}`;
+  [button.className, button.textContent] = isCurrent ? ["log-out", "Log out"] : ["revoke", "Revoke"];
+  onClick(button, async (options) => {
+    const { confirmed } = await wallet.revokeDevice(id, { password, ...options });
+    return confirmed ? `Removed ${label}.` : `Stopped ${label}. The wallet signer will confirm that later.`;
   });
-  return card;
+  return row;
 }
 
 onClick(find("#log-in"), async () => {
@@ -81,9 +111,14 @@ onClick(find("#log-in"), async () => {
 });
 
 for (const chain of ["evm", "solana"] as const) {
-  onClick(find(`#create-${chain}`), async (options) => {
-    const wallet = await client.createWallet({ chain, password: password(), ...options });
-    return `Created ${wallet.address}, and stored its backup.`;
+  onClick(find(`#open-${chain}`), async (options) => {
+    const wallet = await client.openWallet({
+      chain,
+      deviceLabel: find("#label").value,
+      ...secrets(),
+      ...options,
+    });
+    return `Opened ${wallet.address}.`;
   });
 }
 

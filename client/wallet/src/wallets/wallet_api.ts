@@ -97,13 +97,11 @@ export class WalletApi {
     if (!Array.isArray(all))
       throw ceremonyFailed("bad_response", "The coordinator's list of wallets is malformed.");
     const setId = (wallet: unknown) => field(wallet, "walletProperties", "shareSetId");
-    return all
-      .filter(setId)
-      .map((each) => ({
-        id: requireId(field(each, "id")),
-        chain: listedChain(each),
-        shareSetId: requireId(setId(each)),
-      }));
+    return all.filter(setId).map((each) => ({
+      id: requireId(field(each, "id")),
+      chain: listedChain(each),
+      shareSetId: requireId(setId(each)),
+    }));
   }
 
   /** Store a backup, and return its location for `register`. */

@@ -42,3 +42,39 @@ export async function openTab(browser, site, user, overrides = {}) {
   await page.evaluate(setUp, { ...settings.client, ...overrides }, user, password);
   return page;
 }
+
+/** Give a tab of Chromium a virtual authenticator, and return a function that sends commands to it. */
+export async function addAuthenticator(page, overrides = {}) {
+  const session = await page.createCDPSession();
+  await session.send("Emulation.setFocusEmulationEnabled", { enabled: true });
+  await session.send("WebAuthn.enable");
+  const abilities = { hasResidentKey: true, hasUserVerification: true, isUserVerified: true, hasPrf: true };
+  const options = {
+    protocol: "ctap2",
+    ctap2Version: "ctap2_1",
+    transport: "usb",
+    ...abilities,
+    ...overrides,
+  };
+  const id = await session.send("WebAuthn.addVirtualAuthenticator", { options });
+  return (command, parameters) => session.send(`WebAuthn.${command}`, { ...id, ...parameters });
+}
+
+/** Let `page` use the authenticator of the tab `owner`. Chromium cannot copy a credential's PRF secret. */
+export async function borrowAuthenticator(page, owner) {
+  const assertion = async (json) => {
+    const publicKey = PublicKeyCredential.parseRequestOptionsFromJSON(JSON.parse(json));
+    const credential = await navigator.credentials.get({ publicKey });
+    const parts = [credential.rawId, credential.getClientExtensionResults().prf.results.first];
+    return parts.map((part) => [...new Uint8Array(part)]);
+  };
+  await page.exposeFunction("askOwner", (json) => owner.evaluate(assertion, json));
+  await page.evaluate(() => {
+    const encode = (_name, value) => value.toBase64?.({ alphabet: "base64url", omitPadding: true }) ?? value;
+    navigator.credentials.get = async ({ publicKey }) => {
+      const parts = await askOwner(JSON.stringify(publicKey, encode));
+      const [rawId, first] = parts.map((part) => Uint8Array.from(part).buffer);
+      return { rawId, getClientExtensionResults: () => ({ prf: { results: { first } } }) };
+    };
+  });
+}

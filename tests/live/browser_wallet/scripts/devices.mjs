@@ -1,10 +1,12 @@
 // Devices in Node.js, with access to their storage and to their requests.
+import assert from "node:assert/strict";
 import { randomBytes, randomUUID } from "node:crypto";
 import { connect, folderStorage } from "quorate-wallet/node";
-import { internal } from "./internals.mjs";
+import { internal, toHex } from "./internals.mjs";
 import { settings, token } from "./settings.mjs";
 
 const { encodeRecords, parseRecords } = await internal("wallets/records");
+const { taggedHash } = await internal("mpc/encoding");
 
 export const noBackup = { dangerouslySkipBackup: true };
 
@@ -14,12 +16,16 @@ export function device({
   ...options
 } = {}) {
   const name = `${settings.client.environmentId}/${user}`;
+  const owner = [settings.client.environmentId, settings.issuer, user];
+  const rules2Name = `v2/${toHex(taggedHash("quorate/wallet-user/v1", ...owner))}`;
   return {
     ...connect({ ...settings.client, getToken: () => token(user), storage, ...options }),
     user,
     storage,
     records: async () => parseRecords(await storage.read(name)),
     setRecords: (records) => storage.write(name, encodeRecords(records)),
+    states: async () => parseRecords((await storage.read(rules2Name)) ?? encodeRecords([], 2), 2),
+    setStates: (records) => storage.write(rules2Name, encodeRecords(records, 2)),
   };
 }
 
@@ -50,3 +56,24 @@ export const changing =
     const body = await (await forward()).json();
     return Response.json({ ...body, ...change(body) });
   };
+
+/** Cancel a call at its last message, and return a function that delivers the message late. */
+export async function withholdingCommit(call, expected = { code: "cancelled" }) {
+  const [end, original] = [new AbortController(), globalThis.fetch];
+  let deliver;
+  const withhold = async ({ url, body, request, forward }) => {
+    if (body.round === 10) {
+      deliver = async () => (await original(url, { ...request, signal: undefined })).json();
+      end.abort();
+    }
+    end.signal.throwIfAborted();
+    return forward();
+  };
+  // The room stays open, because the cancellation is dropped too.
+  const handle = (given) => (deliver ? Response.json({}) : withhold(given));
+  await assert.rejects(
+    intercepting(handle, () => call(end.signal)),
+    expected,
+  );
+  return deliver;
+}

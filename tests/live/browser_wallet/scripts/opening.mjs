@@ -1,15 +1,16 @@
 // A page gets one wallet for its user, and never an address that the pinned wallet signer has not confirmed.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changing, device, intercepting, noBackup } from "./devices.mjs";
+import { changing, device, intercepting, noBackup, withholdingCommit } from "./devices.mjs";
 import { internal } from "./internals.mjs";
 import { listedWallets, password } from "./settings.mjs";
 
 const { writeBackup } = await internal("backups/contents");
 const [phone, chain] = [device(), "solana"];
 const { user } = phone;
-await phone.createWallet({ chain: "bitcoin-taproot", ...noBackup });
+const older = await phone.createWallet({ chain: "bitcoin-taproot", ...noBackup });
 const [wallet, twin] = await Promise.all([1, 2].map(() => phone.openWallet({ chain, password })));
+const open = (options) => device({ user }).openWallet({ chain, password, ...options });
 
 test("concurrent calls open one wallet, and later calls ask for no password", async () => {
   const later = await phone.openWallet({ chain, password: assert.fail });
@@ -17,51 +18,75 @@ test("concurrent calls open one wallet, and later calls ask for no password", as
   assert.equal((await listedWallets(user)).length, 2);
 });
 
+test("two devices that start at the same moment get one wallet", async () => {
+  const first = device();
+  const both = [first, device({ user: first.user })].map((each) => each.openWallet({ chain, password }));
+  assert.equal(new Set((await Promise.all(both)).map(({ address }) => address)).size, 1);
+});
+
 test("a cancelled prompt, an invalid option or a missing backup creates no other wallet", async () => {
-  const open = (options) => device({ user }).openWallet({ chain, password, ...options });
-  for (const options of [{ password: () => null }, { chain: "other" }, noBackup])
-    await assert.rejects(open(options), { code: "invalid_argument" });
+  const invalid = [
+    { chain: "other" },
+    noBackup,
+    { password: undefined },
+    { deviceLabel: "\n" },
+    { passkey: {} },
+  ];
+  for (const options of invalid) await assert.rejects(open(options), { code: "invalid_argument" });
+  await assert.rejects(open({ password: () => null }), { code: "cancelled" });
+  await assert.rejects(open({ password: `${password}!` }), { code: "wrong_password" });
   await assert.rejects(open({ chain: "bitcoin-taproot" }), { code: "bad_backup" });
 });
 
+test("a malformed or incomplete list of wallets creates no other wallet", async () => {
+  const listing = (verifiedCredentials) => changing(/users$/, () => ({ verifiedCredentials }));
+  await assert.rejects(intercepting(listing(undefined), open), { reason: "bad_response" });
+  await assert.rejects(intercepting(listing([]), open), { reason: "wallet_exists" });
+});
+
+test("a hello must be fresh, and from the pinned wallet signer", async () => {
+  let first;
+  const withHello = (change) => intercepting(changing(/rooms$/, change), wallet.listDevices);
+  await withHello((body) => (first = body));
+  await assert.rejects(
+    withHello(() => first),
+    { reason: "bad_invitation" },
+  );
+  const forge = ({ hello }) => ({ hello: hello.replace("stale", "other") });
+  await assert.rejects(withHello(forge), { reason: "wrong_signer" });
+  const misled = device({ user, walletSigner: `quo${"1".repeat(43)}` });
+  await assert.rejects(misled.openWallet({ chain, password }), { reason: "wrong_signer" });
+});
+
 test("another user's backup is never listed", async () => {
-  const [stranger, { backupFiles: files }] = [device(), await wallet.status()];
-  await assert.rejects(stranger.restoreWallet({ walletId: wallet.id, password, files }), { code: "refused" });
+  const [stranger, [record]] = [device(), await phone.records()];
+  const files = [await writeBackup(record, record.sets[0], password)];
+  await assert.rejects(stranger.restoreWallet({ walletId: older.id, password, files }), { code: "refused" });
   assert.deepEqual(await stranger.listWallets(), []);
 });
 
 test("a backup under the empty password is refused, even if the signer has its other share", async () => {
-  const [, record] = await phone.records();
+  const [record] = await phone.records();
   const files = [await writeBackup(record, record.sets[0], "")];
-  await assert.rejects(device({ user }).restoreWallet({ walletId: wallet.id, password: "", files }), {
+  await assert.rejects(device({ user }).restoreWallet({ walletId: older.id, password: "", files }), {
     code: "wrong_password",
   });
 });
 
-test("an interrupted restore is listed only after the dealing, and the next call finishes it", async () => {
-  const laptop = device({ user });
-  for (const [last, listed] of [
-    [2, 0],
-    ["activating", 1],
-  ]) {
-    const end = new AbortController();
-    const onProgress = ({ step, round }) => (round ?? step) === last && end.abort();
-    // A closed tab cancels nothing.
-    const closed = ({ request, forward }) =>
-      end.signal.aborted && request.method === "DELETE" ? Response.json({}) : forward();
-    const open = () => laptop.openWallet({ chain, password, onProgress, signal: end.signal });
-    await assert.rejects(intercepting(closed, open), { code: "cancelled" });
-    assert.equal((await laptop.listWallets()).length, listed);
-  }
-  const opened = await laptop.openWallet({ chain, password });
-  assert.equal(opened.address, wallet.address);
-  await opened.signMessage("hello");
+test("an address appears only after the signer's commit, and the next call finishes the wallet", async () => {
+  const laptop = device();
+  const commit = await withholdingCommit((signal) => laptop.openWallet({ chain, password, signal }));
+  assert.deepEqual(await laptop.listWallets(), []);
+  await commit();
+  await (await laptop.openWallet({ chain, password: assert.fail })).signMessage("hello");
 });
 
 test("the coordinator cannot pass off a wallet of another chain", async () => {
   const asEvm = changing(/users$/, ({ verifiedCredentials: all }) => ({
     verifiedCredentials: all.map((each) => (each.id === wallet.id ? { ...each, chain: "eip155" } : each)),
   }));
-  const open = () => device({ user }).openWallet({ chain: "evm", password });
-  await assert.rejects(intercepting(asEvm, open), /another chain/);
+  await assert.rejects(
+    intercepting(asEvm, () => open({ chain: "evm" })),
+    { code: "refused" },
+  );
 });
