@@ -1,15 +1,15 @@
 """Services for rooms: create a room, admit parties until it is full, and store each message exactly once."""
 
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import timedelta
+from typing import Any
 from uuid import UUID
 
-from django.db import IntegrityError, transaction
-from django.db.models import F, Q, QuerySet
+from django.db import IntegrityError, connection, transaction
+from django.db.models import F, QuerySet
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
-from foundation.db import CompiledQuery
 from foundation.runtime import pubsub
 from mpc.session import MAX_PARTICIPANTS
 from quorate.relay.errors import RelayError
@@ -18,6 +18,11 @@ from wire.ceremonies.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeErr
 from wire.wallets.room import RoomRequest, RoomResponse, parse_party_id
 
 _PRUNE_BATCH_SIZE = 50
+# A signature runs these queries about 30 times, and building a queryset takes longer than running them.
+_ROSTER_SQL = """SELECT size, name FROM relay_room LEFT JOIN relay_party ON room_id = relay_room.id
+    WHERE relay_room.id = %s AND expires_at > %s"""
+_MESSAGES_SQL = """SELECT type, sender, envelope FROM relay_message
+    WHERE room_id = %s AND recipient IN (0, %s) AND sender <> %s AND (round = %s OR type = %s)"""
 
 
 @dataclass(frozen=True)
@@ -111,7 +116,7 @@ def _poll_result(room_id: UUID, request: RoomRequest, size: int, parties: tuple[
     if len(parties) != size or request.round < 0:
         return RoomPollResult(RoomResponse(size, parties, ()), complete=len(parties) == size)
     position = parties.index(request.party) + 1
-    rows = _messages_for(room_id=room_id, position=position, round=request.round)
+    rows = _select(_MESSAGES_SQL, room_id, position, position, request.round, ABORT)
     envelopes = [bytes(data) for kind, _, data in rows if kind == ROUND_MESSAGE]
     # Only one ABORT per sender is returned, so that a flood of them cannot hide the other messages.
     aborts = {sender: bytes(data) for kind, sender, data in rows if kind == ABORT}
@@ -128,22 +133,16 @@ def _unknown_room_error() -> RelayError:
     return RelayError(404, "unknown_room", "the room does not exist or has expired")
 
 
-@CompiledQuery
-def _roster_rows(room_id: UUID, now: datetime) -> "QuerySet[Room, tuple[int, str | None]]":
-    return Room.objects.filter(pk=room_id, expires_at__gt=now).values_list("size", "parties__name")
-
-
-@CompiledQuery
-def _messages_for(room_id: UUID, position: int, round: int) -> "QuerySet[Message, tuple[int, int, bytes]]":
-    messages = Message.objects.filter(
-        Q(recipient=0) | Q(recipient=position), Q(round=round) | Q(type=ABORT), room=room_id
-    )
-    return messages.exclude(sender=position).values_list("type", "sender", "envelope")
+def _select(sql: str, room_id: UUID, *values: Any) -> list[Any]:
+    with connection.cursor() as cursor:
+        # SQLite stores a UUID as plain hex, which Postgres accepts too.
+        cursor.execute(sql, (room_id.hex, *values))
+        return list(cursor.fetchall())
 
 
 def _read_roster(room_id: UUID) -> tuple[int, tuple[str, ...]]:
     """Return the room's size and its sorted party ids. Raises `RelayError` with the code unknown_room."""
-    rows = _roster_rows(room_id=room_id, now=timezone.now())
+    rows = _select(_ROSTER_SQL, room_id, connection.ops.adapt_datetimefield_value(timezone.now()))
     if not rows:
         raise _unknown_room_error()
     # The ids are sorted in Python, because databases collate text differently.

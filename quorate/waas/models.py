@@ -16,7 +16,7 @@ from vaults.models import Node, Organisation
 from wire.wallets.room import MAX_PARTY_ID
 from wire.wallets.user_token import ALGORITHMS, MAX_ID
 from wire.wallets.wallet_order import WalletOperation
-from wire.wallets.wallet_state import Operation, WalletState
+from wire.wallets.wallet_state import Operation
 
 _OPERATIONS = dict.fromkeys((*WalletOperation, *Operation))
 
@@ -98,10 +98,6 @@ class Wallet(models.Model):
     denies_delegated_access = models.BooleanField(default=False)
     exported_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
-
-    @property
-    def signed_state(self) -> WalletState | None:
-        return WalletState.from_stored(self.state) if self.state else None
 
     def on_chain(self, address_type: str = "") -> WalletChain:
         """Return the rules by which the wallet's chain uses the key. Raises `ChainError`."""

@@ -8,7 +8,7 @@ from typing import Any
 
 from chains.wallet_chains import TAPROOT
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
-from quorate.waas.selectors import active_backups, find_wallets_with_same_key, get_live_set
+from quorate.waas.selectors import active_backups, find_wallets_with_same_key, get_live_set, signed_state
 from quorate.waas.share_layouts import layout_name, layout_of
 from wire.wallets.wallet_order import WalletOperation
 from wire.wallets.wallet_state import BACKUP, DEVICE, Operation, WalletState, share_set_id
@@ -136,7 +136,7 @@ def _serialize_properties(wallet: Wallet) -> Json:
             for share_set in active
             if share_set != primary
         ],
-        **(_serialize_state(state) if (state := wallet.signed_state) else {}),
+        **(_serialize_state(state) if (state := signed_state(wallet)) else {}),
     }
 
 

@@ -45,6 +45,11 @@ def caller_wallets(caller: WalletCaller) -> "QuerySet[Wallet]":
     return wallets.filter(issuer__in=("", caller.token.issuer)).select_related("user")
 
 
+def signed_state(wallet: Wallet) -> WalletState | None:
+    """Return the coordinator's copy of the wallet's signed state, or None under rules 1."""
+    return WalletState.from_stored(wallet.state) if wallet.state else None
+
+
 def _first_or_404(wallets: "QuerySet[Wallet]") -> Wallet:
     wallet = wallets.first()
     if wallet is None:

@@ -52,9 +52,13 @@ class WalletSignerSync:
     running: tuple[str, ...]
     wait_ms: int
     errors: list[Json]
+    only_reports: bool
 
     def read_work(self) -> WalletSignerWork:
         """Return the ceremonies and activations that the signer has not seen yet."""
+        if self.only_reports:
+            # A signer of any release takes its work only from its polls.
+            return WalletSignerWork()
         # The signer enters an empty room once, after all other rooms, and returns when the user has joined.
         waiting = (
             Ceremony.objects.filter(signer=self.node, state__in=outcomes.RUNNING_STATES)
@@ -103,9 +107,9 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
         activated = fields.hex_list("activated", 32, max_length=MAX_WALLET_ITEMS)
         reports = fields.list("reports", max_length=MAX_WALLET_ITEMS)
     last_seen.update_last_seen(node, software)
-    unseen = ShareSet.objects.filter(wallet__user__environment__signer=node).exclude(activation_token="")
-    unseen.filter(certificate_hash__in=[digest.hex() for digest in activated]).update(activation_token="")
     if activated:
+        unseen = ShareSet.objects.filter(wallet__user__environment__signer=node).exclude(activation_token="")
+        unseen.filter(certificate_hash__in=[digest.hex() for digest in activated]).update(activation_token="")
         pubsub.notify([activation_key(digest.hex()) for digest in activated])
     errors = []
     for position, item in enumerate(reports):
@@ -113,7 +117,13 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
             _store_report(node, FieldReader(item, f"reports[{position}]"))
         except (WireError, InvalidReportError) as error:
             errors.append({"item": f"reports[{position}]", "message": str(error)})
-    return WalletSignerSync(node, tuple(text for text in running if parse_id(text)), wait_ms, errors)
+    return WalletSignerSync(
+        node,
+        tuple(text for text in running if parse_id(text)),
+        wait_ms,
+        errors,
+        bool(reports) and not wait_ms,
+    )
 
 
 def store_wallets(request: handlers.NodeRequest) -> dict[str, Json]:

@@ -8,7 +8,7 @@ from quorate.waas.api.base import WalletApiRequest
 from quorate.waas.errors import WalletError, malformed
 from quorate.waas.models import Ceremony
 from quorate.waas.representation import serialize_ceremony
-from quorate.waas.selectors import get_active_share_set, get_ceremony, get_live_set, parse_uuid
+from quorate.waas.selectors import get_active_share_set, get_ceremony, get_live_set, parse_uuid, signed_state
 from quorate.waas.services import outcomes, start_ceremony
 from quorate.waas.share_layouts import ShareLayout, layout_of
 from vaults.api.body import RequestBody
@@ -97,7 +97,7 @@ def _open_room_for_dynamic(
 
 def refresh(request: WalletApiRequest) -> Ceremony:
     """Start a key share refresh, which gives the same holders new shares."""
-    if state := request.wallet.signed_state:
+    if state := signed_state(request.wallet):
         return _open_room_for_dynamic(request, state, Operation.REFRESH)
     share_set = get_active_share_set(request.wallet, request.body.optional_text("shareSetId"))
     return start_ceremony.refresh(caller=request.caller, wallet=request.wallet, share_set=share_set)
@@ -128,7 +128,7 @@ def sign(request: WalletApiRequest) -> Ceremony:
         raise malformed("message", f"must have at most {MAX_WALLET_MESSAGE} characters")
     room_id = request.body.optional_text("roomId")
     bitcoin = request.body.optional_object("bitcoinConfig") or RequestBody({})
-    if state := request.wallet.signed_state:
+    if state := signed_state(request.wallet):
         address_type = bitcoin.optional_text("addressType")
         return _open_room_for_dynamic(request, state, Operation.SIGN, message, room_id, address_type)
     return start_ceremony.sign(
@@ -145,7 +145,7 @@ def sign(request: WalletApiRequest) -> Ceremony:
 
 def export(request: WalletApiRequest) -> Ceremony:
     """Start the ceremony that reveals the whole private key to the user alone."""
-    if state := request.wallet.signed_state:
+    if state := signed_state(request.wallet):
         recipient = _parse_party_id(request.body.text("exportId"), "exportId")
         return _open_room_for_dynamic(request, state, Operation.EXPORT, recipient)
     return start_ceremony.export(

@@ -12,6 +12,7 @@ from quorate.waas.selectors import (
     get_wallet_by_address,
     list_backups,
     parse_uuid,
+    signed_state,
 )
 from quorate.waas.services import backups
 from quorate.waas.services.backups import BackupLocation
@@ -103,7 +104,7 @@ def issue_backup_token(request: WalletApiRequest) -> dict[str, Any]:
 
 def change_settings(request: WalletApiRequest) -> dict[str, Any]:
     """Update the wallet's settings, which record whether the user has denied delegated access."""
-    if state := request.wallet.signed_state:
+    if state := signed_state(request.wallet):
         get_live_set(state, request.body.optional_text("shareSetId"))
     elif request.body.optional_text("shareSetId"):
         get_active_share_set(request.wallet, request.body.optional_text("shareSetId"))

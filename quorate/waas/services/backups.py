@@ -12,6 +12,7 @@ from quorate.relay import services as relay
 from quorate.waas.authentication import WalletCaller
 from quorate.waas.errors import WalletError, not_active, not_found, upgraded
 from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, StoredShare, Wallet
+from quorate.waas.selectors import signed_state
 from quorate.waas.services.outcomes import expire
 from quorate.waas.services.start_ceremony import signer_key
 from quorate.waas.services.states import announce_activation, find_files
@@ -74,7 +75,7 @@ def store_shares(
         live_states = (ShareSetState.PENDING, ShareSetState.ACTIVE)
         backups = Backup.objects.filter(share_set__wallet=wallet, share_set__state__in=live_states)
         referenced = set(backups.values_list("external_id", flat=True))
-        if state := wallet.signed_state:
+        if state := signed_state(wallet):
             referenced |= {str(ids[0]) for ids in find_files(wallet, state.backup_files).values()}
         newest = (
             StoredShare.objects.filter(wallet=wallet).order_by("-created_at").values_list("pk", flat=True)

@@ -11,6 +11,7 @@ from foundation.events import outbox
 from mpc.certificate import Certificate
 from mpc.xpub import ExtendedPublicKey
 from quorate.waas.models import Environment, ShareSet, ShareSetState, Wallet, WalletUser
+from quorate.waas.selectors import signed_state
 from vaults.actors import Actor
 from vaults.selectors import parse_id
 from wire.codec.fields import WireError
@@ -27,7 +28,7 @@ def store_state(*, signer_id: str, text: str) -> None:
     wallet, user = _lock_wallet(signer_id, state)
     if state.counter <= wallet.counter:
         return
-    previous, environment = wallet.signed_state, user.environment
+    previous, environment = signed_state(wallet), user.environment
     wallet.user, wallet.issuer, wallet.state, wallet.counter = user, state.issuer, text, state.counter
     _set_key(wallet, Listing(state.chain, state.address_type, imported=False), state.root_key)
     if state.exported and not wallet.exported_at:
