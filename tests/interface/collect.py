@@ -3,7 +3,8 @@
     .venv-dev/bin/python -m tests.interface.collect            print the list
     .venv-dev/bin/python -m tests.interface.collect --update   add new items to snapshot.txt
 
---update refuses to drop an item or to change a signature incompatibly.
+--update refuses to drop an item or to change a signature incompatibly. It also lists the TypeScript packages,
+for which it needs Node.js (python3 -m bin._bootstrap node).
 """
 
 import argparse
@@ -12,7 +13,10 @@ import inspect
 import os
 import pkgutil
 import re
+import shutil
+import subprocess
 import sys
+import tempfile
 import typing
 import warnings
 from importlib import import_module
@@ -27,6 +31,8 @@ from django.conf import settings
 from django.core.management import BaseCommand, get_commands, load_command_class
 from django.urls import URLResolver, get_resolver
 
+from bin._typescript import SOURCE, WALLET, provide_packages
+from bin._wallet_example import NODE
 from chains.decoders import rlp
 from product import ROOT
 from quorate.moved_modules import ALIASES
@@ -288,6 +294,15 @@ def python_names():
         sys.exit("Public signatures have internal types. Export them from tss.types:\n" + "\n".join(internal))
 
 
+def typescript_names():
+    for source in (SOURCE, WALLET):
+        with tempfile.TemporaryDirectory() as folder:
+            shutil.copytree(source, folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("node_modules"))
+            Path(folder, "node_modules").symlink_to(provide_packages(source))
+            script = Path(__file__).with_name("typescript_names.mjs")
+            yield from subprocess.check_output([NODE, script], cwd=folder, text=True).splitlines()
+
+
 def module_aliases():
     for name in ALIASES:
         import_module(name)
@@ -316,7 +331,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--update", action="store_true")
     update = parser.parse_args().update
-    lines = interface()
+    lines = sorted({*interface(), *(typescript_names() if update else ())})
     if not update:
         print("\n".join(lines))
     elif lost := broken(SNAPSHOT.read_text().splitlines(), lines):

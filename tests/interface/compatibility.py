@@ -17,7 +17,7 @@ def broken(promised, offered):
 
 
 def _split(line):
-    if not line.startswith("python ") or "(" not in line:
+    if not line.startswith(("python ", "typescript ")) or "(" not in line:
         return line, None
     name, _, parameters = line.removesuffix(")").partition("(")
     return name, parameters.split(", ") if parameters else []

@@ -20,7 +20,8 @@ def test_the_public_interface_matches_its_snapshot(tmp_path):
         text=True,
         check=True,
     ).stdout.splitlines()
-    promised = SNAPSHOT.read_text().splitlines()
+    # A live test checks the TypeScript packages, because that needs Node.js.
+    promised = [line for line in SNAPSHOT.read_text().splitlines() if not line.startswith("typescript ")]
 
     assert not broken(promised, offered), "keep the old name as an alias, and the old parameters"
     assert not set(offered) - set(promised), "run: python -m tests.interface.collect --update"
