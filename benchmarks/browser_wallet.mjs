@@ -9,7 +9,7 @@ import { password, settings } from "./settings.mjs";
 async function measure(runs, password, client = globalThis.client) {
   const used = () =>
     Object.values(globalThis.process?.cpuUsage() ?? {}).reduce((sum, part) => sum + part / 1000, 0);
-  const timings = { "create with backup": [], create: [], sign: [] };
+  const timings = { "create with backup": [], create: [], upgrade: [], "sign under rules 1": [], sign: [] };
   async function time(job, work) {
     const [began, before] = [performance.now(), used()];
     const result = await work();
@@ -18,6 +18,8 @@ async function measure(runs, password, client = globalThis.client) {
   }
   for (let run = 0; run < runs; run++) {
     const wallet = await time("create with backup", () => client.createWallet({ chain: "evm", password }));
+    for (const message of "abc") await time("sign under rules 1", () => wallet.signMessage(message));
+    await time("upgrade", () => wallet.upgrade({ password }));
     for (const message of "abc") await time("sign", () => wallet.signMessage(message));
     await time("create", () => client.createWallet({ chain: "evm", dangerouslySkipBackup: true }));
   }

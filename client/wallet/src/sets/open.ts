@@ -13,7 +13,8 @@ import { addDevice, changeBackup, establish, refreshDevice, revoke } from "./cha
 import { findRecord, recordFor, rootKeyOf, type StateRecord, usableDevice } from "./records.js";
 import { fetchStatus, retrying } from "./room.js";
 
-const STATUS_PATIENCE_MS = 5000;
+/** A device that has its share waits only this long for the signer's state. */
+export const STATUS_PATIENCE_MS = 5000;
 const MAX_KNOWN = 256;
 
 /** Return the wallets on this device that are still under rules 1. */

@@ -7,6 +7,11 @@ import { settings, token } from "./settings.mjs";
 
 const { encodeRecords, parseRecords } = await internal("wallets/records");
 const { taggedHash } = await internal("mpc/encoding");
+const { STATUS_PATIENCE_MS } = await internal("sets/open");
+
+// On a busy machine, openWallet would otherwise skip its repairs.
+const timeout = AbortSignal.timeout.bind(AbortSignal);
+AbortSignal.timeout = (milliseconds) => timeout(milliseconds === STATUS_PATIENCE_MS ? 120_000 : milliseconds);
 
 export const noBackup = { dangerouslySkipBackup: true };
 

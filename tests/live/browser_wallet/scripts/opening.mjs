@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { changing, device, intercepting, noBackup, withholdingCommit } from "./devices.mjs";
 import { internal } from "./internals.mjs";
-import { listedWallets, password } from "./settings.mjs";
+import { listedWallets, password, token } from "./settings.mjs";
 
 const { writeBackup } = await internal("backups/contents");
 const [phone, chain] = [device(), "solana"];
@@ -16,6 +16,11 @@ test("concurrent calls open one wallet, and later calls ask for no password", as
   const later = await phone.openWallet({ chain, password: assert.fail });
   assert.deepEqual([twin.id, later.id], [wallet.id, wallet.id]);
   assert.equal((await listedWallets(user)).length, 2);
+});
+
+test("a device that has its share opens the wallet without the servers", async () => {
+  const refuse = () => Response.json({}, { status: 404 });
+  assert.equal((await intercepting(refuse, () => phone.openWallet({ chain }))).address, wallet.address);
 });
 
 test("two devices that start at the same moment get one wallet", async () => {
@@ -89,4 +94,28 @@ test("the coordinator cannot pass off a wallet of another chain", async () => {
     intercepting(asEvm, () => open({ chain: "evm" })),
     { code: "refused" },
   );
+});
+
+test("the coordinator cannot pass off another user's wallet with that user's token", async () => {
+  const swapToken = ({ request, forward }) => {
+    if (request.headers) request.headers.Authorization = `Bearer ${token(user)}`;
+    return forward();
+  };
+  await assert.rejects(
+    intercepting(swapToken, () => device().openWallet({ chain, password })),
+    /another user/,
+  );
+});
+
+test("an older state, or the state of another key, erases nothing", async () => {
+  const [copy, [record], [other]] = [device({ user }), await phone.states(), await phone.records()];
+  const body = JSON.parse(JSON.parse(record.state).body);
+  const later = JSON.stringify({ body: JSON.stringify({ ...body, counter: 100 }) });
+  await copy.setStates([{ ...record, state: later }]);
+  const [copied] = await copy.listWallets();
+  await assert.rejects(copied.listDevices(), { reason: "signer_behind" });
+  await copy.setStates([record]);
+  await copy.setRecords([{ ...other, id: wallet.id }]);
+  await assert.rejects(copied.listDevices(), { reason: "wallet_ambiguous" });
+  assert.equal((await copy.records()).length, 1);
 });
