@@ -106,6 +106,7 @@ class WalletShares:
         Raises NodeError or CeremonyFailed.
         """
         for key in keys:
+            self._require_stored(key.key_id)
             self.keys.update(key, owner=invitation.order.wallet_id)
         return _run_for_each_key(
             keys,
