@@ -8,6 +8,7 @@ import logging
 from base64 import b64decode
 from dataclasses import dataclass, field
 
+from django.db import IntegrityError
 from django.db.models import F, Sum
 
 from chains.wallet_chains import ChainError
@@ -143,7 +144,7 @@ def store_wallets(request: handlers.NodeRequest) -> dict[str, Json]:
             report = WalletReport.from_json(item, "wallet")
             if listing := states.store_report(signer_id=node.pk, report=report):
                 listings[report.wallet_id] = listing.to_json()
-        except (WireError, MPCError, ChainError) as error:
+        except (WireError, MPCError, ChainError, IntegrityError) as error:
             logger.warning("A wallet of the signer %s was not stored: %s", node.pk, error)
     wallets = Wallet.objects.filter(user__environment__signer=node)
     total = 0 if items else wallets.aggregate(total=Sum("revision", default=0))["total"]

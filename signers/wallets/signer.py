@@ -295,10 +295,8 @@ class WalletSigner:
     def _activate(self, activation: Activation) -> None:
         """Verify the user's activation of a share set, and erase the sets that it replaces (R26)."""
         try:
-            wallet = self._records.find_wallet(activation.wallet_id)
-            if wallet is not None and self._wallet_shares.find_shares(
-                activation.wallet_id, activation.share_set
-            ):
+            wallet = self._store.load(activation.wallet_id)
+            if activation.share_set in wallet.hashes:
                 rules = rules_for(load_rules(self._rules_path), wallet.environment_id)
                 token = verify_token(activation.token, wallet.environment_id, rules, int(time.time()))
                 require_wallet_owner(self._records, activation.wallet_id, token)

@@ -2,9 +2,8 @@
 
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Annotated, TypeVar
+from typing import Annotated
 
-from signers.wallets.stored_wallet import HAS_STATE
 from wire.codec.canonical_json import CanonicalError, Json
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import HexHash, Id, Record, text
@@ -12,8 +11,6 @@ from wire.node_api.node_api_limits import MAX_WALLET_ITEMS, MAX_WALLET_MESSAGE
 from wire.wallets.user_token import MAX_TOKEN
 from wire.wallets.wallet_order import WalletOrder
 from wire.wallets.wallet_state import MAX_SIGNED, Opening
-
-T = TypeVar("T", Opening, WalletOrder)
 
 
 @dataclass(frozen=True)
@@ -93,15 +90,8 @@ def _parse_ceremony_request(fields: FieldReader) -> WalletCeremonyRequest | Room
     is_open = fields.has("open") and fields.boolean("open")
     with suppress(WireError, CanonicalError):
         opening = Opening.parse(text.encode())
-        return RoomOffer(ceremony_id, _checked(opening), message, token, witness, is_open)
+        return RoomOffer(ceremony_id, opening, message, token, witness, is_open)
     with suppress(WireError, CanonicalError):
-        order = _checked(WalletOrder.parse(text.encode()))
+        order = WalletOrder.parse(text.encode())
         return WalletCeremonyRequest(ceremony_id, order, message, token, witness, new_set_id)
     return ceremony_id
-
-
-def _checked(order: T) -> T:
-    # Such an ID is the owner of another wallet's keys, and would open them to the rules without proofs.
-    if order.wallet_id.startswith(f"{HAS_STATE}:"):
-        raise WireError("order.wallet_id", "is reserved")
-    return order

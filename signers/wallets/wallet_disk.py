@@ -8,6 +8,7 @@ from typing import NamedTuple
 from mpc.certificate import Certificate
 from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs
+from signers.errors import RefusalError
 from signers.rooms.key_store import BOUND, READY, RoomKey, RoomKeyStore
 from signers.rooms.party import RoomParty
 from signers.store.engine.rows import Table, upsert
@@ -48,6 +49,9 @@ class WalletDisk(Table):
         return wallet
 
     def read(self, wallet_id: str) -> StoredWallet:
+        if wallet_id.startswith(f"{HAS_STATE}:"):
+            # This is the owner of another wallet's keys, which the rules without proofs must never find.
+            raise RefusalError("malformed_order", "this wallet ID is reserved")
         rows = self.keys.owned_by(wallet_id) + self.keys.owned_by(f"{HAS_STATE}:{wallet_id}")
         pairs = {self._decrypt(row): row.pairs for row in rows if row.state == READY}
         paired = frozenset(key.hash for key in pairs if pairs[key])
