@@ -136,7 +136,8 @@ class ShareSet(models.Model):
     `client_shares` and `server_shares` count the shares on each side. `certificate` is signed by all parties,
     and is empty until they have finished. `until` is when a pending set is abandoned. `activation_token` is
     the user's token that activated the set, and is stored until the wallet signer has seen it. A set
-    `is_refilled` if the signer's report has activated it, after a restore of the database.
+    `is_refilled` if the signer's report has activated it, after a restore of the database. An active set has
+    the expiry of its token in `until`, unless the signer has seen that token in time.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from django.db import IntegrityError
 from django.db.models import F, Sum
+from django.utils import timezone
 
 from chains.wallet_chains import ChainError
 from foundation.runtime import pubsub
@@ -110,7 +111,10 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
     last_seen.update_last_seen(node, software)
     if activated:
         unseen = ShareSet.objects.filter(wallet__user__environment__signer=node).exclude(activation_token="")
-        unseen.filter(certificate_hash__in=[digest.hex() for digest in activated]).update(activation_token="")
+        seen = unseen.filter(certificate_hash__in=[digest.hex() for digest in activated])
+        # The signer also acknowledges a token that has expired. A repeated request then brings a new token.
+        seen.filter(until__gt=timezone.now()).update(until=None)
+        seen.update(activation_token="")
         pubsub.notify([activation_key(digest.hex()) for digest in activated])
     errors = []
     for position, item in enumerate(reports):

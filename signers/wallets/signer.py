@@ -313,7 +313,13 @@ class WalletSigner:
             if wallet.share_set != share_set:
                 wallet = self._store.load(wallet_id)
                 _require_live(wallet, share_set)
-                wallet = self._store.restrict(wallet, replace(wallet, share_set=share_set))
+                try:
+                    wallet = self._store.commit(wallet, replace(wallet, share_set=share_set))
+                except StoreDown:
+                    # After a lost disk, the coordinator could activate a rival, and so erase this set (R26).
+                    if wallet.has_copied_rival(share_set):
+                        raise
+                    wallet = self._store.restrict(wallet, replace(wallet, share_set=share_set))
             if not wallet.dirty:
                 # The commit has erased the usable keys, and this erases the unfinished ones.
                 self._wallet_shares.erase_superseded(wallet_id, wallet.share_set)

@@ -1,6 +1,6 @@
 """The wallet signer's two copies of each wallet, on its disk and in its second store. The newer copy wins.
 
-A change goes to the second store first, so nobody learns of a state that a lost disk could take back.
+A change goes to the second store first, so nobody learns of a state that a lost disk could take back (R32).
 """
 
 import logging

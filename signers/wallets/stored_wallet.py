@@ -101,6 +101,11 @@ class StoredWallet:
     def keys_of(self, share_set: str) -> list[StoredKey]:
         return [key for key in self.keys if key.hash == share_set]
 
+    def has_copied_rival(self, share_set: str) -> bool:
+        """Return whether the second store has another set of the same epoch as `share_set`."""
+        epochs = {key.hash: key.statement.context.epoch for key in self.keys}
+        return any(epochs.get(other) == epochs[share_set] for other in self.copied - {share_set})
+
     def belongs_to(self, token: UserToken) -> bool:
         is_user = (self.environment_id, self.subject) == (token.environment_id, token.subject)
         return is_user and self.issuer in ("", token.issuer)

@@ -39,7 +39,8 @@ class Upkeep:
         self._status, self._due = "", threading.Event()
         # Reports are sent one at a time, so that the last one has the newest revision.
         self._report_lock = threading.Lock()
-        self._read_all_at = time.monotonic() + _READ_ALL_S
+        # The first sweep reads everything, because an earlier release changes keys but not revisions.
+        self._read_all_at = 0.0
         self._difference, self._refill_at, self._refill_pause_s = 0, 0.0, 0
 
     def run(self) -> None:

@@ -2,11 +2,14 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any
 from uuid import UUID
 
 from django.db import transaction
 from django.utils import timezone
 
+from foundation.app_settings import app_settings
 from foundation.runtime import pubsub
 from quorate.relay import services as relay
 from quorate.waas.authentication import WalletCaller
@@ -103,6 +106,10 @@ def register_backups(
     with transaction.atomic():
         if share_set.state == ShareSetState.PENDING:
             _activate(caller, share_set)
+        elif ShareSet.objects.filter(
+            pk=share_set.pk, state=ShareSetState.ACTIVE, until__lte=timezone.now()
+        ).update(**_awaiting_signer(caller)):
+            pubsub.notify([signer_key(caller.environment.signer_id)])
         backups = [_upsert_backup(share_set, location) for location in locations]
         if share_set.backups.count() > _MAX_STORED:
             message = f"locations: a share set can have at most {_MAX_STORED} backups"
@@ -143,7 +150,7 @@ def _activate(caller: WalletCaller, share_set: ShareSet) -> None:
     others = sets.filter(type=share_set.type, state=ShareSetState.ACTIVE).exclude(pk=share_set.pk)
     others.update(state=ShareSetState.SUPERSEDED, activation_token="")
     swapped = sets.filter(pk=share_set.pk, state=ShareSetState.PENDING).update(
-        state=ShareSetState.ACTIVE, activated_at=now, until=None, activation_token=caller.text
+        state=ShareSetState.ACTIVE, activated_at=now, **_awaiting_signer(caller)
     )
     if swapped != 1:
         if sets.filter(pk=share_set.pk, state=ShareSetState.ACTIVE).exists():
@@ -154,6 +161,12 @@ def _activate(caller: WalletCaller, share_set: ShareSet) -> None:
     announce_activation(
         caller.actor, caller.environment, share_set.wallet_id, share_set.pk, share_set.certificate_hash
     )
+
+
+def _awaiting_signer(caller: WalletCaller) -> dict[str, Any]:
+    """Return the fields of an activation that the wallet signer must see before the token expires."""
+    expires = min(caller.token.expires, timezone.now().timestamp() + app_settings.WALLET_PENDING_S)
+    return {"activation_token": caller.text, "until": datetime.fromtimestamp(expires, UTC)}
 
 
 def _upsert_backup(share_set: ShareSet, location: BackupLocation) -> Backup:

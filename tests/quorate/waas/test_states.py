@@ -7,6 +7,7 @@ from uuid import uuid4
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.db.models import F
 
 from quorate.relay.models import Room
 from quorate.waas import metrics
@@ -163,6 +164,10 @@ def test_the_signer_confirms_and_refills_the_active_set_under_rules_1(wallet_env
     store(wallet_env, wallet_id, "file")
     path = f"{wallet_id}/keyShares/backup/locations"
     assert wallet_env.call(path, {"locations": []}).json["code"] == "wallet_service_connection_error"
+    # The signer returns only after the token has expired, so its acknowledgement does not count.
+    ShareSet.objects.filter(pk=new_id).update(until=F("activated_at"))
+    wallet_env.sync(activated=[each["share_set"] for each in wallet_env.sync()["activations"]])
+    assert wallet_env.call(path, {"locations": []}).status == 422
     wallet_env.sync(activated=[each["share_set"] for each in wallet_env.sync()["activations"]])
     assert wallet_env.call(path, {"locations": []}).status == 200
     second = report(2)
@@ -179,7 +184,10 @@ def test_the_signer_confirms_and_refills_the_active_set_under_rules_1(wallet_env
 
 
 def test_the_gauge_counts_environments_without_a_working_second_store(wallet_env):
-    for status, count in (("", 1), ("ok", 0), ("", 0), ("down", 1), ("none", 1)):
+    push(wallet_env)
+    assert next(metrics.collect()).samples[0].value == 1
+    wallet_env.sync(software="0.6.0")
+    for status, count in (("ok", 0), ("", 0), ("down", 1), ("none", 1)):
         push(wallet_env, status=status)
         assert next(metrics.collect()).samples[0].value == count
 

@@ -121,6 +121,16 @@ def test_R26_under_rules_1_only_a_copied_set_can_replace_the_active_set(rig):
     assert rig.in_file(wallet).hashes == {hash_of(device.held(second))}
 
 
+def test_R26_no_set_is_activated_on_the_disk_alone_beside_a_copied_rival(rig):
+    device = OldDevice(rig, UserWallet(rig))
+    first = device.run("create")
+    rivals = [device.run("refresh", first) for _ in range(2)]
+    with rig.store_down():
+        assert refusal(device.run, "sign", rivals[0]) == "second_store_down"
+        assert device.run("sign", first)
+    assert device.run("sign", rivals[0])
+
+
 def test_a_hanging_write_that_arrives_late_undoes_no_revocation(rig, wallet, monkeypatch):
     stolen, released, write = wallet.add_device(), Event(), second_store.write_new_private_file
     real_write = rig.store.second.write
@@ -140,7 +150,7 @@ def test_a_hanging_write_that_arrives_late_undoes_no_revocation(rig, wallet, mon
     assert (wallet.state.counter, refusal(wallet.signs, room.dealt[0])) == (4, "set_not_live")
 
 
-def test_an_old_disk_without_its_store_serves_no_revoked_device(rig, wallet):
+def test_R32_an_old_disk_without_its_store_serves_no_revoked_device(rig, wallet):
     stolen = wallet.add_device()
     old_disk, old_backup, old_store = rig.copy_disk(), rig.back_up(), rig.copy_store()
     witness = wallet.run("revoke", wallet.device, target=id_of(stolen))["state"]
@@ -182,7 +192,7 @@ def test_each_store_repairs_the_other_unless_it_may_be_older(rig, wallet):
     assert wallet.signs(wallet.device)
     assert refusal(rig.store.second.write, record_name(wallet.id), 1, b"late") == "second_store_down"
     rig.files_of(wallet)[0].write_bytes(b"damaged")
-    rig.store.sweep(read_all=True)
+    rig.signer.upkeep.run_once()
     assert len(rig.in_file(wallet).keys) == 2
     # An old record must not pass for a newer revision.
     rig.files_of(wallet)[0].rename(rig.files_of(wallet)[0].with_suffix(".9"))
