@@ -3,7 +3,7 @@ import { randomBytes } from "@noble/hashes/utils.js";
 import { readBackup, writeBackup } from "../backups/contents.js";
 import { parseFile } from "../backups/file_format.js";
 import { type BackupSecret, SecretNeeded } from "../backups/secrets.js";
-import { ceremonyFailed, noShare } from "../errors.js";
+import { ceremonyFailed, noShare, WalletError } from "../errors.js";
 import { at } from "../mpc/collections.js";
 import { PeerLeft } from "../rooms/room_channel.js";
 import type { Call } from "../wallets/call.js";
@@ -152,6 +152,7 @@ export async function revoke(call: Call, record: StateRecord, target: string, pr
   const isListed = () => listedDevices(record).some(({ device_id }) => device_id === target);
   const isOwn = ownDevices(record).some(({ device_id }) => device_id === target);
   if (!isOwn && !usableDevice(record)) throw noShare(record.id);
+  if (target === usableDevice(record)?.device_id) await finishRevocations(call, record);
   // A revocation that needs the secret is remembered only once the user has given it.
   if (!isOwn && !stateOf(record)?.guarded) await remember(true);
   await retrying(call, async (isRetry) => {
@@ -174,6 +175,15 @@ export async function revoke(call: Call, record: StateRecord, target: string, pr
     }
   });
   return { confirmed: !isListed() };
+}
+
+/** After a logout, this device could no longer repeat its unconfirmed revocations of other devices. */
+async function finishRevocations(call: Call, record: StateRecord): Promise<void> {
+  for (const target of record.revoking) await revoke(call, record, target);
+  if (record.revoking.length) {
+    const message = "The revocation of another device is not confirmed yet. Log out later.";
+    throw new WalletError("refused", message, "second_store_down");
+  }
 }
 
 export async function logOut(call: Call, record: StateRecord, provesBackup: boolean) {

@@ -67,11 +67,21 @@ const tolerate = (step: Promise<unknown>) =>
   );
 
 async function repair(call: Call, record: StateRecord): Promise<void> {
-  for (const target of record.revoking) await tolerate(revoke(call, record, target));
+  let needed: SecretNeeded | undefined;
+  for (const target of record.revoking.filter((id) => !record.blocked.includes(id))) {
+    try {
+      await revoke(call, record, target);
+    } catch (error) {
+      if (isFatal(error)) throw error;
+      if (error instanceof SecretNeeded) needed = error;
+    }
+  }
   const own = usableDevice(record);
   if (!own) return;
   if (record.stale.includes(own.hash) && !own.set.banned) await tolerate(refreshDevice(call, record));
   await tolerate(syncFiles(call, record));
+  // The revoked device still signs, which justifies a prompt.
+  if (needed) throw new SecretNeeded({ ...needed.request, fallback: await confirm(call, record) });
 }
 
 /** Return the wallet once the user is known to have the secret of its backup. */

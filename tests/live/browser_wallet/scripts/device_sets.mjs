@@ -35,14 +35,18 @@ test("two devices sign in turns, and a refresh does not escape a revocation", as
   await (await laptop.restoreWallet({ walletId: wallet.id, password })).signMessage("hello");
 });
 
-test("a withheld revocation is repeated at the next page load", async () => {
-  const { laptop, wallet, open } = await newUser();
-  const phone = await open();
-  const [, { id }] = await wallet.listDevices();
-  await withholdingCommit((signal) => wallet.revokeDevice(id, { signal }));
-  assert.deepEqual((await wallet.status()).pendingRevocations, [id]);
-  await laptop.openWallet({ chain });
-  await assert.rejects(phone.signMessage("hello"), { code: "no_share" });
+test("a withheld revocation is repeated at the next page load, and before a logout", async () => {
+  const { laptop, wallet, open } = await newUser({ requireBackupSecret: true });
+  const secret = { password: () => password };
+  for (const next of [() => laptop.openWallet({ chain, ...secret }), () => wallet.logOut(secret)]) {
+    const phone = await open();
+    const [, { id }] = await wallet.listDevices();
+    await withholdingCommit((signal) => wallet.revokeDevice(id, { password, signal }));
+    await laptop.openWallet({ chain, password: () => null });
+    assert.deepEqual((await wallet.status()).pendingRevocations, [id]);
+    await next();
+    await assert.rejects(phone.signMessage("hello"), { code: "no_share" });
+  }
 });
 
 test("a logout needs a stored backup that opens, even beside a cleared browser", async () => {

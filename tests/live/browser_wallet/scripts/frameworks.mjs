@@ -20,7 +20,10 @@ async function assertOpens(url, user) {
   page.on("request", (request) => request.isNavigationRequest() && loads.push(request));
   await page.goto(url);
   const shown = await page.waitForFunction(() => document.querySelector("output")?.textContent);
-  assert.deepEqual([await shown.jsonValue()], (await listedWallets(user)).map(({ address }) => address));
+  assert.deepEqual(
+    [await shown.jsonValue()],
+    (await listedWallets(user)).map(({ address }) => address),
+  );
   assert.equal(loads.length, 1, "the development server has reloaded the page during the call");
   await page.close();
 }
@@ -65,7 +68,9 @@ for (const bundler of ["--turbopack", "--webpack"]) {
       WALLET_ENVIRONMENT_ID: settings.client.environmentId,
     };
     execFileSync(process.execPath, [NEXT, "build", bundler], { env, stdio: "inherit" });
-    const server = spawn(process.execPath, [NEXT, "start", "--hostname", "127.0.0.1", "--port", "0"], { env });
+    const server = spawn(process.execPath, [NEXT, "start", "--hostname", "127.0.0.1", "--port", "0"], {
+      env,
+    });
     context.after(() => server.kill("SIGKILL"));
     for await (const [output] of on(server.stdout, "data", { close: ["end"] })) {
       const [url] = /http:..127.0.0.1:\d+/.exec(output) ?? [];
