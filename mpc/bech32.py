@@ -22,6 +22,14 @@ def is_segwit_address(text: str, prefix: str) -> bool:
     return _polymod((*_expand_prefix(prefix), *words)) == (_BECH32 if words[0] == 0 else _BECH32M)
 
 
+def read_witness_program(address: str) -> tuple[int, bytes]:
+    """Return the witness version and the program of an address that `is_segwit_address` accepts."""
+    version, *words = map(_ALPHABET.index, address.rpartition("1")[2][:-6])
+    number = sum(word << 5 * position for position, word in enumerate(reversed(words)))
+    size, padding = divmod(5 * len(words), 8)
+    return version, (number >> padding).to_bytes(size)
+
+
 def is_bech32(text: str) -> bool:
     """Return whether `text` is lower-case Bech32 with a valid BIP 173 checksum."""
     prefix, _, data = text.rpartition("1")

@@ -7,7 +7,7 @@ policy and are never guessed. Nothing is omitted: whatever cannot be decoded is 
 
 With `old=True`, a function finds the amounts that release 0.2.0 found, including its mistakes. Nodes of that
 release used those amounts to choose a spending tier, so their receipts are checked against them too. The old
-amounts are never displayed. `approvals_to_pay` can also count as release 0.3.0 did.
+amounts are never displayed. `approvals_to_pay` can also count as releases 0.3.0 and 0.5.0 did.
 """
 
 from __future__ import annotations
@@ -69,11 +69,12 @@ class Effect:
     """The base class for one thing that a signature does.
 
     `via` lists the Safes through whose transactions the effect is reached, outermost first. `is_new`
-    marks a form that release 0.3.0 could not decode.
+    marks a form that release 0.3.0 could not decode, and `is_newest` a form that release 0.5.0 could not.
     """
 
     via: tuple[str, ...] = ()
     is_new: bool = False
+    is_newest: bool = False
 
 
 @dataclass(frozen=True)
@@ -96,6 +97,7 @@ class PaymentEffect(Effect):
     memos: tuple[str, ...] = ()
     added: int = 0
     is_new: bool = False
+    is_newest: bool = False
 
 
 @dataclass(frozen=True)
@@ -165,6 +167,7 @@ class OperationEffect(Effect):
     data: bytes = b""
     value: int = 0
     is_new: bool = False
+    is_newest: bool = False
 
 
 @dataclass(frozen=True)
@@ -312,6 +315,10 @@ class Book:
             # Deriving accounts is slow, so a long list is searched only for the address book's own tokens.
             if len(owners) <= 100 or (chain, token) in self.tokens:
                 owner = next((each for each in owners if address[14:] in token_accounts(each, token)), "")
+        if address.startswith("tb1") and (chain, owner) not in self.recipients:
+            # On regtest, the address of the same script has another prefix and another checksum.
+            same = (each for _, each in self.recipients if each[:-6] == f"bcrt{address[2:-6]}")
+            owner = next(same, owner)
         if (chain, owner) in self.recipients:
             return f"{self.recipients[chain, owner]} ({address})"
         if (chain, owner) in self.memos:
@@ -386,17 +393,24 @@ def address_ends(address: str) -> tuple[str, str]:
 
 
 def approvals_to_pay(
-    policy: Mapping[str, Any], payloads: Sequence[DecodedPayload], *, before_0_4: bool = False
+    policy: Mapping[str, Any],
+    payloads: Sequence[DecodedPayload],
+    *,
+    before_0_4: bool = False,
+    before_0_6: bool = False,
 ) -> int:
     """Return the approvals that the policy's spending tiers require for these payloads together, or 0.
 
-    `before_0_4` leaves out the forms, coins and fees that release 0.4.0 added.
+    `before_0_4` leaves out the forms, coins and fees that release 0.4.0 added. `before_0_6` counts as
+    releases 0.4.0 and 0.5.0 did.
     """
     book, paid = Book.of(policy, before_0_4=before_0_4), dict[str, Fraction]()
-    unknown = False
+    unknown, before_0_6 = False, before_0_6 or before_0_4
+    if before_0_6:
+        payloads = [replace(each, effects=each.former or each.effects) for each in payloads]
     for effect, signer in ((effect, payload.signer) for payload in payloads for effect in payload.effects):
         listed = CallCounter(policy.get("calls", []), book, effect, signer).count()
-        if before_0_4 and effect.is_new:
+        if (before_0_4 and effect.is_new) or (before_0_6 and effect.is_newest):
             listed = [(None, None)]
         elif before_0_4 and isinstance(effect, PaymentEffect) and effect.added:
             listed = [(effect.asset, effect.amount - effect.added)]
@@ -1886,7 +1900,7 @@ def decode_solana_steps(steps: Sequence[SolanaStep], old: bool) -> Iterator[Effe
             effects = [TextEffect(text, is_memo=True, is_new=step.program == NEW_MEMO_PROGRAM)]
         elif step.program == STAKE_PROGRAM:
             effects = decode_stake_step(step)
-        elif rest and (effects := decode_new_stake_account(step, rest[0])):
+        elif rest and (effects := decode_new_account(step, rest[0])):
             rest.pop(0)
         yield from effects or [ContractCallEffect("Solana", step.program, step.data[:8].hex())]
 
@@ -1905,6 +1919,11 @@ def decode_token_step(step: SolanaStep, created: Mapping[str, tuple[str, str]], 
             return [PaymentEffect(SOL, rent, owner.address, step.payer(0), rent=True)]
         action = "create a token account for a rent of at most"
         return [OperationEffect("Solana", action, SOL, rent, (owner,), outgoing=True, account=step.payer(0))]
+    if not old and step.program == TOKEN_PROGRAMS[1] and step.is_transfer(b"\x1a\1", 19, 4, old):
+        # TransferCheckedWithFee is TransferChecked, followed by the part of the amount that is withheld.
+        checked: list[Any] = decode_token_step(replace(step, data=b"\x0c" + step.data[2:11]), created, old)
+        fee = format_decimal(from_little(step.data[11:]), step.data[10])
+        return [replace(checked[0], is_newest=True), DetailEffect("withheld transfer fee", fee), *checked[1:]]
     # TransferChecked has a source, a mint, a destination and an authority. Transfer lacks the mint.
     if step.is_transfer(b"\x0c", 10, 4, old):
         asset, count = Asset("Solana", step.address(1), decimals=step.data[9]), 4
@@ -1949,17 +1968,24 @@ def decode_stake_step(step: SolanaStep) -> list[Effect]:
     return [replace(effect, asset=SOL, amount=from_little(step.data[4:])) if step.data[4:] else effect]
 
 
-def decode_new_stake_account(create: SolanaStep, setup: SolanaStep) -> list[Effect]:
-    """Return the effects of creating a stake account and at once initializing it or splitting into it."""
+def decode_new_account(create: SolanaStep, setup: SolanaStep) -> list[Effect]:
+    """Return the effects of creating a stake or nonce account and at once setting it up."""
     data, count = create.data, len(create.places)
     is_plain = data[:4] == bytes(4) and (len(data), count) == (52, 2)
     has_seed = data[:4] == b"\3\0\0\0" and len(data) == 92 + from_little(data[36:44]) and count in (2, 3)
-    if (create.program, setup.program) != (SYSTEM_PROGRAM, STAKE_PROGRAM) or not (is_plain or has_seed):
+    size = {STAKE_PROGRAM: 200, SYSTEM_PROGRAM: 80}.get(setup.program)
+    if create.program != SYSTEM_PROGRAM or not (is_plain or has_seed):
         return []
-    if (from_little(data[-40:-32]), public.base58(data[-32:])) != (200, STAKE_PROGRAM):
+    if (from_little(data[-40:-32]), public.base58(data[-32:])) != (size, setup.program):
         return []
     lamports, account, payer = from_little(data[-48:-40]), create.address(1), create.payer(0)
     form = setup.data[:4], len(setup.data), len(setup.places)
+    if setup.program == SYSTEM_PROGRAM:
+        # InitializeNonceAccount has the authority, who can withdraw everything.
+        authority = Party("nonce authority", public.base58(setup.data[4:36]), own=False, receives=True)
+        effect = OperationEffect("Solana", "create a nonce account with", SOL, lamports, (authority,), True)
+        effect = replace(effect, details=(("new nonce account", account),), account=payer, is_newest=True)
+        return [effect] if form == (b"\6\0\0\0", 36, 3) and setup.address(0) == account else []
     if form == (b"\3\0\0\0", 12, 3) and setup.address(1) == account:
         return [*[PaymentEffect(SOL, lamports, account, payer)] * (lamports > 0), *decode_stake_step(setup)]
     # Initialize has two authorities and a lockup, whose time and epoch must be zero.
@@ -2838,6 +2864,19 @@ class Spend:
         test = all(each.on_test for each in self.keys if each)
         return TEST_BTC if test else BTC
 
+    def without_deposits(self) -> Spend:
+        """Return the spend in which a receiving address takes as change only what its own inputs bring."""
+        change, left = list(self.change), dict[bytes, int]()
+        for at, coin in enumerate(self.spent):
+            left[coin.script] = left.get(coin.script, 0) + (coin.amount if self.keys[at] else 0)
+        for at, output in enumerate(self.transaction.outputs):
+            if (key := change[at]) and key.path[-2:-1] == (0,):
+                if (rest := left.get(output.script, 0) - output.amount) < 0:
+                    change[at] = None
+                else:
+                    left[output.script] = rest
+        return replace(self, change=change)
+
     def effects(self) -> Iterator[Effect]:
         """Yield the payments and everything that cannot be decoded, with the fee last."""
         if self.mixed:
@@ -2998,7 +3037,8 @@ class DecodedPayload:
     """A decoded message or payload.
 
     `items` are the intent's items that are signed for it. `lines` lists its content for display. `spend` is
-    set for a PSBT. `signer` is the EVM address of the signing key, if an effect needs it.
+    set for a PSBT. `signer` is the EVM address of the signing key, if an effect needs it. `former` has the
+    effects that releases before 0.6.0 counted, or is empty if they counted `effects`.
     """
 
     items: Sequence[Mapping[str, Any]]
@@ -3006,6 +3046,7 @@ class DecodedPayload:
     lines: Sequence[str] = ()
     spend: Spend | None = None
     signer: str = ""
+    former: Sequence[Effect] = ()
 
 
 # For each payload type, the schemes that its chain accepts and the hash that it applies ("" for any).
@@ -3030,7 +3071,8 @@ def readings(intent: Mapping[str, Any], old: bool = False) -> list[DecodedPayloa
     sign = intent["sign"]
     payloads = sign.get("payloads")
     if payloads is None:
-        return [decode_plain_payload(intent, item["message"], item, old) for item in sign["items"]]
+        plain = [decode_plain_payload(intent, item["message"], item, old) for item in sign["items"]]
+        return plain if old else [count_once(sign, at, each) for at, each in enumerate(plain)]
     decoded = []
     for position, payload in enumerate(payloads):
         field_path, kind = f"intent.sign.payloads[{position}]", payload["as"]
@@ -3070,6 +3112,21 @@ def readings(intent: Mapping[str, Any], old: bool = False) -> list[DecodedPayloa
     signed = [item for each in decoded for item in each.items]
     public.require(signed == sign["items"], "intent.sign.items", "do not match the payloads")
     return decoded
+
+
+def count_once(sign: Mapping[str, Any], at: int, payload: DecodedPayload) -> DecodedPayload:
+    """Return the payload of item `at`. A Solana message that several keys sign counts at its first item."""
+    items = sign["items"]
+    same = [place for place, item in enumerate(items) if item["message"] == items[at]["message"]]
+    last = payload.effects[-1]
+    is_solana = isinstance(last, PaymentEffect) and last.asset == SOL
+    if not is_solana or len({tuple(items[place]["path"]) for place in same}) == 1:
+        return payload
+    effects = decode_message(sign["scheme"], sign["hash"], bytes.fromhex(items[at]["message"]), False)
+    takeovers = payload.effects[: -len(effects)]
+    if at > same[0]:
+        effects = [DetailEffect("further signature for message", str(same[0] + 1))]
+    return replace(payload, effects=[*takeovers, *effects], former=payload.effects)
 
 
 def decode_typed_payload(
@@ -3118,7 +3175,8 @@ def secp256k1_root(intent: Mapping[str, Any]) -> public.ExtendedKey:
 def decode_psbt_payload(intent: Mapping[str, Any], data: bytes, old: bool = False) -> DecodedPayload:
     """Decode a PSBT payload."""
     spend = Spend.read(data, secp256k1_root(intent), intent["sign"]["scheme"], old)
-    return DecodedPayload(spend.items(), list(spend.effects()), list(spend.lines()), spend)
+    effects = list((spend if old else spend.without_deposits()).effects())
+    return DecodedPayload(spend.items(), effects, list(spend.lines()), spend, former=list(spend.effects()))
 
 
 def decode_plain_payload(
@@ -3132,8 +3190,9 @@ def decode_plain_payload(
         signer = find_signer(intent, item)
         effects = mark_signer(effects, signer)
         details = [one for each in effects if isinstance(each, OperationEffect) for one in each.details]
-        why = f"the signing address {signer} becomes a stake account, which others may control"
-        effects[:0] = [UnknownEffect(why)] * details.count(("new stake account", signer))
+        for kind in ("stake account", "nonce account"):
+            why = f"the signing address {signer} becomes a {kind}, which others may control"
+            effects[:0] = [UnknownEffect(why)] * details.count((f"new {kind}", signer))
     lines = [line for each in effects if isinstance(each, TextEffect) for line in each.text.split("\n")]
     return DecodedPayload([item], effects, lines, signer=signer)
 

@@ -328,7 +328,7 @@ SIGN_FIELDS: Mapping[str, Check] = {
 }
 PAYLOAD: Mapping[str, Check] = {
     "as": one_of("evm", "evm-typed", "evm-userop", "psbt", "solana", "raw"),
-    "data": hex_text(96 * 1024, empty=True),
+    "data": hex_text(224 * 1024, empty=True),
     "path": PATH,
 }
 
@@ -1562,8 +1562,9 @@ def required_votes(
             reader is not None, "quorate_read.py", "is missing: copy it into the same folder as this program"
         )
         payloads = reader.readings(intent, allows_nodes_before(intent, [0, 3, 0]))
-        before_0_4 = allows_nodes_before(intent, [0, 4, 0])
-        needed = max(needed, reader.approvals_to_pay(policy, payloads, before_0_4=before_0_4))
+        before_0_4, before_0_6 = (allows_nodes_before(intent, [0, minor, 0]) for minor in (4, 6))
+        by_tiers = reader.approvals_to_pay(policy, payloads, before_0_4=before_0_4, before_0_6=before_0_6)
+        needed = max(needed, by_tiers)
     needed = max(needed, intent.get("history", {}).get("approvals", 0))
     source = RequiredVote("source", intent["eligible"], needed)
     if intent["type"] in ("PolicyChange", "Sign", "Export", "Erase"):

@@ -8,22 +8,38 @@ from collections import Counter
 from collections.abc import Iterable
 
 from chains.bitcoin.key_finder import ScriptKey
+from chains.bitcoin.transfers import CHANGE, RECEIVING
 
 # Bitcoin Core initially watches this many addresses of a descriptor (its default keypool).
 MAX_INDEX = 1000
 _LEGACY_MAX_INDEX = 1_000_000
-# The branches of receiving addresses and of change addresses.
-_BRANCHES = 0, 1
 
 # The vault's key of an input or output, None for other people's, and the amount in satoshis.
 Coin = tuple[ScriptKey | None, int]
 
 
-def find_change(inputs: Iterable[Coin], outputs: Iterable[Coin]) -> tuple[ScriptKey | None, ...]:
-    """Return the key of each output that is change, and None for each payment.
+def find_change(inputs: Iterable[Coin], returned: Iterable[Coin]) -> tuple[ScriptKey | None, ...]:
+    """Return the key of each output that is change, and None for each payment, given `find_returned`'s keys.
 
-    Change goes to a standard account on the inputs' network, or back to another account up to the amount that
-    the inputs of that account contribute.
+    A receiving address may be a customer's, who is credited for what arrives there. Such an address therefore
+    takes as change only what it has contributed itself.
+    """
+    contributed = Counter[ScriptKey | None]()
+    for key, amount in inputs:
+        contributed[key] += amount
+    change = []
+    for key, amount in returned:
+        is_payment = key and key.path[-2:-1] == (RECEIVING,) and amount > contributed[key]
+        contributed[key] -= 0 if is_payment else amount
+        change.append(None if is_payment else key)
+    return tuple(change)
+
+
+def find_returned(inputs: Iterable[Coin], outputs: Iterable[Coin]) -> tuple[ScriptKey | None, ...]:
+    """Return the key of each output that a wallet of the vault finds again, and None for the others.
+
+    Such an output goes to a standard account on the inputs' network, or back to another account up to the
+    amount that the inputs of that account contribute.
     """
     contributed, networks = Counter[object](), set()
     for key, amount in inputs:
@@ -57,6 +73,6 @@ def legacy_change(
 
 def is_watched(key: ScriptKey, max_index: int = MAX_INDEX) -> bool:
     """Return whether a wallet that knows the key's account looks at the key's branch and index."""
-    return all(step in _BRANCHES for step in key.path[-2:-1]) and all(
+    return all(step in (RECEIVING, CHANGE) for step in key.path[-2:-1]) and all(
         step < max_index for step in key.path[-1:]
     )

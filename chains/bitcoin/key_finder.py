@@ -91,17 +91,17 @@ class KeyFinder:
         if kind is None or len(claimed_paths) != 1:
             return None
         for path in _candidate_paths(kind, *claimed_paths):
-            public = self._derive(path).key
+            public = self.derive(path).key
             if kind.script(public) == output:
                 return ScriptKey(kind, path, public)
         return None
 
-    def _derive(self, path: KeyPath) -> ExtendedPublicKey:
+    def derive(self, path: KeyPath) -> ExtendedPublicKey:
         """Derive the key at `path`, with a cache because neighbouring keys share most of their path."""
         if not path:
             return self.root
         if path not in self._derived:
-            self._derived[path] = self._derive(path[:-1]).child(path[-1])
+            self._derived[path] = self.derive(path[:-1]).child(path[-1])
         return self._derived[path]
 
 

@@ -34,7 +34,7 @@ _AMOUNT, _SCRIPT = b"\3", b"\4"
 # The field types that hold the derivation path of a key: first for ECDSA, then for Taproot.
 INPUT_KEYS, OUTPUT_KEYS = (b"\x06", b"\x16"), (b"\x02", b"\x07")
 
-_LOCK_TIME_THRESHOLD = 500_000_000  # A smaller lock time is a block height.
+LOCK_TIME_THRESHOLD = 500_000_000  # A smaller lock time is a block height.
 # A serialized Taproot output: the amount, the script's length, the witness version and the key's length.
 _TAPROOT = re.compile(rb".{8}\x22\x51\x20", re.DOTALL)
 _PUBLIC_KEY_SIZES = (33, 65)
@@ -120,10 +120,8 @@ _INPUT: Mapping[bytes, _FieldSpec] = {
     _TXID: _FieldSpec(values=(32,), version=2, required=True),
     _INDEX: _FieldSpec(values=(4,), version=2, required=True),
     _SEQUENCE: _FieldSpec(values=(4,), version=2),
-    _AFTER_TIME: _FieldSpec(
-        values=(4,), version=2, read=_lock_time_check(range(_LOCK_TIME_THRESHOLD, 2**32))
-    ),
-    _AFTER_HEIGHT: _FieldSpec(values=(4,), version=2, read=_lock_time_check(range(1, _LOCK_TIME_THRESHOLD))),
+    _AFTER_TIME: _FieldSpec(values=(4,), version=2, read=_lock_time_check(range(LOCK_TIME_THRESHOLD, 2**32))),
+    _AFTER_HEIGHT: _FieldSpec(values=(4,), version=2, read=_lock_time_check(range(1, LOCK_TIME_THRESHOLD))),
     TAPROOT_SIGNATURE: _FieldSpec(values=(64, 65)),
     _TAPROOT_SCRIPT_SIGNATURE: _FieldSpec((64,), (64, 65)),
     # The control block of BIP 341, which locates a script in a tree of at most 128 levels.
@@ -192,6 +190,13 @@ class Psbt:
         if reader.take_rest():
             raise DecodeError("the PSBT has trailing bytes")
         return parsed
+
+    @classmethod
+    def create(
+        cls, transaction: BitcoinTransaction, inputs: Iterable[PsbtMap], outputs: Iterable[PsbtMap]
+    ) -> "Psbt":
+        """Return the PSBT of version 0 for an unsigned transaction."""
+        return cls(0, {_UNSIGNED: transaction.encode()}, tuple(inputs), tuple(outputs), transaction)
 
     def encode(self) -> bytes:
         parts = (self.common, *self.inputs, *self.outputs)

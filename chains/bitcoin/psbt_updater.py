@@ -1,4 +1,4 @@
-"""The PSBT Updater role of BIP 174: supplies the key paths that the creator of a PSBT may not know.
+"""The Creator and Updater roles of BIP 174: the PSBT of a transfer, and the key paths that a PSBT lacks.
 
 The coordinator adds the paths, and the nodes verify them.
 """
@@ -8,11 +8,12 @@ from dataclasses import replace
 from functools import lru_cache
 
 from chains.bitcoin import psbt
-from chains.bitcoin.key_finder import P2TR, KeyFinder, ScriptKey, ScriptType, detect_script_type
+from chains.bitcoin.key_finder import P2TR, P2WPKH, KeyFinder, ScriptKey, ScriptType, detect_script_type
 from chains.bitcoin.psbt import INPUT_KEYS, OUTPUT_KEYS, KeyPath, Psbt, PsbtMap
 from chains.bitcoin.serialization import u32
 from chains.bitcoin.spend import input_keys, next_scheme, spent_outputs
-from chains.bitcoin.transaction import TxOutput
+from chains.bitcoin.transaction import BitcoinTransaction, TxInput, TxOutput
+from chains.bitcoin.transfers import SEQUENCE, VERSION
 from chains.decoders.effects import DecodeError
 from chains.schemes import BIP340
 from mpc.xpub import HARDENED, ExtendedPublicKey
@@ -20,6 +21,28 @@ from mpc.xpub import HARDENED, ExtendedPublicKey
 # The number of addresses that are searched in each branch of each network. Deriving them takes about a tenth
 # of a second.
 ADDRESS_SEARCH_LIMIT = 100
+
+
+def build_psbt(
+    root: ExtendedPublicKey,
+    coins: Sequence[tuple[bytes, int, KeyPath]],
+    payments: Sequence[TxOutput],
+    change: Sequence[tuple[KeyPath, int]],
+) -> Psbt:
+    """Return the PSBT of a transfer. A coin is its parent transaction, its position there, and its path."""
+    finder, inputs, input_maps, outputs = KeyFinder(root), [], [], [*payments]
+    output_maps: list[PsbtMap] = [{} for _ in payments]
+    for data, position, path in coins:
+        parent = BitcoinTransaction.parse(data).without_witnesses()
+        origin = _key_origin_field(ScriptKey(P2WPKH, path, finder.derive(path).key), root, INPUT_KEYS)
+        inputs.append(TxInput(parent.txid, position, SEQUENCE))
+        spent = parent.outputs[position].encode()
+        input_maps.append({psbt.NON_WITNESS_UTXO: parent.encode(), psbt.WITNESS_UTXO: spent, **origin})
+    for path, amount in change:
+        key = ScriptKey(P2WPKH, path, finder.derive(path).key)
+        outputs.append(TxOutput(amount, P2WPKH.script(key.public)))
+        output_maps.append(_key_origin_field(key, root, OUTPUT_KEYS))
+    return Psbt.create(BitcoinTransaction(VERSION, tuple(inputs), tuple(outputs), 0), input_maps, output_maps)
 
 
 def add_key_paths(data: bytes, root: ExtendedPublicKey) -> bytes:

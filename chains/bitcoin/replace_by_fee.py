@@ -9,10 +9,8 @@ from chains.bitcoin.change_outputs import is_watched
 from chains.bitcoin.psbt import Psbt, key_origins_for_output
 from chains.bitcoin.spend import BitcoinSpend
 from chains.bitcoin.transaction import TxOutput
+from chains.bitcoin.transfers import DUST
 
-# Bitcoin nodes do not relay an output that is worth less than it costs to spend. This is Bitcoin Core's dust
-# limit for the largest script type.
-_DUST = 546
 # The maximum number of bytes that signing adds to an input.
 _MAX_SIGNATURE_SIZE = 108
 
@@ -32,13 +30,13 @@ def build_replacement(stuck: BitcoinSpend, increase: int, *, call_off: bool) -> 
             "the transaction also spends other people's coins, and they would have to sign again"
         )
     outputs = list(zip(stuck.psbt.transaction.outputs, stuck.psbt.outputs, strict=True))
-    change = [index for index, key in enumerate(stuck.change) if key]
+    # Some wallets send their change to a receiving address.
+    keys = stuck.change if any(stuck.change) else stuck.returned
+    change = [index for index, key in enumerate(keys) if key]
     if call_off:
         # Pay to a change address or to the address of an input. Prefer a standard account, because only there
         # does any amount count as change.
-        destinations = [
-            (stuck.change[index], outputs[index][0].script, outputs[index][1]) for index in change
-        ]
+        destinations = [(keys[index], outputs[index][0].script, outputs[index][1]) for index in change]
         inputs = zip(stuck.keys, stuck.spent, stuck.psbt.inputs, strict=True)
         destinations += [(key, spent.script, key_origins_for_output(fields)) for key, spent, fields in inputs]
         standard = (
@@ -57,7 +55,7 @@ def build_replacement(stuck: BitcoinSpend, increase: int, *, call_off: bool) -> 
     # BIP 125, rule 4: the replacement must pay for its own relay, at one satoshi per byte.
     size = len(stuck.psbt.transaction.encode()) + _MAX_SIGNATURE_SIZE * len(stuck.keys)
     remaining = output.amount - max(increase, size)
-    if remaining < _DUST:
+    if remaining < DUST:
         raise NotReplaceableError(
             "too little of the transaction's amount returns to the vault to pay a higher fee"
         )

@@ -9,7 +9,7 @@ from typing import Self
 
 from chains import addresses
 from chains.bitcoin import psbt, script
-from chains.bitcoin.change_outputs import find_change, legacy_change
+from chains.bitcoin.change_outputs import Coin, find_change, find_returned, legacy_change
 from chains.bitcoin.key_finder import P2PKH, P2TR, KeyFinder, ScriptKey, has_test_coin_type
 from chains.bitcoin.psbt import Psbt, PsbtMap
 from chains.bitcoin.psbt_finalizer import finalize_psbt, unsigned_script_types
@@ -79,11 +79,20 @@ class BitcoinSpend:
         return spend
 
     @cached_property
+    def returned(self) -> tuple[ScriptKey | None, ...]:
+        """Return the key of each output that stays in the vault. Before release 0.6.0, all were change."""
+        outputs = self.psbt.transaction.outputs
+        return find_returned(_as_coins(self.keys, self.spent), _as_coins(self.output_keys, outputs))
+
+    @cached_property
     def change(self) -> tuple[ScriptKey | None, ...]:
         """Return the key of each output that is change, and None for each payment."""
-        inputs = zip(self.keys, (each.amount for each in self.spent), strict=True)
-        outputs = zip(self.output_keys, (each.amount for each in self.psbt.transaction.outputs), strict=True)
-        return find_change(inputs, outputs)
+        outputs = self.psbt.transaction.outputs
+        return find_change(_as_coins(self.keys, self.spent), _as_coins(self.returned, outputs))
+
+    @property
+    def has_payment(self) -> bool:
+        return None in self.change
 
     @property
     def mixes_networks(self) -> bool:
@@ -126,13 +135,21 @@ class BitcoinSpend:
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
         """Return the payments and warnings of the transaction, with the fee last."""
+        return self._checked_effects(self.change)
+
+    @cached_property
+    def former_effects(self) -> tuple[Effect, ...]:
+        """Return the effects with the change outputs that releases 0.3.0 to 0.5.0 found."""
+        return self._checked_effects(self.returned)
+
+    def _checked_effects(self, changes: Sequence[ScriptKey | None]) -> tuple[Effect, ...]:
         mixed = [
             UnknownEffect(
                 "the transaction mixes testnet and mainnet derivation paths, so real coins may appear as"
                 " test coins"
             )
         ]
-        return *(mixed if self.mixes_networks else ()), *self._effects(self.change)
+        return *(mixed if self.mixes_networks else ()), *self._effects(changes)
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
@@ -165,7 +182,7 @@ class BitcoinSpend:
     def _lines(self) -> Iterator[str]:
         for name, outputs, keys in (
             ("Input", self.spent, self.keys),
-            ("Output", self.psbt.transaction.outputs, self.change),
+            ("Output", self.psbt.transaction.outputs, self.returned),
         ):
             for index, (output, key) in enumerate(zip(outputs, keys, strict=True)):
                 ownership = f" (belongs to this vault, {path_text(key.path)})" if key else ""
@@ -272,6 +289,10 @@ def next_scheme(keys: Sequence[ScriptKey | None], parsed: Psbt) -> str:
     if not kinds:
         return ""
     return BIP340 if kinds == {P2TR} else ECDSA
+
+
+def _as_coins(keys: Sequence[ScriptKey | None], outputs: Sequence[TxOutput]) -> Iterator[Coin]:
+    return zip(keys, (each.amount for each in outputs), strict=True)
 
 
 def _total_amount(outputs: Sequence[TxOutput]) -> int:

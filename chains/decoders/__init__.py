@@ -12,4 +12,5 @@ the approvals that a node of that release demands (`wire.policy.required_approva
 time from approving more (`RuleInput.as_of`). They are never displayed, and never allow anything.
 
 A decoder that learns a new form sets `since` in its effects, so that existing rules do not approve it.
+Where release 0.6.0 counts a known form differently, a payload has the older count as `former_effects`.
 """

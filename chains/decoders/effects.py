@@ -12,8 +12,8 @@ from dataclasses import dataclass, field, replace
 NETWORK = "the network"
 # The token allowance that permits any amount.
 UNLIMITED = 2**256 - 1
-# The newest version of policy.toml that decodes more, and the version that release 0.3.0 introduced.
-LATEST_VERSION, VERSION_OF_0_3 = 4, 3
+# The newest version of policy.toml that decodes more, and the versions of releases 0.4.0 and 0.3.0.
+LATEST_VERSION, VERSION_OF_0_4, VERSION_OF_0_3 = 6, 4, 3
 # The year 10000, in Unix seconds.
 FOREVER = 253_402_300_800
 

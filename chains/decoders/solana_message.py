@@ -138,13 +138,15 @@ class SolanaMessageFormat:
             *(instruction.accounts + instruction.data for instruction in self.instructions),
         )
 
-    def signed(self, signature: Signature) -> bytes | None:
-        """Return the signed transaction for broadcasting, or None unless this key is the only signer."""
-        if self.accounts[: self.signers] != (signature.public_key,):
+    def signed(self, *signatures: Signature) -> bytes | None:
+        """Return the signed transaction for broadcasting, or None unless every signer has signed."""
+        by_key = {each.public_key: each.signature for each in signatures}
+        ordered = [by_key.get(key, b"") for key in self.accounts[: self.signers]]
+        if not all(ordered):
             return None
         if self.version == VERSION_1:
-            return self.encode() + signature.signature
-        return _encode_list([signature.signature]) + self.encode()
+            return self.encode() + b"".join(ordered)
+        return _encode_list(ordered) + self.encode()
 
     @property
     def priority_fee(self) -> int:

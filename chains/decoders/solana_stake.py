@@ -1,5 +1,7 @@
 """Decoder for native staking on Solana (solana.com/docs/references/staking/stake-accounts).
 
+New nonce accounts are decoded here too, because they are created like stake accounts.
+
 A change of an authority or a lockup stays unknown, because it gives away an amount that the message does not
 state.
 """
@@ -30,13 +32,16 @@ _ACCOUNTS_WITHOUT_SYSVARS = {_INITIALIZE: 1, _DELEGATE: 3, _WITHDRAW: 3, _DEACTI
 # These instructions of the system program end with the lamports, the size and the owner of the new account.
 # The second has a base address and a seed before them, and the base is its third account unless it pays.
 _CREATE_ACCOUNT, _CREATE_WITH_SEED = (b"\0\0\0\0", 52, 2), b"\x03\0\0\0"
-_SIZE_AND_OWNER = (200).to_bytes(8, "little") + _STAKE_PROGRAM
+_STAKE_ACCOUNT = (200).to_bytes(8, "little") + _STAKE_PROGRAM
+_NONCE_ACCOUNT = (80).to_bytes(8, "little") + SYSTEM_PROGRAM
+# The data is the authority, and the accounts are the nonce account and two sysvars.
+_INITIALIZE_NONCE = b"\x06\0\0\0", 36, 3
 _SEED_LENGTH_OFFSET, _SIZE_WITHOUT_SEED = 36, 92
 _NEW_ACCOUNT = "new stake account"
 
 
 class _Funding(NamedTuple):
-    """The creation of an empty stake account, which belongs to whoever initializes it first."""
+    """The creation of an empty account, which belongs to whoever initializes it first."""
 
     payer: Account
     account: Account
@@ -44,8 +49,10 @@ class _Funding(NamedTuple):
 
 
 def decode_new_account(first: ResolvedInstruction, second: ResolvedInstruction) -> list[Effect] | None:
-    """Return the effects of two instructions that create and set up one stake account, or else None."""
-    funding = _parse_funding(first)
+    """Return the effects of two instructions that create and set up one account, or else None."""
+    if second.program == SYSTEM_PROGRAM:
+        return _decode_nonce_account(first, second)
+    funding = _parse_funding(first, _STAKE_ACCOUNT)
     if funding is None or second.program != _STAKE_PROGRAM:
         return None
     if second.matches(_SPLIT) and second.accounts[1] == funding.account:
@@ -78,6 +85,19 @@ def decode_new_account(first: ResolvedInstruction, second: ResolvedInstruction) 
     ]
 
 
+def _decode_nonce_account(first: ResolvedInstruction, second: ResolvedInstruction) -> list[Effect] | None:
+    """Return the creation of a nonce account, whose authority can withdraw the whole amount."""
+    funding = _parse_funding(first, _NONCE_ACCOUNT)
+    if funding is None or not second.matches(_INITIALIZE_NONCE) or second.accounts[0] != funding.account:
+        return None
+    authority = Party("nonce authority", b58encode(second.data[4:]), receives=True)
+    effect = OperationEffect(
+        CHAIN, "create a nonce account with", SOL, funding.lamports, (authority,), since=6
+    )
+    details = (("new nonce account", funding.account.address),)
+    return [replace(effect, outgoing=True, details=details, account=funding.payer.payer)]
+
+
 def decode_instruction(instruction: ResolvedInstruction) -> list[Effect] | None:
     """Return the effects of an instruction for an existing stake account, or None if it is unknown."""
     if instruction.program != _STAKE_PROGRAM:
@@ -97,27 +117,28 @@ def _match(instruction: ResolvedInstruction, pattern: Pattern) -> int | None:
 
 
 def find_takeovers(effects: Iterable[Effect]) -> Iterator[Effect]:
-    """Yield an unknown effect if the signing address, which `with_signer` has set, becomes a stake account.
+    """Yield an unknown effect if the signing address (`with_signer`) becomes a stake or nonce account.
 
-    Any address without SOL can become one. Its withdraw authority then takes whatever is sent there later.
+    Any address without SOL can become one. Its authority then takes whatever is sent there later.
     """
     for each in effects:
-        if isinstance(each, OperationEffect) and (_NEW_ACCOUNT, each.signer) in each.details:
-            yield UnknownEffect(
-                f"the signing address {each.signer} becomes a stake account, which others may control"
-            )
+        for kind in ("stake account", "nonce account"):
+            if isinstance(each, OperationEffect) and (f"new {kind}", each.signer) in each.details:
+                yield UnknownEffect(
+                    f"the signing address {each.signer} becomes a {kind}, which others may control"
+                )
 
 
-def _parse_funding(instruction: ResolvedInstruction) -> _Funding | None:
+def _parse_funding(instruction: ResolvedInstruction, size_and_owner: bytes) -> _Funding | None:
     size = _SIZE_WITHOUT_SEED + instruction.read_u64(_SEED_LENGTH_OFFSET)
     patterns = _CREATE_ACCOUNT, (_CREATE_WITH_SEED, size, 2), (_CREATE_WITH_SEED, size, 3)
     if (
         instruction.program != SYSTEM_PROGRAM
         or not any(map(instruction.matches, patterns))
-        or not instruction.data.endswith(_SIZE_AND_OWNER)
+        or not instruction.data.endswith(size_and_owner)
     ):
         return None
-    lamports = instruction.read_u64(len(instruction.data) - len(_SIZE_AND_OWNER) - 8)
+    lamports = instruction.read_u64(len(instruction.data) - len(size_and_owner) - 8)
     return _Funding(instruction.accounts[0], instruction.accounts[1], lamports)
 
 

@@ -5,7 +5,8 @@ The layouts are those of the programs Token, Token-2022 and Associated Token Acc
 
 from collections.abc import Iterable
 
-from chains.decoders.effects import Asset, Effect, OperationEffect, PaymentEffect
+from chains.amounts import format_decimal
+from chains.decoders.effects import Asset, DetailEffect, Effect, OperationEffect, PaymentEffect
 from chains.decoders.solana_instruction import CHAIN, SOL, Account, ResolvedInstruction
 from chains.solana_token_account import (
     ASSOCIATED_TOKEN_PROGRAM,
@@ -18,6 +19,8 @@ from chains.solana_token_account import (
 
 # The accounts are the source, the mint (only in the checked form), the destination and the authority.
 _TRANSFER, _TRANSFER_CHECKED = (b"\x03", 9, 3), (b"\x0c", 10, 4)
+# Token-2022's TransferCheckedWithFee has the amount, the decimals, and the fee that the recipient loses.
+_TRANSFER_WITH_FEE = b"\x1a\x01", 19, 4
 # The accounts are the token account, the receiver of its SOL and the authority.
 _CLOSE = (b"\x09", 1, 3)
 # The accounts are the payer, the new account, the owner, the mint, the system program and the token program.
@@ -54,10 +57,22 @@ class TokenDecoder:
         elif (references := instruction.match_transfer(_TRANSFER)) is not None:
             source, destination, authority = instruction.accounts[:3]
             token = Asset(CHAIN, self._find_mint(source, destination, authority))
+        elif instruction.matches(_CLOSE):
+            return [_decode_close(instruction)]
         else:
-            return [_decode_close(instruction)] if instruction.matches(_CLOSE) else None
+            return self._decode_transfer_with_fee(instruction)
         recipient = self._find_recipient(destination)
         return [PaymentEffect(token, instruction.read_u64(1), recipient, authority.payer), *references]
+
+    def _decode_transfer_with_fee(self, instruction: ResolvedInstruction) -> list[Effect] | None:
+        references = instruction.match_transfer(_TRANSFER_WITH_FEE)
+        if references is None or instruction.program != TOKEN_2022_PROGRAM:
+            return None
+        _, mint, destination, authority = instruction.accounts[:4]
+        token, amount = Asset(CHAIN, mint.address, decimals=instruction.data[10]), instruction.read_u64(2)
+        payment = PaymentEffect(token, amount, self._find_recipient(destination), authority.payer, since=6)
+        fee = format_decimal(instruction.read_u64(11), instruction.data[10])
+        return [payment, DetailEffect("withheld transfer fee", fee), *references]
 
     def _find_mint(self, source: Account, destination: Account, authority: Account) -> str:
         """Return the mint of a transfer that does not state it. Both accounts must have the same mint."""

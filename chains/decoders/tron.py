@@ -70,6 +70,7 @@ class TronTransaction:
 
     `raw` holds the signed bytes. `call` is None if the parameters of this `type` cannot be decoded.
     `permission` is the id of the owner's permission that signs, which is 0 for the default one.
+    `expires` is in Unix milliseconds.
     """
 
     raw: bytes
@@ -78,6 +79,7 @@ class TronTransaction:
     fee_limit: int
     memo: bytes
     permission: int
+    expires: int
 
     @classmethod
     def parse(cls, message: bytes) -> "TronTransaction":
@@ -91,7 +93,7 @@ class TronTransaction:
             raise DecodeError("the Tron transaction has an invalid type")
         schema = _TYPES.get((contract[1], type))
         call = _parse_call(wrapped[2], schema) if schema else None
-        return cls(message, type, call, raw[18], raw[_MEMO], contract[_PERMISSION])
+        return cls(message, type, call, raw[18], raw[_MEMO], contract[_PERMISSION], raw[8])
 
     def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
         """Yield the effects of the transaction, with the maximum fee last."""

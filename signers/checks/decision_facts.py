@@ -35,7 +35,7 @@ from wire.intents.intent import (
     REFRESH,
     Intent,
 )
-from wire.intents.payloads import DecodedPayload
+from wire.intents.payloads import DecodedPayload, is_repeated
 from wire.signing.conflict_keys import payload_conflict_keys
 from wire.votes.approval import REJECT
 
@@ -189,7 +189,8 @@ def _change_subject(intent: Intent, type: str) -> str:
 
 def _list_payloads(intent: Intent) -> tuple[DecodedPayload, ...]:
     """Return what the intent signs, unless it only cancels or fills nonces: those all look alike."""
-    return () if has_only_empty_transactions(intent) else intent.decoded_payloads
+    payloads = () if has_only_empty_transactions(intent) else intent.decoded_payloads
+    return tuple(each for each in payloads if not is_repeated(each))
 
 
 def _list_veto_keys(intent: Intent) -> set[str]:

@@ -55,7 +55,7 @@ from wire.history.state import Entry, list_chain
 from wire.holders.manifest import Manifest
 from wire.intents.intent import RECOVERY, ROLE_CHANGE, GroupReference, Intent
 from wire.policy.required_approvals import all_voters, required_votes
-from wire.signing.conflict_keys import conflict_keys
+from wire.signing.conflict_keys import recorded_keys
 from wire.summaries.documents import VaultContext
 from wire.trust_anchor import TrustAnchor
 from wire.votes.approval import NodeApproval
@@ -140,14 +140,14 @@ class RequestChecks:
                 return
             # The first entry that allows a call decides its amounts, so the matching rule's come first.
             calls = (*(rule.calls or () if rule else ()), *policy.calls, *request.policy.calls)
-            spending = RuleInput(intent, request.policy.book, store.now()).with_calls(calls)
+            spending = policy.view(RuleInput(intent, request.policy.book, store.now())).with_calls(calls)
             # A move to a collection address costs only its fees, also if the holder has approved it.
             if any(each.collects(spending) and each.applies_to(intent) for each in policy.rules):
                 spending = replace(spending, fees_only=True)
             store.payments.add(digest, intent.vault_id, spending.list_log_entries())
             sweeps.record_signed(store, intent)
             requesters.bind_external_id(store, intent)
-            if keys := conflict_keys(intent):
+            if keys := recorded_keys(intent):
                 store.signed_nonces.record(keys, digest, gap_fillers.classify_signed(store, intent))
 
     def load_started(self, digest: str, dealers: tuple[str, ...]) -> CheckedRequest:

@@ -19,12 +19,16 @@ from wire.holders.manifest import UUID_PATTERN
 from wire.intents.intent import GOVERNANCE_TYPES, Intent
 from wire.policy.address_book import AddressBook
 from wire.policy.attachments import MissingAttachmentError
-from wire.signing.conflict_keys import conflict_keys, is_replaced
+from wire.signing.conflict_keys import conflict_keys, is_replaced, recorded_keys
 from wire.summaries.effects import describe_effect, summarize_effects
 
 RESTORED = (
     "RESTORED NODE: this node was restored from a backup. The request may have been paid or rejected since"
     " the backup was made: check that with the other holders and on the chain."
+)
+_UNPROVED_NONCE = (
+    "Both name the same durable nonce, so either can void the other. This node cannot check that nonce, and"
+    " both can take effect if it is false."
 )
 _MAX_NAMES = 5
 
@@ -75,11 +79,12 @@ def warn_of_silent_nodes(store: NodeStore, verdict: Verdict) -> str:
 
 def _warn_of_replacements(store: NodeStore, intent: Intent, book: AddressBook) -> Iterator[str]:
     """Yield a warning for each other request that this node has signed for the same nonces or coins."""
-    keys, digest = conflict_keys(intent), intent.digest().hex()
+    keys, digest = recorded_keys(intent), intent.digest().hex()
+    outcome = "Only one of the two can take effect." if conflict_keys(intent) else _UNPROVED_NONCE
     for request_id in sorted({use.request_id for use in store.signed_nonces.find_compacted(keys)}):
         yield (
             f"REPLACES request {request_id}, which this node has signed for the same nonce or coins;"
-            " this node no longer stores its details. Only one of the two can take effect."
+            f" this node no longer stores its details. {outcome}"
         )
     # The coordinator chooses the order of arrival, so that order counts only once both requests are signed.
     signed = store.requests.get(digest) if store.signed_nonces.kind_of(digest) else None
@@ -87,10 +92,7 @@ def _warn_of_replacements(store: NodeStore, intent: Intent, book: AddressBook) -
         other = Intent.parse(record.intent.encode())
         if is_replaced(other, intent) and (signed is None or record.received_at < signed.received_at):
             effects = summarize_effects((decoded.effects for decoded in other.decoded_payloads), book)
-            yield (
-                f"REPLACES request {other.request_id}, which this node has signed: {effects} Only one of the"
-                " two can take effect."
-            )
+            yield (f"REPLACES request {other.request_id}, which this node has signed: {effects} {outcome}")
 
 
 def _warn_of_changed_names(store: NodeStore, intent: Intent, book: AddressBook) -> Iterator[str]:

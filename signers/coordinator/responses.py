@@ -40,7 +40,7 @@ from wire.votes.passkey_approval import PasskeyApproval
 
 R = TypeVar("R", bound=Record)
 # A manifest of 100 holders has about 60 kB, and ten times as much if each holder has four passkeys. An intent
-# may contain 96 KiB of messages to sign, in hex.
+# may contain 224 KiB of PSBTs to sign, in hex.
 _MAX_MANIFEST, _MAX_INTENT = 1 << 20, 1 << 19
 _MAX_ITEMS = 4096
 # These limits apply to one request. A coordinator of 0.1.0 sends a vault's whole history each time, so they

@@ -59,7 +59,8 @@ def build_intent(
     if params.gas_for and voters.all_support(GAS_MARK):
         intent = replace(intent, gas_for=params.gas_for)
     feature = pick_newest(
-        decoding or _find_document_feature(draft, params.vault_policy),
+        decoding,
+        _find_document_feature(draft, params.vault_policy),
         GAS_MARK if intent.gas_for else "",
         NAMED_FREEZES if _shows_named_freezes(intent, draft, context) else "",
         UNANIMOUS_ERASE if draft.approvals else "",

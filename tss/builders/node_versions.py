@@ -7,6 +7,7 @@ A node refuses an intent, policy, card or manifest that contains an unknown feat
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import Any
 
 from foundation.app_settings import app_settings
@@ -34,10 +35,12 @@ from wire.intents.sign_batch import EVM_USER_OPERATION, SignBatch
 from wire.policy.required_approvals import (
     CORRECTED_DECODING_SINCE,
     DECODING_SINCE,
+    FORMER_DECODING_SINCE,
     RequiredVote,
     all_voters,
     tier_approvals,
     tier_approvals_of_0_3,
+    tier_approvals_of_0_4,
 )
 from wire.policy.vault_policy import OPTIONS, VaultPolicy
 from wire.software_version import parse_version
@@ -46,8 +49,11 @@ _RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
 # This feature stands for a passkey whose id has more than `_SHORT_ID_SIZE` bytes.
 _LONG_PASSKEY_ID, _SHORT_ID_SIZE = "manifest.credentials.long_id", 255
 # These features stand for a transaction whose spending tier requires a different number of approvals than
-# nodes of release 0.2.0, or of release 0.3.0, count.
-_DECODING, _NEWEST_DECODING = "policy.spending.decoding", "policy.spending.decoding.2"
+# nodes of release 0.2.0, of release 0.3.0, or of releases 0.4.0 and 0.5.0 count.
+_DECODING, _FORMER_DECODING = "policy.spending.decoding", "policy.spending.decoding.2"
+_NEWEST_DECODING = "policy.spending.decoding.3"
+# Older nodes can sign the PSBT of a Bitcoin transfer, but do not bind its external id to its anchor coin.
+BITCOIN_TRANSFERS, LARGE_PSBT = "signed_request.bitcoin", f"{_PAYLOADS}.psbt.large"
 _ERASE, _ATTACHED_BOOK = f"policy.{ERASE}", "policy.book.hash"
 _CALLS, _USER_OPERATION = "policy.calls", f"{_PAYLOADS}.{EVM_USER_OPERATION}"
 NAMED_FREEZES, PROVED_HISTORY = "intent.lifts", "intent.history"
@@ -75,7 +81,10 @@ FEATURE_VERSIONS = {
     "policy.book": "0.2.0",
     "policy.spending": "0.2.0",
     _DECODING: CORRECTED_DECODING_SINCE,
+    _FORMER_DECODING: FORMER_DECODING_SINCE,
     _NEWEST_DECODING: DECODING_SINCE,
+    BITCOIN_TRANSFERS: "0.6.0",
+    LARGE_PSBT: "0.6.0",
     KEY_PROOF: "0.3.0",
     _ERASE: "0.3.0",
     _ATTACHED_BOOK: "0.3.0",
@@ -95,7 +104,9 @@ _UPGRADE_ALTERNATIVES = {
     "policy.book": " Alternatively, leave the address book (`book`) out of the vault policy.",
     "policy.spending": " Alternatively, leave the spending limits (`spending`) out of the vault policy.",
     _DECODING: " Older nodes decode this transaction incorrectly and would require too few approvals.",
-    _NEWEST_DECODING: " Older nodes count too low a fee and would require too few approvals.",
+    _FORMER_DECODING: " Older nodes count too low a fee and would require too few approvals.",
+    _NEWEST_DECODING: " Older nodes take a payment for change and would require too few approvals.",
+    LARGE_PSBT: " Older nodes cannot read a PSBT of more than 96 KiB.",
     _ERASE: f" Alternatively, leave {ERASE} out of `creators` in the vault policy.",
     _CALLS: " Alternatively, leave the contract calls (`calls`) out of the vault policy.",
     _USER_OPERATION: " Older nodes cannot decode user operations.",
@@ -132,7 +143,7 @@ def find_newest_feature(
     cards = (card for each in manifests if each for card in each.holders)
     features = [_passkey_feature(each.algorithm, len(each.id)) for card in cards for each in card.credentials]
     if batch is not None and batch.payloads:
-        features.append(_PAYLOADS)
+        features.append(LARGE_PSBT if batch.is_large else _PAYLOADS)
         features += [_USER_OPERATION for each in batch.payloads if each.kind == EVM_USER_OPERATION]
     for policy in filter(None, policies):
         features += _list_policy_features(policy)
@@ -174,12 +185,10 @@ def find_decoding_feature(
     """
     current, legacy = tier_approvals(policy, payloads)
     # A tier has no effect if it requires no more approvals than every request needs.
-    current, previous, legacy = (
-        max(each, threshold, policy.required_approvals)
-        for each in (current, tier_approvals_of_0_3(policy, payloads), legacy)
-    )
+    counts = current, tier_approvals_of_0_4(policy, payloads), tier_approvals_of_0_3(policy, payloads), legacy
+    steps = pairwise(max(each, threshold, policy.required_approvals) for each in counts)
     versions = [parse_version(node.software) for node in nodes]
-    for feature, newer, older in ((_NEWEST_DECODING, current, previous), (_DECODING, previous, legacy)):
+    for feature, (newer, older) in zip((_NEWEST_DECODING, _FORMER_DECODING, _DECODING), steps, strict=True):
         upgraded = all(version >= parse_version(FEATURE_VERSIONS[feature]) for version in versions)
         # A coordinator of 0.3.0 counts like the nodes of 0.3.0.
         if newer > older or (newer < older and upgraded and upgrades.is_finished(FEATURE_VERSIONS[feature])):

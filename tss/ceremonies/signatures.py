@@ -5,6 +5,7 @@ from typing import Any, cast
 
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
+from chains.decoders.solana import SolanaMessage
 from mpc import schemes
 from mpc.signing import SCHEMES, Signature
 from mpc.xpub import path_text
@@ -14,6 +15,7 @@ from tss.documents import get_signing_context, load_source_statement, parse_inte
 from tss.models import Ceremony, SigningResult, State, TssRequest
 from tss.requests.writes import defer_insert
 from wire.codec.fields import WireError
+from wire.intents.payloads import CosignedMessage
 
 
 def combine_signatures(ceremony: Ceremony, broadcasts: Sequence[bytes] = ()) -> tuple[Signature, ...]:
@@ -71,7 +73,16 @@ def assemble_signed_payloads(
     """
     remaining = map(_parse_signature, signatures)
     payloads = parse_intent(request.intent).decoded_payloads if signatures else ()
-    return [dict(payload.signed([next(remaining) for _ in payload.items])) for payload in payloads]
+    signed = [(payload, [next(remaining) for _ in payload.items]) for payload in payloads]
+    outputs = []
+    for payload, own in signed:
+        if isinstance(payload, CosignedMessage):
+            together = (each[0] for other, each in signed if other.data == payload.data)
+            complete = SolanaMessage.parse(payload.data).signed(*together)
+            outputs.append({"transaction": complete.hex()} if complete else {})
+        else:
+            outputs.append(dict(payload.signed(own)))
+    return outputs
 
 
 def find_incomplete_psbt(request: TssRequest) -> str:

@@ -42,7 +42,7 @@ from wire.intents.intent import (
     KEY_CREATION_TYPES,
     SHARING_TYPES,
 )
-from wire.signing.conflict_keys import conflict_keys
+from wire.signing.conflict_keys import recorded_keys
 
 # This actor creates the scheduled Refresh requests.
 SCHEDULE_ACTOR = Actor.system("schedule")
@@ -119,7 +119,7 @@ def _build_rows(
     intent, voters = build_intent(params, context, draft, _generate_id(now), milliseconds(now))
     request = build_request_row(params, draft, intent, voters.votes, now)
     request.signed_request = encode_signed_request(params)
-    request.note_details = params.note_details if conflict_keys(intent) else ""
+    request.note_details = params.note_details if recorded_keys(intent) else ""
     return request, build_voter_rows(request, params.actor, draft, voters)
 
 

@@ -12,7 +12,7 @@ from typing import Protocol
 from chains.addresses import ethereum_address, tron_address
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders import eip712_effects, registry, solana_stake
-from chains.decoders.effects import DecodeError, Effect, TextEffect, with_signer
+from chains.decoders.effects import DecodeError, DetailEffect, Effect, TextEffect, with_signer
 from chains.decoders.eip712 import TypedData
 from chains.decoders.signed_output import build_signed_output, build_wallet_signature
 from chains.decoders.user_operation import UserOperation
@@ -60,6 +60,10 @@ class DecodedPayload(Protocol):
     def effects(self) -> tuple[Effect, ...]: ...
 
     @property
+    def former_effects(self) -> tuple[Effect, ...]:
+        """Return the effects as releases 0.3.0 to 0.5.0 counted them, before `as_of_version` is applied."""
+
+    @property
     def legacy_effects(self) -> tuple[Effect, ...]:
         """Return the effects that release 0.2.0 found (see `chains.decoders`)."""
 
@@ -93,10 +97,14 @@ class DecodedMessage:
         return (self.item,)
 
     @cached_property
-    def effects(self) -> tuple[Effect, ...]:
+    def former_effects(self) -> tuple[Effect, ...]:
         effects = registry.decode_effects(self.scheme, self.hash, self.item.message)
         effects = with_signer(effects, lambda: self._signer)
         return *solana_stake.find_takeovers(effects), *effects
+
+    @property
+    def effects(self) -> tuple[Effect, ...]:
+        return self.former_effects
 
     @cached_property
     def _signer(self) -> str:
@@ -113,6 +121,29 @@ class DecodedMessage:
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         return build_signed_output(self.scheme, self.hash, self.item.message, *signatures)
+
+
+@dataclass(frozen=True)
+class CosignedMessage(DecodedMessage):
+    """A Solana message that several keys of one batch sign. It runs once, so only its first item counts.
+
+    `repeats` is the number of that first item, counted from 1, or is 0 for the first item itself.
+    """
+
+    repeats: int
+
+    @cached_property
+    def effects(self) -> tuple[Effect, ...]:
+        takeovers = solana_stake.find_takeovers(self.former_effects)
+        if self.repeats:
+            return *takeovers, DetailEffect("further signature for message", str(self.repeats))
+        # No party is marked as the acting account, because one signer could be paying another.
+        return *takeovers, *registry.decode_effects(self.scheme, self.hash, self.item.message)
+
+
+def is_repeated(payload: DecodedPayload) -> bool:
+    """Return whether a payload only adds a signature to an earlier message of its batch."""
+    return isinstance(payload, CosignedMessage) and payload.repeats > 0
 
 
 @dataclass(frozen=True)
@@ -135,6 +166,10 @@ class DecodedTypedData:
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
         return with_signer(eip712_effects.decode_effects(self.typed_data, self._signer), lambda: self._signer)
+
+    @property
+    def former_effects(self) -> tuple[Effect, ...]:
+        return self.effects
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
@@ -170,6 +205,10 @@ class DecodedUserOperation:
     def effects(self) -> tuple[Effect, ...]:
         signer = ethereum_address(self.root.derive(self.path).key)
         return with_signer(self.operation.effects(signer), lambda: signer)
+
+    @property
+    def former_effects(self) -> tuple[Effect, ...]:
+        return self.effects
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
@@ -262,7 +301,17 @@ def decode_batch(batch: SignBatch, root: ExtendedPublicKey) -> tuple[DecodedPayl
     """Decode the batch's payloads, or its items if it has no payloads. Raises as `decode_payloads` does."""
     if batch.payloads:
         return decode_payloads(batch, root)
-    return tuple(DecodedMessage(batch.scheme, batch.hash, item, root) for item in batch.items)
+    return tuple(_decode_item(batch, position, root) for position in range(len(batch.items)))
+
+
+def _decode_item(batch: SignBatch, position: int, root: ExtendedPublicKey) -> DecodedMessage:
+    item = batch.items[position]
+    if batch.scheme in (ED25519, ED25519_COBO):
+        paths = {index: each.path for index, each in enumerate(batch.items) if each.message == item.message}
+        if len({*paths.values()}) > 1 and registry.parse_transaction(batch.scheme, batch.hash, item.message):
+            first = min(paths)
+            return CosignedMessage(batch.scheme, batch.hash, item, root, first + 1 if first < position else 0)
+    return DecodedMessage(batch.scheme, batch.hash, item, root)
 
 
 def complete_new_batch(batch: SignBatch, root: ExtendedPublicKey) -> SignBatch:

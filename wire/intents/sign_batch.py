@@ -33,6 +33,8 @@ PROTOCOLS = {
 # This limit applies to all messages of a batch together, and separately to all its payloads. Approvers must
 # be able to review them.
 MAX_MESSAGE_BYTES = 96 * 1024
+# PSBTs contain the parents of their coins, which the payers choose. A standard one has up to 100,000 bytes.
+MAX_PSBT_BYTES = 224 * 1024
 
 EVM, EVM_TYPED, PSBT, SOLANA, RAW = "evm", "evm-typed", "psbt", "solana", "raw"
 EVM_USER_OPERATION = "evm-userop"
@@ -75,8 +77,12 @@ class SignPayload(Record):
     """
 
     kind: Annotated[str, replace(text(choices=PAYLOAD_KINDS), name="as")]
-    data: Annotated[bytes, data(high=MAX_MESSAGE_BYTES)]
+    data: Annotated[bytes, data(high=MAX_PSBT_BYTES)]
     path: Annotated[tuple[int, ...], integers(high=HARDENED - 1, max_length=MAX_STEPS)] = ()
+
+    def check(self, fields: FieldReader) -> None:
+        if self.kind != PSBT and len(self.data) > MAX_MESSAGE_BYTES:
+            raise WireError(fields.path("data"), f"must not exceed {MAX_MESSAGE_BYTES} bytes")
 
 
 @dataclass(frozen=True)
@@ -114,6 +120,11 @@ class SignBatch(Record):
         return SCHEMES[self.protocol].rule
 
     @property
+    def is_large(self) -> bool:
+        """Return whether the payloads are larger than releases before 0.6.0 accept."""
+        return sum(len(each.data) for each in self.payloads) > MAX_MESSAGE_BYTES
+
+    @property
     def blind_signing_reasons(self) -> tuple[str, ...]:
         """Return one description for each kind of message in the batch that needs blind signing (R18)."""
         plain_payloads = [payload.data for payload in self.payloads if payload.kind not in DIGEST_KINDS]
@@ -127,8 +138,9 @@ class SignBatch(Record):
             raise WireError(path, f"must have 1 to {MAX_ITEMS} entries")
         if sum(len(item.message) for item in self.items) > MAX_MESSAGE_BYTES:
             raise WireError(path, f"the messages must not exceed {MAX_MESSAGE_BYTES} bytes in total")
-        if sum(len(each.data) for each in self.payloads) > MAX_MESSAGE_BYTES:
-            raise WireError(fields.path("payloads"), f"must not exceed {MAX_MESSAGE_BYTES} bytes in total")
+        limit = MAX_PSBT_BYTES if all(each.kind == PSBT for each in self.payloads) else MAX_MESSAGE_BYTES
+        if sum(len(each.data) for each in self.payloads) > limit:
+            raise WireError(fields.path("payloads"), f"must not exceed {limit} bytes in total")
         for position, item in enumerate(self.items):
             if self.scheme == ECDSA and self.hash == NO_HASH and len(item.message) != HASH_SIZE:
                 raise WireError(

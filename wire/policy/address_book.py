@@ -12,8 +12,8 @@ from functools import cached_property, partial
 from typing import Annotated, cast
 
 from chains import evm_networks
-from chains.address_validation import ADDRESS_VALIDATORS
-from chains.addresses import evm_checksum_address
+from chains.address_validation import ADDRESS_VALIDATORS, bitcoin_script
+from chains.addresses import REGTEST, TESTNET, bitcoin_script_address, evm_checksum_address
 from chains.amounts import MAX_DECIMALS
 from chains.confusables import is_visible
 from chains.decoders.effects import LATEST_VERSION, VERSION_OF_0_3, Asset, PaymentEffect
@@ -50,6 +50,8 @@ _LEGACY_MAX_RECIPIENTS = 100
 # Deriving a recipient's token accounts takes about a millisecond, and the requester chooses the token. With
 # more Solana recipients than this, only accounts for the address book's own tokens get names.
 _MAX_DERIVED_OWNERS = 100
+# This is the first version of policy.toml in which a bcrt1 address matches a payment.
+_REGTEST_SINCE = 6
 _SYMBOL = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,15}")
 _EVM_CHAIN = re.compile(r"chain [1-9][0-9]{0,18}")
 _COSMOS_CHAIN = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,49} \(Cosmos\)")
@@ -329,7 +331,7 @@ class AddressBook(Record):
         return NamedToken(chain, "", prefix + network.symbol, evm_networks.COIN_DECIMALS)
 
     def as_of(self, version: int) -> "AddressBook":
-        """Return this address book without the networks' coins that are newer than a policy.toml version."""
+        """Return this address book without the coins and spellings that a policy.toml version lacks."""
         older = copy(self)
         vars(older).update(_version=version, _index=self._index)
         return older
@@ -391,7 +393,11 @@ class AddressBook(Record):
             mint = self.resolve_token(chain, token)
             owners = {} if is_unstated_token(mint) else self._index.owners_by_token_account(chain, mint)
             address = owners.get(address, "")
-        return self._index.recipients_by_address.get((chain, address), {})
+        listed = self._index.recipients_by_address
+        # The decoder cannot tell regtest from the other test networks, so it spells every script as tb1.
+        if address.startswith("tb1") and (chain, address) not in listed and self._version >= _REGTEST_SINCE:
+            address = bitcoin_script_address(bitcoin_script(address, TESTNET), REGTEST)
+        return listed.get((chain, address), {})
 
     def resolve_token(self, chain: str, token: str) -> str:
         """Return the listed mint of a Solana transfer that does not state one, or else `token` itself."""

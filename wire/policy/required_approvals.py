@@ -16,7 +16,7 @@ could lower those numbers.
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from chains.decoders.effects import VERSION_OF_0_3
+from chains.decoders.effects import VERSION_OF_0_3, VERSION_OF_0_4
 from wire.codec.fields import WireError
 from wire.holders.manifest import Manifest
 from wire.intents.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, RESHARE, ROLE_CHANGE, SIGN, Intent
@@ -25,8 +25,8 @@ from wire.policy.vault_policy import VaultPolicy
 from wire.software_version import parse_version
 
 SOURCE, TARGET = "source", "target"
-# The first release that decodes transactions as this one does, and the first that corrected release 0.2.0.
-DECODING_SINCE, CORRECTED_DECODING_SINCE = "0.4.0", "0.3.0"
+# The releases that changed how transactions are counted, newest first.
+DECODING_SINCE, FORMER_DECODING_SINCE, CORRECTED_DECODING_SINCE = "0.6.0", "0.4.0", "0.3.0"
 
 
 @dataclass(frozen=True)
@@ -121,6 +121,8 @@ def source_approvals_needed(
     payloads, oldest = tuple(payloads), parse_version(min_software)
     current, legacy = tier_approvals(policy, payloads)  # R35
     if oldest < parse_version(DECODING_SINCE):
+        current = max(current, tier_approvals_of_0_4(policy, payloads))
+    if oldest < parse_version(FORMER_DECODING_SINCE):
         current = max(current, tier_approvals_of_0_3(policy, payloads))
     if oldest >= parse_version(CORRECTED_DECODING_SINCE):
         legacy = 0
@@ -136,9 +138,14 @@ def tier_approvals(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> t
     )
 
 
+def tier_approvals_of_0_4(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> int:
+    """Return the approvals that the spending tiers require by the decoding of releases 0.4.0 and 0.5.0."""
+    return policy.approvals_to_pay((each for one in payloads for each in one.former_effects), VERSION_OF_0_4)
+
+
 def tier_approvals_of_0_3(policy: VaultPolicy, payloads: Sequence[DecodedPayload]) -> int:
     """Return the approvals that the spending tiers require by the decoding and the coins of release 0.3.0."""
-    return policy.approvals_to_pay((each for one in payloads for each in one.effects), VERSION_OF_0_3)
+    return policy.approvals_to_pay((each for one in payloads for each in one.former_effects), VERSION_OF_0_3)
 
 
 def all_voters(all_votes: tuple[RequiredVote, ...]) -> tuple[str, ...]:

@@ -25,7 +25,7 @@ from wire.intents.payloads import complete_new_batch
 from wire.intents.sign_batch import (
     EVM_TYPED,
     EVM_USER_OPERATION,
-    MAX_MESSAGE_BYTES,
+    MAX_PSBT_BYTES,
     PAYLOAD_KINDS,
     PROTOCOLS,
     PSBT,
@@ -93,7 +93,7 @@ class _PayloadInput(Record):
         data = self.data.removeprefix("0x")
         if self.kind == PSBT:
             try:
-                data = parse_psbt_input(data.encode(), MAX_MESSAGE_BYTES).hex()
+                data = parse_psbt_input(data.encode(), MAX_PSBT_BYTES).hex()
             except DecodeError as error:
                 raise WireError(f"{path}.data", str(error)) from None
         elif self.kind in (EVM_TYPED, EVM_USER_OPERATION) and data.lstrip().startswith("{"):

@@ -19,6 +19,12 @@ CHAIN_NAMES = {
     84532: "TBASE_SETH",
     11155111: "SETH",
 }
+BITCOIN_NAMES = {
+    "btc": "BTC",
+    "btc-testnet4": "TESTNET4_BTC",
+    "btc-signet": "SIGNET_BTC",
+    "btc-regtest": "REGTEST_BTC",
+}
 _IRREGULAR_TOKENS = {"ARBITRUM_USDC": "ARBITRUM_USDCOIN", "MATIC_USDC": "MATIC_USDC2"}
 
 

@@ -13,6 +13,8 @@ from chains.addresses import evm_account, evm_checksum_address
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.ethereum import EvmTransaction
 from chains.decoders.registry import parse_transaction
+from chains.decoders.solana import SolanaMessage
+from chains.schemes import ED25519, ED25519_COBO
 from wire.intents.intent import ExpectedKey, Intent
 from wire.intents.payloads import DecodedPayload
 from wire.intents.sign_batch import BatchItem
@@ -62,14 +64,31 @@ def payload_conflict_keys(intent: Intent, payload: DecodedPayload) -> Mapping[st
     }
 
 
+def recorded_keys(intent: Intent) -> Mapping[str, bytes]:
+    """Return the keys under which a node records a signature: the conflict keys, or Solana's durable nonces.
+
+    A durable nonce serves only for warnings. Its value may be a recent blockhash, with which several messages
+    can be executed, so limits count all of them.
+    """
+    batch = intent.sign
+    if batch is None or batch.scheme not in (ED25519, ED25519_COBO):
+        return conflict_keys(intent)
+    messages = (parse_transaction(batch.scheme, batch.hash, item.message) for item in batch.items)
+    return {
+        f"Solana {message.durable_nonce} {message.blockhash.hex()}": message.encode()
+        for message in messages
+        if isinstance(message, SolanaMessage) and message.durable_nonce
+    }
+
+
 def is_replaced(earlier: Intent, later: Intent) -> bool:
-    """Return whether two intents sign different transactions for one conflict key.
+    """Return whether two intents sign different transactions for one nonce or coin.
 
     Two requests that sign the same transaction do not conflict. That happens when a PSBT has inputs of two
     signature schemes.
     """
-    earlier_keys = conflict_keys(earlier)
+    earlier_keys = recorded_keys(earlier)
     return any(
         earlier_keys.get(conflict_key, transaction) != transaction
-        for conflict_key, transaction in conflict_keys(later).items()
+        for conflict_key, transaction in recorded_keys(later).items()
     )

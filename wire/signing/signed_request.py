@@ -6,8 +6,8 @@ organisation.
 
 A request for a transfer may leave the nonce and the fees to the coordinator, so the node cannot build its
 transaction. It compares each field that the client did sign instead. The node's binding of the external id
-then fixes the nonce, and its rule limits the fee. A request for a sweep backs several intents, which the node
-adds up (`signers/checks/payments/sweeps.py`).
+then fixes the nonce, or on Bitcoin the anchor coin, and its rule limits the fee. A request for a sweep backs
+several intents, which the node adds up (`signers/checks/payments/sweeps.py`).
 """
 
 import re
@@ -35,8 +35,17 @@ from wire.policy.attachments import NO_ATTACHMENTS, AttachmentLoader
 from wire.policy.vault_policy import VaultPolicy
 from wire.signing.api_signature import MAX_SIGNATURE, is_signed_by
 from wire.signing.batch_input import parse_batch_input, resolve_batch
+from wire.signing.bitcoin_request import BitcoinFees, BitcoinTransferRequest, find_spend, is_bitcoin_body
+from wire.signing.cobo_bitcoin import CoboBitcoinReplacement, CoboBitcoinTransfer, is_bitcoin_order
 from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id
-from wire.signing.cobo_request import ORDER_PATHS, CoboMessage, CoboOrder, CoboReplacement, Source
+from wire.signing.cobo_request import (
+    ORDER_PATHS,
+    CoboMessage,
+    CoboOrder,
+    CoboReplacement,
+    CoboTransfer,
+    Source,
+)
 from wire.signing.conflict_keys import derive_account, evm_payments
 from wire.signing.fee_bump import build_replacement_batch, is_empty_transaction, is_plain_transaction
 from wire.signing.sweep_request import SweepRequest
@@ -147,7 +156,7 @@ def _verify(
 ) -> VerifiedRequest:
     requests = [_verify_http_request(each, intent.requester.api_key) for each in chain.calls]
     first, last = requests[0], requests[-1]
-    cobo = ORDER_PATHS[first.path].from_json(first.json) if first.path in ORDER_PATHS else None
+    cobo = _parse_cobo_order(first)
     external_id = cobo.request_id if cobo else read_external_id(first.body)
     for each in requests[1:]:
         if cobo and (path := _REPLACE_COBO.fullmatch(each.path)):
@@ -180,6 +189,9 @@ def _verify(
         payments_hash, transfer_hash, sweep_gas = sweep.hash_terms(intent.vault_id), "", str(sweep.max_gas)
         # A node accepts each message hash for one intent only.
         message += intent.digest()
+    elif kind == b"transfers" and is_bitcoin_body(first.json):
+        order = BitcoinTransferRequest.parse(first.json)
+        payments_hash, transfer_hash = _check_bitcoin_transfer(order, requests[1:], intent)
     elif kind == b"transfers":
         transfer = TransferRequest.parse(first.json, _parse_book(policy, intent, attachments))
         payments_hash, transfer_hash = _check_transfer(transfer, requests[1:], intent)
@@ -253,11 +265,23 @@ def _parse_book(text: str, intent: Intent, attachments: AttachmentLoader) -> Add
     return policy.with_attachments(attachments).book
 
 
+def _parse_cobo_order(request: _ParsedHttpRequest) -> CoboOrder | CoboBitcoinTransfer | None:
+    record = ORDER_PATHS.get(request.path)
+    if record is CoboTransfer and is_bitcoin_order(request.json):
+        return CoboBitcoinTransfer.from_json(request.json)
+    return record.from_json(request.json) if record else None
+
+
 def _check_cobo_order(
-    order: CoboOrder, replacements: Sequence[_ParsedHttpRequest], intent: Intent, book: AddressBook
+    order: CoboOrder | CoboBitcoinTransfer,
+    replacements: Sequence[_ParsedHttpRequest],
+    intent: Intent,
+    book: AddressBook,
 ) -> tuple[str, str]:
     """Check the intent against a body of Cobo's API. Return the hashes that a native request would have."""
     _check_cobo_source(order.source, intent)
+    if isinstance(order, CoboBitcoinTransfer):
+        return _check_bitcoin_transfer(order.resolve(), replacements, intent)
     if not isinstance(order, CoboMessage):
         return _check_transfer(order.resolve(book), replacements, intent)
     if replacements or (batch := intent.sign) is None:
@@ -345,6 +369,29 @@ def _read_replacements(
     return cancels, fees if cancels else replace(fees, gas=gas)
 
 
+def _check_bitcoin_transfer(
+    transfer: BitcoinTransferRequest, replacements: Sequence[_ParsedHttpRequest], intent: Intent
+) -> tuple[str, str]:
+    """Check a Bitcoin transfer as `_check_transfer` does, with the anchor coin in place of the nonce."""
+    # The coordinator could leave out any replacement but the last, so only the last one counts.
+    cancels, attempt = False, transfer
+    for request in replacements:
+        if path := _REPLACE_COBO.fullmatch(request.path):
+            body = CoboBitcoinReplacement.from_json(request.json)
+            cancels, attempt = path[2] == b"drop", transfer.replaced(body.resolve(transfer))
+            if body.source:
+                _check_cobo_source(body.source, intent)
+        elif path := _REPLACE_TRANSFER.fullmatch(request.path):
+            cancels, attempt = path[1] == b"cancel", transfer.replaced(BitcoinFees.read(request.body))
+        else:
+            raise WireError("path", "is not the path that speeds up or cancels a transfer")
+    if (spend := find_spend(intent)) is None:
+        raise WireError("sign", "must be exactly one PSBT")
+    attempt.check_spend(spend, cancels=cancels)
+    parts = [intent.vault_id, transfer.network, *(each.encode().hex() for each in transfer.payments)]
+    return _transfer_hash(parts, spend.psbt.transaction.inputs[0].outpoint.hex()), _transfer_hash(parts, "")
+
+
 def _transfer_hash(parts: Sequence[Json], nonce: str) -> str:
     return sha256(b"quorate/transfer/v1" + canonical_bytes([*parts, nonce])).hexdigest()
 
@@ -389,9 +436,9 @@ def hash_payments(intent: Intent) -> str:
 def _without_fee(intent: Intent, payload: DecodedPayload) -> Iterator[Json]:
     """Yield the JSON values that identify a decoded payload regardless of its fee."""
     if isinstance(payload, BitcoinSpend):
-        # A higher fee comes out of the change.
+        # A higher fee comes out of the change. The hash must equal those that older releases have stored.
         spend = payload.psbt.transaction
-        outputs = (each for each, change in zip(spend.outputs, payload.change, strict=True) if change is None)
+        outputs = (each for each, key in zip(spend.outputs, payload.returned, strict=True) if key is None)
         yield sorted(f"{coin.txid.hex()}:{coin.index}" for coin in spend.inputs)
         yield sorted(f"{each.script.hex()}:{each.amount}" for each in outputs)
     elif payment := next(evm_payments(intent, payload.items), None):

@@ -23,7 +23,7 @@ from chains.decoders.effects import (
 )
 from chains.decoders.evm_contracts import native_coin
 from wire.intents.intent import Intent
-from wire.intents.payloads import DecodedPayload, DecodedTypedData, DecodedUserOperation
+from wire.intents.payloads import DecodedPayload, DecodedTypedData, DecodedUserOperation, is_repeated
 from wire.policy.address_book import AddressBook
 from wire.policy.required_memos import explain_wrong_memo
 from wire.policy.spending import total_spent
@@ -32,6 +32,7 @@ from wire.summaries.descriptions import Describer, find_described
 from wire.summaries.effects import format_amount, format_operation, format_time, is_fee, is_fully_decoded
 from wire.summaries.facts import NOT_IN_BOOK, CallDescription, Fact, FactSection
 from wire.summaries.senders import THIS_VAULT, Origin, find_origin
+from wire.summaries.transaction_expiry import validity_facts
 from wire.summaries.undecoded import guessed_facts
 
 RECIPIENT, SPENDER = "Recipient", "Spender"
@@ -55,9 +56,10 @@ def sign_sections(intent: Intent, book: AddressBook, requester: Fact) -> tuple[F
     }
     for payload in payloads:
         origin = find_origin(batch, root, payload)
-        described.append(
-            _PayloadFacts(payload, origin, book, describer.describe_payload(payload, origin.address), own)
-        )
+        descriptions = describer.describe_payload(payload, origin.address)
+        validity = tuple(validity_facts(batch, payload, intent.not_before))
+        labels = own | dict(_label_receiving_addresses(payload))
+        described.append(_PayloadFacts(payload, origin, book, descriptions, labels, validity))
     effects = [effect for payload in payloads for effect in payload.effects]
     totals = list(_payment_total(effects, book))
     if len(described) == 1:
@@ -65,7 +67,8 @@ def sign_sections(intent: Intent, book: AddressBook, requester: Fact) -> tuple[F
         return (FactSection("", (*totals, *only.actions(), *only.account(), *only.details(), requester)),)
     accounts = [each.account() for each in described]
     shared = accounts[0] if len(set(accounts)) == 1 else ()
-    count = Fact("Signs", f"{len(payloads)} transactions or messages")
+    distinct = sum(not is_repeated(payload) for payload in payloads)
+    count = Fact("Signs", f"{distinct} transactions or messages" if distinct > 1 else "1 transaction")
     return (
         FactSection("", (*totals, count, *shared, *_fee_total(effects, book), requester)),
         *(
@@ -76,6 +79,15 @@ def sign_sections(intent: Intent, book: AddressBook, requester: Fact) -> tuple[F
             for position, (each, account) in enumerate(zip(described, accounts, strict=True), start=1)
         ),
     )
+
+
+def _label_receiving_addresses(payload: DecodedPayload) -> Iterator[tuple[str, str]]:
+    """Yield each receiving address of the vault that a PSBT pays, with its label."""
+    if isinstance(payload, BitcoinSpend):
+        for index, output in enumerate(payload.psbt.transaction.outputs):
+            if (key := payload.returned[index]) and not payload.change[index]:
+                label = f"{THIS_VAULT}, receiving address {key.path[-1]}, which may be a customer's"
+                yield payload.address(output), label
 
 
 def _payment_total(effects: Sequence[Effect], book: AddressBook) -> Iterator[Fact]:
@@ -116,6 +128,7 @@ class _PayloadFacts:
     book: AddressBook
     descriptions: Mapping[int, Sequence[CallDescription]]
     own: Mapping[str, str]
+    validity: Sequence[Fact]
 
     def actions(self) -> Iterator[Fact]:
         """Yield the rows of every effect except the fees, each call followed by its description."""
@@ -161,6 +174,7 @@ class _PayloadFacts:
                 yield from self._other_account("Fee paid by", fee.asset.chain, fee.payer)
         if self.origin.nonce:
             yield self.origin.nonce
+        yield from self.validity
         if all(map(is_fully_decoded, payload.effects)):
             return
         if isinstance(payload, BitcoinSpend | DecodedTypedData | DecodedUserOperation):

@@ -20,7 +20,7 @@ from tss.ceremonies.signatures import find_incomplete_psbt
 from tss.models import TssRequest
 from vaults.models import Vault
 from vaults.services import lock_vault
-from wire.intents.sign_batch import MAX_MESSAGE_BYTES, PSBT, SignBatch, SignPayload
+from wire.intents.sign_batch import MAX_PSBT_BYTES, PSBT, SignBatch, SignPayload
 
 # The limit keeps the search short. A later repetition spends the same coins, so it cannot pay twice either.
 _TOKEN_LIFETIME = timedelta(days=1)
@@ -56,7 +56,7 @@ class PsbtForm(PaymentForm):
         if not self.cleaned_data["data"] and not self._has_file:
             raise forms.ValidationError("Choose a PSBT file, or paste the PSBT as text.")
         try:
-            return parse_psbt_input(self.cleaned_data["data"].encode(), MAX_MESSAGE_BYTES)
+            return parse_psbt_input(self.cleaned_data["data"].encode(), MAX_PSBT_BYTES)
         except DecodeError as error:
             raise forms.ValidationError(f"The PSBT cannot be decoded: {error}.") from None
 

@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
+from chains.bitcoin.spend import BitcoinSpend
 from signers.checks.payments.gap_fillers import has_only_empty_transactions, load_nonce_history
 from signers.checks.payments.sweeps import explain_sweep_conflict
 from signers.checks.rules.toml_file import text_list
@@ -17,6 +18,8 @@ from signers.store.tables.signed_requests import SignedRequestRecord
 from wire.codec.fields import FieldReader, WireError
 from wire.codec.record import Codec
 from wire.intents.intent import MAX_LIFETIME_MS, Intent
+from wire.signing.bitcoin_request import find_spend
+from wire.signing.conflict_keys import conflict_keys, payload_conflict_keys
 from wire.signing.signed_request import MAX_CREATION_DELAY_MS, hash_payments, verify
 
 _API_KEY = re.compile(r"[0-9a-f]{64}|0[23][0-9a-f]{64}")
@@ -33,6 +36,7 @@ class VerifiedRequester:
     is_complete: bool = False
     is_sweep: bool = False
     is_cobo: bool = False
+    is_bitcoin_transfer: bool = False
 
     def __str__(self) -> str:
         if self.api_key:
@@ -136,18 +140,43 @@ def load_requester(store: NodeStore, intent: Intent, linked_keys: Iterable[str] 
             problem="the request cancels a transfer that this node did not sign, with a nonce for which it"
             " signed another payment"
         )
+    spend = find_spend(intent) if record.transfer_hash else None
     for binding in (bound, *map(store.signed_requests.binding, linked)):
         if binding is not None and binding.payments_hash != record.payments_hash:
             return VerifiedRequester(
-                problem="this node already signed different payments or nonces for the same `external_id`, in"
-                f" request {binding.request_id}; check on the chain whether that request was paid"
+                problem=f"this node already signed different payments or {'coins' if spend else 'nonces'} for"
+                f" the same `external_id`, in request {binding.request_id}; check on the chain whether that"
+                " request was paid"
             )
+    if spend and not spend.has_payment and _cancels_other_coins(store, intent, is_paid=is_paid):
+        return VerifiedRequester(
+            problem="the cancellation spends a coin for which this node has signed another payment"
+        )
     is_sweep = bool(record.sweep_gas)
     if is_sweep and (problem := explain_sweep_conflict(store, intent, record)):
         return VerifiedRequester(problem=problem)
-    return VerifiedRequester(
-        record.requester, record.external_id, "", bool(record.is_complete), is_sweep, bool(record.is_cobo)
-    )
+    flags = bool(record.is_complete), is_sweep, bool(record.is_cobo), spend is not None
+    return VerifiedRequester(record.requester, record.external_id, "", *flags)
+
+
+def _cancels_other_coins(store: NodeStore, intent: Intent, *, is_paid: bool) -> bool:
+    """Return whether a Bitcoin cancellation spends a coin that only another signed payment has used.
+
+    `is_paid` means that this node has signed the transfer itself, with the cancellation's anchor. The coins
+    of those attempts are exempt, because they may have been freed from an earlier transfer.
+    """
+    coins = [*conflict_keys(intent)]
+    used, own = set[str](), {coins[0]}
+    for record in store.signed_nonces.find_conflicting(coins, intent.digest().hex()):
+        other = Intent.parse(record.intent.encode())
+        for payload in other.decoded_payloads:
+            if isinstance(payload, BitcoinSpend) and payload.has_payment:
+                spent = [*payload_conflict_keys(other, payload)]
+                used.update(spent)
+                own.update(spent if spent[0] == coins[0] else ())
+    # These are read last, so that a request which is being compacted meanwhile is not missed.
+    used.update(use.key for use in store.signed_nonces.find_compacted(coins))
+    return not (used - own if is_paid else used).isdisjoint(coins)
 
 
 def vetoed_id_subject(record: SignedRequestRecord) -> str:
@@ -166,7 +195,8 @@ def bind_external_id(store: NodeStore, intent: Intent) -> None:
     # A cancellation carries the hash of the payments that it cancels. A sweep carries the hash of its terms,
     # and so never counts as paid: a veto also stops a sweep that has begun.
     if record.transfer_hash:
-        paid = not has_only_empty_transactions(intent)
+        spend = find_spend(intent)
+        paid = spend.has_payment if spend else not has_only_empty_transactions(intent)
     else:
         paid = hash_payments(intent) == record.payments_hash
     store.signed_requests.bind(record, intent.request_id, paid=paid)

@@ -7,7 +7,8 @@ The file has these entries (signers/checks/policy.example.toml is a full example
   also sign what cannot be decoded. A file never approves more without a person than it did in the release
   that introduced its version. Version 4 needs more signed fields from a listed requester. Version 5 adds
   rules for sweeps and for Cobo's API. Version 6 bounds what the coordinator can repeat, and refuses unproved
-  first keys and rosters in which returning nodes and service signers reach the threshold.
+  first keys and rosters in which returning nodes and service signers reach the threshold. It also verifies
+  the requesters of Bitcoin transfers, and counts coins for another receiving address as a payment.
 * `demo`: true lifts R11 for a first run on one machine, and from version 4 on lets an automatic rule with
   `bare_digests` sign as in version 1. It is refused unless the coordinator's address is loopback.
 * `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
@@ -51,7 +52,7 @@ from pathlib import Path
 from typing import Annotated, Any, Self
 
 from chains.amounts import Amounts
-from chains.decoders.effects import LATEST_VERSION, UnknownEffect
+from chains.decoders.effects import LATEST_VERSION, VERSION_OF_0_4, UnknownEffect
 from mpc.signing import SIGN_ECDSA_1
 from signers.checks.rules.rule_input import LEGACY_VERSION, RuleInput
 from signers.checks.rules.rule_refusals import explain_call_or_login, explain_older_version, explain_refusal
@@ -78,9 +79,9 @@ from wire.summaries.warnings import is_unproved_key
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
 BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)
 POLICY_FILE = "policy.toml"
-# This version adds `collect_to` and `cobo_api`, and decodes as `LATEST_VERSION` does.
+# This version adds `collect_to` and `cobo_api`, and decodes as version 4 does.
 SWEEP_VERSION = 5
-# This version adds limits, which have defaults, and decodes in the same way.
+# This version adds limits, which have defaults, and decodes more.
 BOUNDED_VERSION = 6
 _KEY_VERSIONS = {
     **dict.fromkeys(("cobo_api", "collect_to"), SWEEP_VERSION),
@@ -361,6 +362,11 @@ class LocalPolicy(TomlTable):
                 )
         return reasons
 
+    def view(self, request: RuleInput) -> RuleInput:
+        """Return the facts as this file counts them. Below version 6, that is how release 0.5.0 counted."""
+        is_older = self.version < LATEST_VERSION and request.intent.sign is not None
+        return request.as_of(VERSION_OF_0_4) if is_older else request
+
     def rule_for(self, request: RuleInput) -> LocalRule:
         """Return the first rule that matches the request.
 
@@ -382,6 +388,7 @@ class LocalPolicy(TomlTable):
                 " could take it over: upgrade the coordinator and all nodes, and request the key again. To"
                 " accept that risk, write `allow_unproved_keys = true` at the top of policy.toml",
             )
+        request = self.view(request)
         if self.version >= 4:
             request = request.with_complete_requester()
         applicable = [rule for rule in self.rules if rule.applies_to(intent)]
@@ -427,7 +434,7 @@ class LocalPolicy(TomlTable):
                 f"no rule in policy.toml allows this {intent.type} request in vault {intent.vault_id}, and"
                 " requests are denied by default",
             )
-        for version in range(max(self.version, LEGACY_VERSION), LATEST_VERSION) if intent.sign else ():
+        for version in range(max(self.version, LEGACY_VERSION), VERSION_OF_0_4) if intent.sign else ():
             rule = self._restrict_to_version(rule, applicable, request, version)
         # An Erase is measured by the Main group's threshold, so that the minimum does not protect a weak
         # group from being erased.

@@ -46,6 +46,9 @@ _INCOMPLETE_REQUESTER = VerifiedRequester(
     problem="version 4 of policy.toml needs the API client to sign `target_group_id`, and `replaces_hash` in"
     " a fee bump; add these fields, or upgrade the Python client"
 )
+_BITCOIN_REQUESTER = VerifiedRequester(
+    problem="`requesters` covers Bitcoin transfers only with version = 6 or higher at the top of policy.toml"
+)
 
 
 @dataclass(frozen=True)
@@ -79,7 +82,9 @@ class RuleInput:
 
     def as_of(self, version: int) -> "RuleInput":
         """Return the facts as the release that introduced this version of policy.toml decoded them."""
-        return replace(self, version=version, book=self.book.as_of(version))
+        is_unknown = self.requester.is_bitcoin_transfer and version < LATEST_VERSION
+        requester = _BITCOIN_REQUESTER if is_unknown else self.requester
+        return replace(self, version=version, book=self.book.as_of(version), requester=requester)
 
     def with_complete_requester(self) -> "RuleInput":
         """Return the facts without a requester that left the group or a fee bump's target unsigned."""
@@ -131,7 +136,10 @@ class RuleInput:
         if self.version == LATEST_VERSION:
             return payload.effects
         if self.version > LEGACY_VERSION:
-            return [as_of_version(effect, self.version) for effect in payload.effects]
+            effects = [as_of_version(effect, self.version) for effect in payload.former_effects]
+            if self.intent.sign and self.intent.sign.is_large:
+                effects.append(UnknownEffect("a PSBT that is too large for older releases"))
+            return effects
         if isinstance(payload, DecodedUserOperation):
             return [UnknownEffect("a user operation")]
         return payload.legacy_effects

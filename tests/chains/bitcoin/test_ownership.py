@@ -3,7 +3,7 @@
 import pytest
 
 from chains.bitcoin import script
-from chains.bitcoin.change_outputs import MAX_INDEX, find_change, legacy_change
+from chains.bitcoin.change_outputs import MAX_INDEX, find_returned, legacy_change
 from chains.bitcoin.key_finder import P2TR, P2WPKH, KeyFinder, ScriptKey
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect, UnknownEffect
@@ -54,7 +54,7 @@ def test_an_output_is_change_only_at_a_path_that_wallets_scan(
 ) -> None:
     inputs = [(key_at(84, 0, 0, 0, 3), BTC), (key_at(84, 0, 7, 0, 0), 600)]
     key = key_at(*path)
-    assert find_change(inputs, [(key, amount)]) == (key if is_change else None,)
+    assert find_returned(inputs, [(key, amount)]) == (key if is_change else None,)
 
 
 def test_legacy_change_goes_to_the_account_of_any_input_below_index_one_million() -> None:

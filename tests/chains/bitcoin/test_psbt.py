@@ -42,7 +42,7 @@ from tests.chains.bitcoin.psbt_samples import (
 )
 from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
 from tests.shared_files import load
-from wire.intents.sign_batch import MAX_MESSAGE_BYTES
+from wire.intents.sign_batch import MAX_PSBT_BYTES
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.signing.fee_bump import fee_increase
 from wire.summaries.effects import describe_effect
@@ -172,7 +172,7 @@ def test_a_psbt_with_ecdsa_and_taproot_inputs_is_fully_signed_after_two_requests
 
 def test_a_psbt_built_by_electrum_is_decoded_with_its_key_paths_and_finalized() -> None:
     """By Electrum 4.3.4, which watches the vault by an extended key alone."""
-    spend = BitcoinSpend.decode(parse_psbt_input(ELECTRUM.encode(), MAX_MESSAGE_BYTES), ROOT, ECDSA)
+    spend = BitcoinSpend.decode(parse_psbt_input(ELECTRUM.encode(), MAX_PSBT_BYTES), ROOT, ECDSA)
     assert [each.path for each in (*spend.keys, *spend.change) if each] == [
         (84, 0, 0, 0, 0),
         (84, 0, 0, 1, 0),
@@ -237,7 +237,7 @@ def test_foreign_inputs_are_skipped_and_leave_the_psbt_without_a_final_transacti
 def test_a_psbt_parses_the_same_in_every_supported_file_encoding(saved: Callable[[bytes], bytes]) -> None:
     for psbt in (payment_psbt(), payment_psbt("p2tr")):
         assert (
-            parse_psbt_input(saved(psbt.serialize()), MAX_MESSAGE_BYTES)
+            parse_psbt_input(saved(psbt.serialize()), MAX_PSBT_BYTES)
             == Psbt.parse(psbt.serialize()).minimized().encode()
         )
 
@@ -245,7 +245,7 @@ def test_a_psbt_parses_the_same_in_every_supported_file_encoding(saved: Callable
 @pytest.mark.parametrize("text", [b"", b"cHNid", b"0x1234", "bitc\u00f6in".encode(), b"\xff"])
 def test_input_that_is_not_a_psbt_is_refused(text: bytes) -> None:
     with pytest.raises(DecodeError, match="is not a PSBT"):
-        parse_psbt_input(text, MAX_MESSAGE_BYTES)
+        parse_psbt_input(text, MAX_PSBT_BYTES)
 
 
 def test_signing_clears_the_flags_that_allow_adding_inputs_and_outputs() -> None:
@@ -605,4 +605,4 @@ def test_a_reader_without_keys_refuses_outputs_that_exceed_the_inputs_by_one_sat
 def test_a_psbt_without_previous_transactions_is_already_minimal() -> None:
     psbt = payment_psbt("p2tr")
     psbt.inputs[0].non_witness_utxo = None
-    assert Psbt.parse(parse_psbt_input(psbt.serialize(), MAX_MESSAGE_BYTES)) == Psbt.parse(psbt.serialize())
+    assert Psbt.parse(parse_psbt_input(psbt.serialize(), MAX_PSBT_BYTES)) == Psbt.parse(psbt.serialize())
