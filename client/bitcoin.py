@@ -18,6 +18,7 @@ from .errors import QuorateError
 from .steps import HOUR_S
 
 Run = Callable[[ExternalSigner, argparse.Namespace], None]
+_LAST_INDEX = 9999
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -88,6 +89,13 @@ def _build_parser() -> argparse.ArgumentParser:
     descriptors.add_argument(
         "--core", action="store_true", help="Print them as JSON for Bitcoin Core's importdescriptors."
     )
+    descriptors.add_argument(
+        "--last-index",
+        type=int,
+        metavar="N",
+        help=f"With --core, the last address index that the wallet watches. Default: {_LAST_INDEX}. The"
+        " addresses of customers lie between 1000 and 999999.",
+    )
     signing = command("sign", _sign_psbt_file, "Request the signature of a PSBT, and wait for approval.")
     signing.add_argument(
         "file", type=Path, help="The PSBT file that the wallet saved, or - for standard input and output."
@@ -135,14 +143,23 @@ def _print_json(value: Any) -> None:
 
 def _print_descriptors(signer: ExternalSigner, options: argparse.Namespace) -> None:
     """Print the vault's output descriptors; with `--core`, as input for `importdescriptors`."""
+    if options.last_index is not None and not (options.core and 0 <= options.last_index < 1_000_000):
+        raise QuorateError("--last-index needs --core, and must be between 0 and 999999.")
     if not options.core:
         for type in TYPES.values():
             print(signer.vault.descriptors(CHAINS[signer.chain], type).both)
         return
     by_branch = signer.getdescriptors()
+    watched = [0, _LAST_INDEX if options.last_index is None else options.last_index]
     _print_json(
         [
-            {"desc": descriptor, "active": True, "internal": name == "internal", "timestamp": "now"}
+            {
+                "desc": descriptor,
+                "active": True,
+                "internal": name == "internal",
+                "timestamp": "now",
+                "range": watched,
+            }
             for name, descriptors in by_branch.items()
             for descriptor in descriptors
         ]

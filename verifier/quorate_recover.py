@@ -8,10 +8,12 @@ network or signer node.
     python3 quorate_recover.py reveal alice.zip bob.zip         prints the first addresses with their keys
     python3 quorate_recover.py reveal alice.zip bob.zip --customers 500
     python3 quorate_recover.py reveal alice.zip bob.zip --find ADDRESS
+    python3 quorate_recover.py reveal alice.zip bob.zip --core  prints the input for importdescriptors
 
 A file is a recovery kit (.zip), its folder or the backup inside it (.quorate). A vault's EVM addresses are at
 m/44/60/0/0/INDEX, and those of its customers begin at index 100. No step is hardened, so an ordinary wallet
-does not find them from the root key. Import the key of each address, or the descriptors for Bitcoin.
+does not find them from the root key. Import the key of each address, or the descriptors for Bitcoin. Those
+need their range, because the Bitcoin addresses of customers lie between index 1,000 and 999,999.
 
 An embedded wallet needs the user's backup and the wallet signer's backup. If the user has a passkey, the
 password is the printed code.
@@ -38,6 +40,7 @@ import hashlib
 import heapq
 import hmac
 import io
+import json
 import os
 import re
 import sys
@@ -644,6 +647,9 @@ def recover_keys(quorum: ShareSetFiles) -> list[PrivateKey]:
 
 FIRST_CUSTOMER_INDEX = 100
 DEFAULT_COUNT, DEFAULT_SEARCH = 3, 2000
+# The coordinator gives customers P2WPKH receiving addresses up to the first index. Only people and watch-only
+# wallets choose other Bitcoin addresses above 999.
+LAST_BITCOIN_CUSTOMER, LAST_BITCOIN_INDEX = 999_999, 9_999
 # A heading, and the texts below it by their labels.
 Section = tuple[str, dict[str, str]]
 
@@ -691,13 +697,20 @@ class Account:
         owner = " (customer)" if self is EVM and key.number >= FIRST_CUSTOMER_INDEX else ""
         return f"{self.kind}{owner} {path_text((*branch, key.number))}", texts
 
-    def descriptors(self, root: PrivateKey) -> Section:
-        """Return the private descriptors, which cover every address of a Bitcoin account."""
+    def descriptor(self, root: PrivateKey, branch: int, *, private: bool) -> str:
+        """Return the descriptor of one branch of a Bitcoin account."""
         key = self.derive(root, self.path)
-        version = "04358394" if self.is_testnet else "0488ade4"
-        text = key.extended.text(version, b"\0" + key.secret.to_bytes(32, "big"))
-        return f"{self.kind} {path_text(self.path)}, all addresses", {
-            f"{name} descriptor": with_checksum(self.script.format(f"{text}/{branch}/*"))
+        versions = ("043587cf", "04358394") if self.is_testnet else ("0488b21e", "0488ade4")
+        data = b"\0" + key.secret.to_bytes(32, "big") if private else key.extended.key
+        return with_checksum(self.script.format(f"{key.extended.text(versions[private], data)}/{branch}/*"))
+
+    def last_index(self, branch: int) -> int:
+        return LAST_BITCOIN_CUSTOMER if (self.path[0], branch) == (84, 0) else LAST_BITCOIN_INDEX
+
+    def descriptors(self, root: PrivateKey) -> Section:
+        """Return the private descriptors of a Bitcoin account. A wallet finds only the range it is given."""
+        return f"{self.kind} {path_text(self.path)}, import with the range [0, {self.last_index(0)}]", {
+            f"{name} descriptor": self.descriptor(root, branch, private=True)
             for branch, name in enumerate(("receiving", "change"))
         }
 
@@ -709,8 +722,8 @@ ACCOUNTS = (
     Account("Bitcoin P2TR (BIP 86)", (86, 0, 0), r"bc1p\w{58}", "tr({})"),
     Account("Bitcoin P2SH-P2WPKH", (49, 0, 0), r"3\w{33}", "sh(wpkh({}))"),
     Account("Bitcoin P2PKH", (44, 0, 0), r"1\w{25,33}", "pkh({})"),
-    Account("Bitcoin testnet P2WPKH", (84, 1, 0), r"tb1q\w{38}", "wpkh({})"),
-    Account("Bitcoin testnet P2TR (BIP 86)", (86, 1, 0), r"tb1p\w{58}", "tr({})"),
+    Account("Bitcoin testnet P2WPKH", (84, 1, 0), r"(tb|bcrt)1q\w{38}", "wpkh({})"),
+    Account("Bitcoin testnet P2TR (BIP 86)", (86, 1, 0), r"(tb|bcrt)1p\w{58}", "tr({})"),
     Account("Bitcoin testnet P2SH-P2WPKH", (49, 1, 0), r"2\w{34}", "sh(wpkh({}))"),
     Account("Bitcoin testnet P2PKH", (44, 1, 0), r"[mn]\w{33}", "pkh({})"),
     Account("Tron", (44, 195, 0, 0), r"t\w{33}"),
@@ -756,6 +769,25 @@ def list_address_keys(roots: Sequence[PrivateKey], own: int, customers: int) -> 
                 yield from (account.describe(parent.child(index), branch) for index in sorted(indexes))
 
 
+def list_core_imports(
+    roots: Sequence[PrivateKey], *, private: bool, testnet: bool = False, last_index: int | None = None
+) -> Iterator[Section]:
+    """Yield the argument of Bitcoin Core's `importdescriptors` for all address types, with their change."""
+    for root in (each for each in roots if each.curve == "secp256k1"):
+        imports = [
+            {
+                "desc": account.descriptor(root, branch, private=private),
+                "range": [0, account.last_index(branch) if last_index is None else last_index],
+                "timestamp": 0,
+            }
+            for account in ACCOUNTS
+            if account.script and account.is_testnet == testnet
+            for branch in (0, 1)
+        ]
+        purpose = "SECRET, for the offline wallet" if private else "public, for the watch-only wallet"
+        yield f"Bitcoin Core: {purpose}", {"importdescriptors": json.dumps(imports)}
+
+
 def list_first_addresses(roots: Sequence[PrivateKey]) -> dict[str, str]:
     """Return the first address of each account by its heading. The result has no secret."""
     return {name: texts["address"] for name, texts in list_address_keys(roots, 1, 0) if "address" in texts}
@@ -781,7 +813,9 @@ def find_address_key(roots: Sequence[PrivateKey], address: str, last_index: int)
     for index in range(last_index + 1):
         for account, branch, parent in parents:
             key = parent.child(index)
-            if account.address(key, prefix).lower() == address.lower():
+            found = account.address(key, prefix).lower()
+            # On regtest, the address of the same script has another prefix and another checksum.
+            if found == address.lower() or f"bcrt{found[2:-6]}" == address.lower()[:-6]:
                 return account.describe(key, branch, prefix)
     return None
 
@@ -845,7 +879,7 @@ def print_addresses(keys: Sequence[PrivateKey], share: Share, options: argparse.
     """Print the addresses that the options select, and return those of `--find` that these keys have."""
     # A wallet signer's backup can have 100,000 keys, and they do not have a vault's addresses.
     is_vault = not share.vault_id.startswith(("wallet:", "local:"))
-    default = DEFAULT_COUNT if is_vault and not options.find and not options.path else 0
+    default = DEFAULT_COUNT if is_vault and not (options.find or options.path or options.core) else 0
     own, customers = (default if each is None else each for each in (options.addresses, options.customers))
     last_index = DEFAULT_SEARCH if options.search is None else options.search
     found = {address: find_address_key(keys, address, last_index) for address in options.find}
@@ -854,6 +888,12 @@ def print_addresses(keys: Sequence[PrivateKey], share: Share, options: argparse.
             print_section(heading, texts)
         elif "address" in texts:
             print(f"        {heading:<42} {texts['address']}")
+    if options.core:
+        private = options.act == "reveal"
+        for each in list_core_imports(
+            keys, private=private, testnet=options.testnet, last_index=options.last_index
+        ):
+            print_section(*each)
     return {address for address, section in found.items() if section}
 
 
@@ -902,6 +942,19 @@ def main(arguments: Sequence[str] | None = None) -> int:
         help=f"the last index that --find tries (default: {DEFAULT_SEARCH})",
     )
     parser.add_argument(
+        "--core",
+        action="store_true",
+        help="print the JSON for Bitcoin Core's importdescriptors: public with verify, secret with reveal",
+    )
+    parser.add_argument("--testnet", action="store_true", help="make --core print the test networks' keys")
+    parser.add_argument(
+        "--last-index",
+        type=count,
+        metavar="N",
+        help=f"end every range of --core at N (default: {LAST_BITCOIN_CUSTOMER} for customers' addresses, and"
+        f" {LAST_BITCOIN_INDEX} for the others)",
+    )
+    parser.add_argument(
         "--passwords",
         type=Path,
         help="a file with one password per line, in the same order as the backup files",
@@ -910,6 +963,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         paths = {path: public.parse_path(path) for path in options.path}
         require(options.search is None or bool(options.find), "--search", "needs --find")
+        require(options.core or not options.testnet, "--testnet", "needs --core")
+        require(options.core or options.last_index is None, "--last-index", "needs --core")
+        require((options.last_index or 0) <= LAST_BITCOIN_CUSTOMER, "--last-index", "must be below 1000000")
         for address in options.find:
             match_accounts(address)
         lines = read_passwords(options.passwords, len(options.files)) if options.passwords else []

@@ -75,7 +75,10 @@ class OfflineRecovery:
             is_valid = form.get(name, "") in map(str, range(limit + 1))
             recover.require(is_valid, f"The number of {name}", f"must be between 0 and {limit:,}")
         listed = recover.list_address_keys(keys, int(form["addresses"]), int(form["customers"]))
-        return [*listed, *((f"Root key, {key.curve}", key.texts()) for key in keys)]
+        imports = (
+            each for private in (False, True) for each in recover.list_core_imports(keys, private=private)
+        )
+        return [*listed, *imports, *((f"Root key, {key.curve}", key.texts()) for key in keys)]
 
 
 def _describe_vaults(kits: list[recover.BackupFile]) -> list[dict[str, object]]:

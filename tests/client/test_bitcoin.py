@@ -103,6 +103,9 @@ def test_the_descriptors_command_prints_receive_and_change_descriptors_of_each_t
     imported: list[dict[str, Any]] = json.loads(command("--chain", "regtest", "descriptors", "--core")[1])
     assert [each["internal"] for each in imported] == [False] * 4 + [True] * 4
     assert all("/1/0]tpub" in each["desc"] for each in imported)
+    assert [each["range"] for each in imported] == [[0, 9999]] * 8
+    assert json.loads(command("descriptors", "--core", "--last-index", "20000")[1])[0]["range"] == [0, 20000]
+    assert command("descriptors", "--last-index", "20000")[0] == 1
 
 
 def test_an_invalid_configuration_file_is_refused_with_its_cause(tmp_path: Path) -> None:

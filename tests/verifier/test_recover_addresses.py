@@ -1,11 +1,14 @@
 """The recovery script knows every address that a vault gives out, and its keys suit other wallets."""
 
+import json
+
 import pytest
 from embit.descriptor import Descriptor
 from embit.descriptor.checksum import add_checksum
 from embit.ec import PrivateKey
 
 from chains.address_types import ADDRESS_TYPES
+from chains.bitcoin.transfers import LAST_INDEX
 from mpc.xpub import ExtendedPublicKey
 from verifier import quorate_recover as recover
 from wire.address_list import AddressQuery, list_addresses
@@ -45,7 +48,17 @@ def test_another_wallet_imports_the_bitcoin_descriptors_and_keys():
         assert PrivateKey.from_wif(found["key to import (WIF)"]).secret == change.keys[0].private_key.secret
 
 
-@pytest.mark.parametrize("options", [("--find", "0x12"), ("--search", "5"), ("--customers", "-1")])
+@pytest.mark.parametrize(
+    "options",
+    [
+        ("--find", "0x12"),
+        ("--search", "5"),
+        ("--customers", "-1"),
+        ("--testnet",),
+        ("--last-index", "5"),
+        ("--core", "--last-index", "1000000"),
+    ],
+)
 def test_an_unusable_option_is_refused_before_any_file_is_read(options):
     with pytest.raises(SystemExit, match="2"):
         recover.main(["reveal", "missing", *options])
@@ -54,3 +67,18 @@ def test_an_unusable_option_is_refused_before_any_file_is_read(options):
 def test_only_the_addresses_of_customers_are_labelled_as_such():
     headings = [heading for heading, _ in recover.list_address_keys(ROOTS, 1, 1) if "Ethereum" in heading]
     assert headings == ["Ethereum m/44/60/0/0/0", f"Ethereum (customer) m/44/60/0/0/{FIRST_CUSTOMER_INDEX}"]
+
+
+@pytest.mark.parametrize("private", [False, True])
+def test_the_import_for_bitcoin_core_reaches_the_last_customer(private):
+    [(_, texts)] = recover.list_core_imports(ROOTS, private=private)
+    imports = json.loads(texts["importdescriptors"])
+    assert [each["range"] for each in imports] == [[0, LAST_INDEX], *[[0, 9999]] * 7]
+    descriptors = [Descriptor.from_string(each["desc"]) for each in imports]
+    assert {each.keys[0].is_private for each in descriptors} == {private}
+    assert descriptors[0].derive(LAST_INDEX).address() == given_out(chain="btc", first=LAST_INDEX)["address"]
+
+
+def test_a_regtest_address_is_found():
+    row = given_out(chain="btc-regtest", first=2)
+    assert recover.find_address_key(ROOTS, row["address"], 2)[0].endswith(row["path"])

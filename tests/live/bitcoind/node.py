@@ -17,7 +17,7 @@ VERSION = "29.4.knots20260508.3-1"
 PROGRAMS = ("bitcoind", "bitcoin-cli")
 _OWN_PROGRAMS = "QUORATE_BITCOIN_PROGRAMS"
 # `corepolicy` makes Knots relay what Core relays.
-_SETTINGS = """\
+SETTINGS = """\
 regtest=1
 [regtest]
 networkactive=0
@@ -70,7 +70,7 @@ class Bitcoind:
         data.mkdir()
         with socket.socket() as probe:
             probe.bind(("127.0.0.1", 0))
-            (data / "bitcoin.conf").write_text(_SETTINGS.format(port=probe.getsockname()[1]))
+            (data / "bitcoin.conf").write_text(SETTINGS.format(port=probe.getsockname()[1]))
         for name, command in provide_commands().items():
             program = home / "bin" / name
             program.write_text(f'#!/bin/sh\nexec {shlex.join([*command, f"-datadir={data}"])} "$@"\n')
