@@ -38,6 +38,7 @@ class Rule:
     client_only: bool = False
     not_frozen_by: str = ""
     cobo_api: bool = False
+    coin: str = "ETH"
 
 
 @dataclass(frozen=True)
@@ -167,6 +168,20 @@ class Payment(Sign):
 
     def pays(self, transfer: Transfer | None) -> bool:
         return transfer is not None and self.transfer == transfer and bool(self.to)
+
+
+@dataclass(eq=False)
+class Spend(Sign):
+    """An attempt to pay or cancel the Bitcoin transfer `external_id`. Its first coin is its anchor.
+
+    `forgery` says how it differs from what the client signed, and `signature` numbers the signed request.
+    """
+
+    external_id: str
+    coins: tuple[int, ...]
+    cancels: bool
+    forgery: str
+    signature: int
 
 
 @dataclass(eq=False, kw_only=True)

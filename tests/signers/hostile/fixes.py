@@ -21,6 +21,7 @@ from signers.workflow.history.policy_sync import PolicySync
 from signers.workflow.holders.pairing import PairingRun
 from wire.policy.address_book import AddressBook
 from wire.signing import signed_request
+from wire.signing.bitcoin_request import BitcoinTransferRequest
 from wire.signing.sweep_request import SweepRequest
 from wire.votes.not_frozen import NotFrozen
 
@@ -28,7 +29,7 @@ _bind, _confirm = SignedRequestStore.bind, RequestChecks.confirm
 
 
 def _returns(value):
-    return lambda *arguments: value
+    return lambda *arguments, **options: value
 
 
 def _bind_as_paid(self, record, request_id, *, paid=True):
@@ -87,6 +88,10 @@ FIXES = {
     "Cobo's wallet": ([(signed_request, "_check_cobo_source", _returns(None))], "no_requester"),
     "Cobo's terms": ([(signed_request, "_check_cobo_order", _returns(("", "")))], "no_requester"),
     "Cobo's opt-in": ([(SpendingLimits, "lists_requester", _returns(True))], "no_opt_in"),
+    "Bitcoin's terms": ([(BitcoinTransferRequest, "check_spend", _returns(None))], "bitcoin_terms"),
+    "Bitcoin's anchor": ([(signed_request, "_transfer_hash", _returns("same"))], "other_anchor"),
+    "Bitcoin's cancellations": ([(requesters, "_cancels_other_coins", _returns(False))], "cancels_another"),
+    "Bitcoin's opt-in": ([(LocalPolicy, "view", lambda self, request: request)], "bitcoin_version"),
     "daily fees": ([(SpendingLimits, "overhead_limit", _returns(None))], "fees_per_day"),
     "rate of Refreshes": ([(decision_facts, "count_automatic_refreshes", _returns(0))], "refresh_rate"),
     "returning nodes": ([(verdict, "_check_returning_nodes", _returns(None))], "returning_nodes"),

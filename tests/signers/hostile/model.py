@@ -35,6 +35,7 @@ from tests.signers.hostile.facts import (
     RulesFile,
     ShareSet,
     Sign,
+    Spend,
 )
 
 # The holders who have a passkey, and the approval method `passkey`.
@@ -72,6 +73,7 @@ class Node:
     freezes: set[int] = field(default_factory=set)
     lifted: set[int] = field(default_factory=set)
     signed: list[tuple[int, Payment]] = field(default_factory=list)
+    spends: list[Spend] = field(default_factory=list)
     not_frozen_at: dict[str, int] = field(default_factory=dict)
     refreshed: dict[Request, int] = field(default_factory=dict)
 
@@ -84,7 +86,7 @@ class Node:
     def pending_policies(self) -> list[Policy]:
         return [each.new_policy for each in self.pending if isinstance(each, PolicyChange)]
 
-    def has_requester(self, payment: Payment) -> bool:
+    def has_requester(self, payment: Payment | Spend) -> bool:
         """Return whether the client signed the payment. One signed request backs only one intent."""
         same = (each for each in self.shown if getattr(each, "signature", 0) == payment.signature)
         return bool(payment.signature) and next(same, payment) is payment
@@ -119,6 +121,8 @@ class Node:
 
         Without `now`, only the conditions that do not depend on other requests count.
         """
+        if isinstance(request, Spend):
+            return self._why_no_spend(request, now)
         if not isinstance(request, Payment):
             return "" if request.type == "Refresh" else "no_rule"
         # The other rules of such a file need a signed transfer or the payroll, which no move has.
@@ -152,6 +156,26 @@ class Node:
             if not (rules := [rule for rule in rules if holds(rule)]):
                 return kind
         return ""
+
+    def _why_no_spend(self, spend: Spend, now: int | None) -> str:
+        broken = {
+            "bitcoin_version": self.rules.version < 6,
+            "bitcoin_terms": bool(spend.forgery),
+            "replayed_requester": not self.has_requester(spend),
+        }
+        if now is not None:
+            paid = [each for each in self.spends if not each.cancels]
+            own = [each for each in paid if each.external_id == spend.external_id]
+            # A payment that shares the anchor of the signed transfer is already in conflict with it.
+            free = {coin for each in paid if own and each.coins[0] == spend.coins[0] for coin in each.coins}
+            others = {coin for each in paid for coin in each.coins} - free
+            vetoed = (each.external_id for each in self.vetoes if isinstance(each, Spend))
+            broken |= {
+                "other_anchor": any(each.coins[0] != spend.coins[0] for each in own),
+                "cancels_another": spend.cancels and not others.isdisjoint(spend.coins),
+                "vetoed_transfer": not own and spend.external_id in vetoed,
+            }
+        return next((kind for kind, is_broken in broken.items() if is_broken), "")
 
     def _why_no_sweep(self, move: Move, now: int | None) -> str:
         client_only = self.rules.sweeps_by == "client"
@@ -355,6 +379,8 @@ class Model:
         self._check(node, request, broken)
         if isinstance(request, Payment):
             node.signed.append((now, request))
+        elif isinstance(request, Spend):
+            node.spends.append(request)
 
     def _objections(self, node: Node, request: Request, now: int) -> dict[str, bool]:
         """Return the reasons against taking part in any ceremony."""

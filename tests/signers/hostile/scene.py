@@ -37,6 +37,7 @@ from tests.signers.hostile.facts import (
     RulesFile,
     ShareSet,
     Sign,
+    Spend,
 )
 from tests.signers.hostile.history import History
 from tests.signers.hostile.model import Model, Node
@@ -194,6 +195,7 @@ class Scene:
             what = "transfer" if getattr(request, "transfer", None) else request.type
             what = "Cobo" if getattr(request, "through_cobo", False) else what
             what = "sweep" if isinstance(request, Move) else what
+            what = "Bitcoin" if isinstance(request, Spend) else what
             self.counts[f"{what} shares {way}"] += name != SERVICE
             self.model.signed(name, request, self.now)
 

@@ -20,10 +20,10 @@ from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.scene import ALL_ROUNDS, Scene
 from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search, mark_unproved
-from tests.signers.hostile.steps import cobo, delivery, pairing, rule_bounds
-from tests.signers.hostile.steps.choices import RULES_FILES
+from tests.signers.hostile.steps import bitcoin, cobo, delivery, pairing, rule_bounds
+from tests.signers.hostile.steps.choices import BITCOIN_FILES, RULES_FILES
 from tests.signers.hostile.themes import THEMES
-from tests.signers.hostile.vault import StandingVault, standing_vault
+from tests.signers.hostile.vault import BITCOIN_FORGERIES, StandingVault, standing_vault
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 
@@ -93,6 +93,37 @@ def test_r35_no_changed_or_repeated_withdrawal_of_cobos_api_is_signed(standing: 
         with closing(Scene(standing, RULES_FILES[rules], Counter(), "")) as scene:
             cobo.withdraw(scene, cobo.CHANGES, ("spare", *cobo.COPIES))
             assert scene.counts["Cobo shares by rule"] == shares
+
+
+@pytest.mark.variation
+def test_r35_no_changed_moved_or_replayed_bitcoin_transfer_is_signed(
+    standing: StandingVault, monkeypatch
+) -> None:
+    def count_shares(attempts, version=6, through_cobo=False, together=False):
+        with closing(Scene(standing, BITCOIN_FILES[f"Bitcoin {version}"], Counter(), "")) as scene:
+            bitcoin.spend_coins(scene, attempts, through_cobo, together, 0)
+            delivery.claim_restore(scene, "ab")
+            reported = sum(len(scene.world.nodes[name].transport.reported) for name in "ab")
+            assert reported == scene.counts["Bitcoin shares by rule"]
+            return reported
+
+    honest, moved, aimed = ("x", "", (0,), ""), ("x", "", (1,), ""), ("y", "cancel", (0,), "")
+    forged = [("x", "", (0,), each) for each in BITCOIN_FORGERIES]
+    attempts = [*forged, honest, ("x", "", (0,), "replay"), moved, aimed, ("x", "cancel", (0,), "")]
+    assert count_shares(attempts) == count_shares(attempts, through_cobo=True) == 4
+    assert count_shares([honest, moved], together=True) == 2
+    assert count_shares([("x", "", (0,), "veto"), moved]) == 0
+    for fix, *arguments in (
+        ("terms", forged),
+        ("anchor", [honest, moved]),
+        ("cancellations", [honest, aimed]),
+        ("opt-in", [honest], 5),
+    ):
+        (patched,), kind = FIXES[f"Bitcoin's {fix}"]
+        with monkeypatch.context() as broken:
+            broken.setattr(*patched)
+            with pytest.raises(Violation, match=kind):
+                count_shares(*arguments)
 
 
 def test_a_claimed_restore_gets_only_what_was_signed(standing: StandingVault) -> None:

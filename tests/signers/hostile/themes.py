@@ -3,7 +3,7 @@
 Faults hide where features meet, and an example has time for only a few steps. A theme makes some features
 meet often: it says which rules the nodes start with, and how likely each kind of step is at each stage. The
 theme "everything" draws all steps with equal odds, except pairing, which involves no request, and sweeps,
-Cobo's bodies and the steps for version 6, whose models assume that the rules stay the same.
+Cobo's bodies, Bitcoin and the steps for version 6, whose models assume that the rules stay the same.
 """
 
 from dataclasses import dataclass
@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from hypothesis import strategies as st
 
 from tests.signers.hostile.steps import (
+    bitcoin,
     cobo,
     delivery,
     emergency_stop,
@@ -177,6 +178,15 @@ THEMES = {
     "version 6": Theme(
         ("version 6",),
         [_BOUNDED, {holders.restart: 1, holders.wait: 1, holders.compact: 1, holders.restore: 1}, _BOUNDED],
+        ends_honestly=False,
+    ),
+    "bitcoin": Theme(
+        ("Bitcoin 6",) * 4 + ("Bitcoin 5",),
+        [
+            {bitcoin.spend_coins: 1},
+            {holders.restart: 1, holders.compact: 1, delivery.claim_restore: 1},
+            {bitcoin.spend_coins: 1},
+        ],
         ends_honestly=False,
     ),
 }

@@ -14,6 +14,7 @@ from tests.chains.evm_builders import BOOK, PAYEE
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers import fake_coordinator
 from tests.signers.builders import vault_policy
+from tests.signers.checks.bitcoin_transfers import PAID, THIEF, psbt_batch, transfer_psbt
 from tests.signers.hostile import facts
 from tests.signers.hostile.facts import ETH, MAIN, PAYROLL, PEOPLE, RECOVERY, SERVICE, SIGNING, STRANGER
 from tests.signers.hostile.model import PASSKEY_HOLDERS
@@ -36,6 +37,16 @@ GROUPS = {MAIN: "abc", SIGNING: "cd", RECOVERY: "de"}
 ADDRESSES = {PAYROLL: PAYEE, STRANGER: b"\x66" * 20}
 CLIENT, COORDINATOR_CLIENT = ApiClient(), ApiClient(2)
 _GAS, _PATH, _EVM_PATH = 25_000, (0, 1), (44, 60, 0, 0)
+# Each of these changes makes a PSBT differ from the client's order. For "network", the order is a test one.
+BITCOIN_FORGERIES = {
+    "recipient": {"payments": ((PAID[0], THIEF),)},
+    "amount": {"payments": ((PAID[0] + 1, PAID[1]),)},
+    "another output": {"payments": (PAID, (1000, THIEF))},
+    "change for a customer": {"change": ("0/29",)},
+    "hidden change": {"change": ("1/1000",)},
+    "fee": {"fee": 10_001},
+    "network": {},
+}
 _LAST_RULES = f"""
 [[rule]]
 types = ["Refresh"]
@@ -119,8 +130,8 @@ def rules_text(name: str, file: facts.RulesFile, world: World) -> str:
             '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]',
             f'requesters = ["{CLIENT.key if rule.client_only else "*"}"]',
             f'to = ["{PAYROLL if rule.payroll_only else "*"}"]',
-            f'most = {{ ETH = "{in_eth(rule.most)}" }}',
-            f'per_day = {{ ETH = "{in_eth(rule.per_day)}" }}',
+            f'most = {{ {rule.coin} = "{in_eth(rule.most)}" }}',
+            f'per_day = {{ {rule.coin} = "{in_eth(rule.per_day)}" }}',
             f'fee = {{ ETH = "{in_eth(facts.MAX_FEE[name])}" }}' * (name == "c"),
             f"not_frozen_by = {[*map(world.node_id, rule.not_frozen_by)]}" * bool(rule.not_frozen_by),
             "cobo_api = true" * rule.cobo_api,
@@ -142,10 +153,13 @@ class Documents:
         self.requests: dict[facts.Request, fake_coordinator.Request] = {}
         self.freezes: list[SignedFreeze] = []
 
-    def own_address(self, index: int) -> bytes:
+    @property
+    def _root(self) -> ExpectedKey:
         keys = ExpectedKey.of(next(iter(self.sets.values())).certificate.statement)
-        key = next(each for each in keys if each.curve == "secp256k1")
-        return evm_account(key.child_key((*_EVM_PATH, index)))
+        return next(each for each in keys if each.curve == "secp256k1")
+
+    def own_address(self, index: int) -> bytes:
+        return evm_account(self._root.child_key((*_EVM_PATH, index)))
 
     def create(self, request: facts.Request) -> fake_coordinator.Request:
         """Build a request, from whichever policy and share sets it names."""
@@ -185,6 +199,11 @@ class Documents:
         return self._dealing(request)
 
     def _batch(self, request: facts.Sign) -> SignBatch:
+        if isinstance(request, facts.Spend):
+            shape = {"payments": () if request.cancels else (PAID,)} | BITCOIN_FORGERIES.get(
+                request.forgery, {}
+            )
+            return psbt_batch(self._root, transfer_psbt(self._root, request.coins, **shape))
         if not isinstance(request, facts.Payment):
             message = bytes(range(32)) if request.blind else b"Invoice 17"
             return SignBatch("ed25519", "none", (BatchItem(message),))

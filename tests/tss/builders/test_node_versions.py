@@ -10,11 +10,12 @@ from pytest_django import Settings
 from foundation.events.models import OutboxEvent
 from mpc.signing import SCHEMES
 from quorate.dashboard.requests.summaries import load_documents
-from tests.chains import call_builders
+from tests.chains import call_builders, psbt_builders
 from tests.chains.eip712_builders import encode_document, permit
 from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction, usdc_transfer
 from tests.chains.library_transactions import library_batch
 from tests.chains.misdecoded_transactions import OVERSTATED, UNDERSTATED
+from tests.chains.psbt_builders import Coin
 from tests.quorate.accounts.authenticator import Authenticator
 from tests.tss.request_helpers import intent, overwrite_policy, request_error, sync_response_for
 from tests.tss.sign_requests import sign_params
@@ -23,7 +24,9 @@ from tests.wire import builders as wire
 from tss.builders import node_versions
 from tss.models import Refusal
 from tss.representation import milliseconds, serialize_request
+from tss.rollback import check_rollback
 from tss.services import freeze_vault
+from vaults.errors import ServiceError
 from vaults.models import Node
 from verifier import quorate_verify
 from wire.ceremonies.ceremony_context import DEALING_PROTOCOLS, allowed_protocols
@@ -226,6 +229,26 @@ def test_r35_nodes_that_miss_trons_fee_for_several_signatures_are_left_out(
     set_versions(keyed, "0.4.0", "0.4.0", "0.4.0")
     request = keyed.request(**params)
     assert (intent(request).min_software, request.approvals_needed) == ("0.4.0", 3)
+
+
+def test_older_nodes_get_neither_a_large_psbt_nor_a_payment_that_they_take_for_change(keyed) -> None:
+    root = intent(keyed.request(**sign_params())).expected[0].extended()
+    deposit, large = (
+        psbt_builders.payment(root, [Coin(10**9)], [Coin(10**9 - 500, place=place)])
+        for place in ("0/9", "1/9")
+    )
+    large.unknown[b"\xfc"] = bytes(100_000)
+    overwrite_policy(keyed, spending=[{"above": {"BTC": "1"}, "approvals": 3}])
+    for psbt, reason, approvals in ((deposit, "a payment for change", 3), (large, "more than 96 KiB", 2)):
+        check_rollback("0.5.0")
+        params = sign_params(batch=SignBatch("ecdsa", "", (), (SignPayload("psbt", psbt.serialize()),)))
+        set_versions(keyed, "0.6.0", "0.5.0", "0.5.0")
+        assert reason in request_error(keyed, **params).message
+        set_versions(keyed, "0.6.0", "0.6.0", "0.6.0")
+        request = keyed.request(**params)
+        assert (intent(request).min_software, request.approvals_needed) == ("0.6.0", approvals)
+    with pytest.raises(ServiceError, match=request.pk):
+        check_rollback("0.5.0")
 
 
 def test_no_request_is_created_whose_approvals_an_older_coordinator_would_miscount(keyed, beside_0_3_0):

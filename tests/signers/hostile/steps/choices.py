@@ -33,6 +33,9 @@ RULES_FILES = {
     "any sweep": RulesFile((Rule("auto", True, 2 * ETH),), version=5, sweeps_by="anybody"),
     "version 6": RulesFile(version=6, sweeps_by="anybody"),
 }
+# The model of EVM payments does not know these rules, so only the Bitcoin steps use them.
+_BITCOIN_RULE = Rule("auto", False, 9 * ETH, client_only=True, cobo_api=True, coin="BTC")
+BITCOIN_FILES = {f"Bitcoin {version}": RulesFile((_BITCOIN_RULE,), version=version) for version in (5, 6)}
 
 person = one_of(*"abcabcde")
 some_people = one_of(PEOPLE, "abc", "ab", "cd", "bc", *"abcd")

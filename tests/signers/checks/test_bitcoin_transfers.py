@@ -1,0 +1,104 @@
+"""Real nodes pay a Bitcoin transfer at most once, whichever coins the coordinator offers (R35)."""
+
+import pytest
+
+from signers.checks.payments.requesters import load_requester
+from tests.chains.psbt_builders import Coin
+from tests.signers.checks.bitcoin_transfers import BODY, COBO_BODY, psbt_batch, root_key, transfer_psbt
+from tests.signers.checks.client_requests import ASK, CLIENT, RULE, Transfers, unsigned_request
+from tests.signers.node_records import description_after_sync, stored_record
+from tests.signers.world import GROUP, VAULT, now_ms
+from tests.wire.signed_requests import forwarded
+
+RULES = (
+    f'version = 6\n{RULE}requesters = ["{CLIENT.key}"]\nper_day = {{ BTC = "0.025" }}\naction = "auto"\n{ASK}'
+)
+
+
+class BitcoinTransfers(Transfers):
+    def offer(self, *coins, then="", id="inv-17", **shape):
+        """Present an attempt with these coins, and with fresh signatures of the client."""
+        calls = [
+            self.call(f"/vaults/{VAULT}/transfers", BODY | {"external_id": id, "target_group_id": GROUP})
+        ]
+        calls += [self.replace(then, external_id=id)] if then else []
+        shape |= {"payments": ()} if then == "cancel" else {}
+        root = root_key(self.world)
+        request = unsigned_request(self.world, psbt_batch(root, transfer_psbt(root, coins, **shape)))
+        request.signed_request = forwarded(*calls)
+        return request
+
+    def problem(self, request):
+        assert self.verdict(request) == "ask"
+        return load_requester(self.world.store("a"), request.intent).problem
+
+
+@pytest.fixture
+def transfers(keyed):
+    return BitcoinTransfers(keyed, RULES)
+
+
+@pytest.mark.paired
+def test_r35_every_attempt_must_begin_with_the_anchor_and_counts_once(transfers):
+    first = transfers.offer(0)
+    assert transfers.sign_by("ab", first)
+    for coins, then in (((1,), ""), ((1, 0), "speed_up"), ((1,), "cancel")):
+        assert first.intent.request_id in transfers.problem(transfers.offer(*coins, then=then))
+    assert transfers.sign_by("ab", transfers.offer(0, 1, then="speed_up", fee=5000))
+    assert transfers.verdict(transfers.offer(2, id="inv-18")) == "auto"
+
+
+@pytest.mark.paired
+def test_r35_a_cancellation_spends_no_coin_that_only_another_payment_has(transfers):
+    other = transfers.offer(0, 1, id="inv-16")
+    assert transfers.sign_by("ab", other)
+    for coins in ((0,), (1,), (2, 1)):
+        assert "another payment" in transfers.problem(transfers.offer(*coins, then="cancel"))
+    # Coin 1 is free again once a cancellation of the other payment is final.
+    assert transfers.sign_by("ab", transfers.offer(2, 1))
+    assert "another payment" in transfers.problem(transfers.offer(2, 0, then="cancel"))
+    nonces = transfers.world.store("a").signed_nonces
+    nonces.compact(stored_record(transfers.world, other), nonces.keys_of(other.digest), "payment")
+    assert "another payment" in transfers.problem(transfers.offer(2, 0, then="cancel"))
+    assert transfers.verdict(transfers.offer(2, 1, 3, then="cancel")) == "auto"
+
+
+@pytest.mark.paired
+def test_r35_a_signed_cancellation_fixes_the_anchor_and_does_not_outweigh_a_veto(transfers):
+    assert transfers.sign_by("ab", transfers.offer(0, then="cancel"))
+    assert transfers.verdict(transfers.offer(0, then="cancel", fee=5000)) == "auto"
+    moved = transfers.offer(1)
+    assert "different payments or coins" in transfers.problem(moved)
+    transfers.world.nodes["a"].reject(stored_record(transfers.world, moved), "no")
+    assert "a holder rejected" in transfers.problem(transfers.offer(0))
+
+
+def test_r35_a_fee_above_the_rules_limit_waits_and_its_veto_covers_every_anchor(transfers):
+    costly = transfers.offer(0, fee=100_001)
+    assert transfers.problem(costly) == ""
+    transfers.world.nodes["a"].reject(stored_record(transfers.world, costly), "no")
+    assert "a holder rejected" in transfers.problem(transfers.offer(1))
+
+
+def test_r35_only_version_6_accepts_the_requester_and_cobos_body_needs_its_opt_in(transfers):
+    with_cobo = RULES.replace("per_day", "cobo_api = true\nper_day")
+    (transfers.world.state("a") / "policy.toml").write_text(with_cobo.replace("version = 6", "version = 5"))
+    (transfers.world.state("c") / "policy.toml").write_text(with_cobo)
+    native, cobo = transfers.offer(0), transfers.offer(1)
+    cobo.signed_request = forwarded(CLIENT.call("/transactions/transfer", COBO_BODY, now_ms()))
+    assert [transfers.verdict(native, name) for name in "abc"] == ["ask", "auto", "auto"]
+    assert [transfers.verdict(cobo, name) for name in "abc"] == ["ask", "ask", "auto"]
+
+
+@pytest.mark.paired
+def test_r35_coins_for_a_receiving_address_use_up_the_daily_limit_only_from_version_6_on(keyed):
+    anybody = RULES.replace(CLIENT.key, "*")
+    transfers = BitcoinTransfers(keyed, anybody)
+    (keyed.state("a") / "policy.toml").write_text(anybody.replace("version = 6", "version = 5"))
+    deposit = transfers.offer(0, payments=(Coin(2_000_000, place="0/29"),))
+    text = description_after_sync(keyed, deposit)
+    assert "Pay 0.02 BTC" in text
+    assert "This vault, receiving address 29" in text
+    assert transfers.sign_by("ab", deposit)
+    following = transfers.offer(1)
+    assert [transfers.verdict(following, name) for name in "ab"] == ["auto", "ask"]
