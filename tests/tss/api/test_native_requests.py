@@ -13,6 +13,7 @@ from embit.psbt import PSBT
 from embit.script import Script
 from embit.transaction import TransactionOutput
 
+from chains.decoders.solana_message import SolanaMessageFormat
 from client.payloads import sign_request
 from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
@@ -446,6 +447,25 @@ def test_a_signed_solana_transaction_is_returned_ready_to_broadcast(keyed_api: K
     answer = keyed_api.client.get(path).json
     signature = answer["signatures"][0]["signature"]
     assert answer["signed"] == [{"transaction": f"01{signature}{message.hex()}"}, {}]
+
+
+def test_the_signatures_of_two_of_the_vaults_solana_keys_give_one_transaction(keyed_api: KeyedApi) -> None:
+    coordinator = keyed_api.coordinator
+    own = keyed_api.client.get(f"/vaults/{coordinator.vault.id}/addresses", "chain=sol&count=2").json[
+        "addresses"
+    ]
+    keys = (*(b58decode(each["address"]) for each in own), bytes(32))
+    complete, partial = (
+        SolanaMessageFormat(b"", count, bytes(2), keys, bytes(32), ()).encode().hex() for count in (2, 3)
+    )
+    items = [
+        {"message": message, "path": each["path"]} for each in own[::-1] for message in (complete, partial)
+    ]
+    asked = keyed_api.ask(type="Sign", sign={"scheme": "ed25519", "hash": "none", "items": items})
+    coordinator.sign(coordinator.start(coordinator.approve(keyed_api.row(asked))))
+    answer = keyed_api.client.get(f"/requests/{asked['tss_request_id']}").json
+    second, _, first, _ = (each["signature"] for each in answer["signatures"])
+    assert answer["signed"] == [{"transaction": f"02{first}{second}{complete}"}, {}] * 2
 
 
 def test_payloads_are_converted_into_the_sign_items_of_the_intent(keyed_api: KeyedApi) -> None:
