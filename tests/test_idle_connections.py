@@ -27,7 +27,7 @@ from client import AsyncQuorate, Quorate, steps
 from client.signing import _double_sha256
 from quickstart.wallets import DemoWalletUser
 from quorate import cli
-from quorate.payments.provider import RpcProvider
+from quorate.payments.evm.provider import RpcProvider
 from quorate.setup import smoke_test
 from signers.coordinator.transport import HttpTransport, JsonClient, TransportError
 from signers.rooms.relay_client import HttpRelay

@@ -9,9 +9,9 @@ from django.db.models.functions import Lower
 
 from quorate.cobo.models import WalletAddress
 from quorate.cobo.responses import CoboTokenBalance
+from quorate.deposits.evm.selectors import IS_HELD, followed_chains
 from quorate.deposits.models import AddressBalance, Deposit, DepositState
-from quorate.deposits.selectors import IS_HELD, followed_chains
-from quorate.payments import queue
+from quorate.payments.evm import queue
 from vaults import policies
 from vaults.models import Vault
 from wire.policy.address_book import NamedToken

@@ -10,12 +10,12 @@ from quorate.cobo import selectors, statuses
 from quorate.cobo.models import Entry, Wallet
 from quorate.cobo.publishing import publish
 from quorate.cobo.representation import describe_source
-from quorate.payments.accounts import Sender
-from quorate.payments.balances import read_balances
 from quorate.payments.errors import ProviderRefusal
-from quorate.payments.gas import resolve_gas_index
-from quorate.payments.orders import OrderedTransfers, Plan
-from quorate.payments.preparation import TransferOrder, describe_payment
+from quorate.payments.evm.accounts import Sender
+from quorate.payments.evm.balances import read_balances
+from quorate.payments.evm.gas import resolve_gas_index
+from quorate.payments.evm.orders import OrderedTransfers, Plan
+from quorate.payments.evm.preparation import TransferOrder, describe_payment
 from tss.builders import RequestParams
 from tss.builders.params import NATIVE
 from tss.models import RequestType

@@ -18,7 +18,8 @@ from quorate.cobo.drafts import GAS_CATEGORY, Draft, describe_labels
 from quorate.cobo.models import Callback, Entry, Order, drop_id
 from quorate.cobo.publishing import publish, publish_transfer
 from quorate.cobo.representation import describe_output
-from quorate.payments import fees, replacement, restore_guard, services
+from quorate.payments import restore_guard
+from quorate.payments.evm import fees, replacement, services
 from quorate.payments.models import AttemptState, Transfer
 from quorate.payments.restore.detection import count_on_commit
 from quorate.payments.restore.state import require_not_restored

@@ -3,8 +3,8 @@
 from django.db.models import QuerySet
 
 from quorate.cobo.models import Entry, Wallet, WalletAddress
-from quorate.deposits.selectors import followed_chains
-from quorate.payments.accounts import Sender, as_sender
+from quorate.deposits.evm.selectors import followed_chains
+from quorate.payments.evm.accounts import Sender, as_sender
 from vaults.errors import as_api_errors, invalid, missing, not_found
 from vaults.models import Organisation
 from vaults.selectors import parse_id

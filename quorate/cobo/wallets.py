@@ -6,7 +6,7 @@ from typing import Any
 from django.db import transaction
 
 from quorate.cobo.models import Wallet, WalletAddress
-from quorate.payments import addresses
+from quorate.payments.evm import addresses
 from quorate.payments.models import WatchedAddress
 from vaults import upgrades
 from vaults.actors import Actor

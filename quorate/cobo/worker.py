@@ -18,10 +18,10 @@ from quorate.cobo.errors import cobo_errors
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.publishing import publish
 from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.evm.tracking.signing import will_be_retried
 from quorate.payments.lifecycle import ACTOR
 from quorate.payments.restore.state import require_not_restored
 from quorate.payments.restore_guard import copy_identity
-from quorate.payments.tracking.signing import will_be_retried
 from quorate.webhooks.delivery_worker import lease_seconds
 from tss.models import OPEN_STATES, State
 from vaults.actors import Actor

@@ -7,11 +7,11 @@ class DepositsConfig(AppConfig):
     name = "quorate.deposits"
 
     def ready(self) -> None:
-        from quorate.deposits import lost_transfers, nonces
-        from quorate.deposits.rollback import check_rollback
+        from quorate.deposits.evm import lost_transfers, nonces
+        from quorate.deposits.evm.rollback import check_rollback
         from quorate.deposits.statements.upkeep import prepare_rollback
+        from quorate.payments.evm.tracking.inclusion import nonce_sought
         from quorate.payments.lifecycle import transfer_changed
-        from quorate.payments.tracking.inclusion import nonce_sought
         from vaults.signals import upgrade_reopening
 
         upgrade_reopening.connect(check_rollback)

@@ -6,9 +6,10 @@ from django.db.models import Count, OuterRef, Subquery
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from foundation.runtime import db_clock
+from quorate.deposits.evm.selectors import followed_chains, select_cursors
 from quorate.deposits.models import AddressBalance, BalanceReading
-from quorate.deposits.selectors import followed_chains, select_cursors
-from quorate.payments import addresses, restore_guard
+from quorate.payments import restore_guard
+from quorate.payments.evm import addresses
 from quorate.payments.models import AddressCounter
 
 

@@ -4,8 +4,8 @@ from typing import Any
 
 from django.dispatch import receiver
 
-from quorate.deposits import worker
-from quorate.deposits.selectors import followed_chains
+from quorate.deposits.evm import worker
+from quorate.deposits.evm.selectors import followed_chains
 from quorate.payments.tasks import chains_polled
 from vaults import upgrades
 

@@ -5,9 +5,9 @@ class PaymentsConfig(AppConfig):
     name = "quorate.payments"
 
     def ready(self) -> None:
-        from quorate.payments import addresses, token_decimals, wakeups
+        from quorate.payments.evm import addresses, token_decimals, wakeups
+        from quorate.payments.evm.sweeps.rollback import check_rollback
         from quorate.payments.restore import rollback, state
-        from quorate.payments.sweeps.rollback import check_rollback
         from tss.signals import (
             keys_generated,
             lost_commit_proved,

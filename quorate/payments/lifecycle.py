@@ -13,8 +13,8 @@ from django.utils import timezone
 
 from foundation.events import outbox
 from foundation.runtime import pubsub
+from quorate.payments.evm.representation import serialize_transfer
 from quorate.payments.models import Attempt, Transfer, TransferState
-from quorate.payments.representation import serialize_transfer
 from quorate.payments.restore import detection
 from quorate.payments.restore.state import require_not_restored
 from tss.errors import StaleRowError

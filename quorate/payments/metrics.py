@@ -7,9 +7,9 @@ from django.db.models import Count, Min, QuerySet
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from foundation.runtime import db_clock
-from quorate.payments import selectors
+from quorate.payments.evm import selectors
+from quorate.payments.evm.provider import configured_chains
 from quorate.payments.models import OPEN_STATES, Account, Transfer
-from quorate.payments.provider import configured_chains
 from quorate.payments.restore.state import select_open
 
 

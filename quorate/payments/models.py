@@ -45,7 +45,7 @@ class Uint256Field(_Field):
 
 
 class AddressCounter(models.Model):
-    """The state of a vault's address allocation (`quorate.payments.addresses`). Its row is the lock."""
+    """The state of a vault's address allocation (`quorate.payments.evm.addresses`). Its row is the lock."""
 
     vault = models.OneToOneField(Vault, on_delete=models.PROTECT, primary_key=True, related_name="+")
     next_index = models.BigIntegerField()
@@ -134,7 +134,7 @@ class Account(Leased):
 
 
 class BalanceSnapshot(Leased):
-    """The cached balances of a vault's addresses on one chain (`quorate.payments.balance_cache`)."""
+    """The cached balances of a vault's addresses on one chain (`quorate.payments.evm.balance_cache`)."""
 
     vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)
     chain_id = models.BigIntegerField()
@@ -162,7 +162,7 @@ class BalanceSnapshot(Leased):
 
 
 class ChainFinality(models.Model):
-    """What a chain's providers have said about the tag `finalized` (`quorate.payments.tracking.finality`)."""
+    """What a chain's providers have said about the tag `finalized` (`evm.tracking.finality`)."""
 
     chain_id = models.BigIntegerField(primary_key=True)
     has_finalized_block = models.BooleanField(default=False)
@@ -378,7 +378,7 @@ class Attempt(models.Model):
 
 
 class Sweep(Leased):
-    """The order to move one asset from many of a vault's addresses into one (`quorate.payments.sweeps`)."""
+    """The order to move one asset from many of a vault's addresses into one (`evm.sweeps`)."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+", db_index=False)

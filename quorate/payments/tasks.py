@@ -3,11 +3,11 @@
 from celery import shared_task
 from django.dispatch import Signal
 
-from quorate.payments import balance_cache
+from quorate.payments.evm import balance_cache
+from quorate.payments.evm.sweeps import worker as sweep_worker
+from quorate.payments.evm.tracking import worker
+from quorate.payments.evm.wakeups import TRACK
 from quorate.payments.restore import detection, ending, state
-from quorate.payments.sweeps import worker as sweep_worker
-from quorate.payments.tracking import worker
-from quorate.payments.wakeups import TRACK
 
 # The deposit scan runs on this signal, because a beat of 0.4.0 sends no other task for it during a rolling
 # upgrade. New periodic work gets its own task (`TASK_VERSIONS` in `vaults.upgrades`).

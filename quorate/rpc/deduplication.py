@@ -10,9 +10,9 @@ from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from chains.addresses import evm_checksum_address
-from quorate.payments.accounts import Sender, contract_address
+from quorate.payments.evm.accounts import Sender, contract_address
+from quorate.payments.evm.preparation import TransferOrder
 from quorate.payments.models import OPEN_STATES, Attempt, Transfer, TransferState
-from quorate.payments.preparation import TransferOrder
 from quorate.rpc.context import RETRY_HINT, RpcContext, join_cutoff
 from quorate.rpc.errors import FORBIDDEN, PENDING, DeferredError, RpcError
 from quorate.rpc.models import Asked

@@ -11,8 +11,8 @@ from chains.decoders.eip712 import TypedData
 from chains.schemes import ECDSA
 from chains.wallet_chains import personal_sign_message
 from product import VERSION
-from quorate.payments import accounts, queue
-from quorate.payments.provider import RpcProvider, parse_quantity
+from quorate.payments.evm import accounts, queue
+from quorate.payments.evm.provider import RpcProvider, parse_quantity
 from quorate.rpc import deduplication, signing_requests, transactions
 from quorate.rpc.context import RpcContext
 from quorate.rpc.errors import INVALID_PARAMS, NO_METHOD, RpcError

@@ -6,10 +6,10 @@ cast and forge take their nonce from the latest block, which shows no transfer t
 from django.db.models import Q
 from django.utils import timezone
 
-from quorate.payments import accounts, queue
+from quorate.payments.evm import accounts, queue
+from quorate.payments.evm.preparation import ChainView, TransferOrder
+from quorate.payments.evm.services import MAX_NONCE_GAP
 from quorate.payments.models import Account, Transfer, TransferState
-from quorate.payments.preparation import ChainView, TransferOrder
-from quorate.payments.services import MAX_NONCE_GAP
 from quorate.rpc.errors import FORBIDDEN, DeferredError, RpcError
 
 

@@ -6,7 +6,7 @@ from quorate.cobo.api.wallet_views import TAG
 from quorate.cobo.balances import list_tokens
 from quorate.cobo.responses import CoboAddressValidity, CoboChain, CoboToken
 from quorate.cobo.wallets import SUBTYPE
-from quorate.deposits.selectors import followed_chains
+from quorate.deposits.evm.selectors import followed_chains
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import TEXT, ApiOperation, QueryParameter
 from vaults.errors import as_api_errors, missing

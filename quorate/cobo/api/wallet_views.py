@@ -7,7 +7,7 @@ from quorate.cobo.api.schemas import CoboNewAddresses, CoboNewWallet
 from quorate.cobo.balances import load_balances
 from quorate.cobo.models import Wallet, WalletAddress
 from quorate.cobo.responses import CoboAddress, CoboTokenBalance, CoboWallet
-from quorate.payments.accounts import as_sender
+from quorate.payments.evm.accounts import as_sender
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import ApiOperation, ref
 from vaults.api.pagination import CREATION_ORDER, paginate

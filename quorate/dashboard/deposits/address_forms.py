@@ -11,9 +11,9 @@ from chains.evm_networks import evm_chain, labelled_name
 from mpc.xpub import HARDENED
 from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view
 from quorate.dashboard.vaults.vault_forms import require_vault_member
-from quorate.deposits import rescans
-from quorate.deposits.selectors import followed_chains
-from quorate.payments import addresses
+from quorate.deposits.evm import rescans
+from quorate.deposits.evm.selectors import followed_chains
+from quorate.payments.evm import addresses
 from quorate.payments.models import MAX_SKIPPED, WatchedAddress
 from vaults.models import Vault
 from wire.codec.client_fields import MAX_EXTERNAL_ID

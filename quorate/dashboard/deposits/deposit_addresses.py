@@ -11,7 +11,7 @@ from chains.bitcoin.descriptors import electrum_xpub
 from chains.schemes import ECDSA, ED25519, ED25519_COBO
 from mpc.xpub import HARDENED
 from quorate.dashboard.display.fingerprints import qr_code_svg
-from quorate.payments.addresses import FIRST_INDEX
+from quorate.payments.evm.addresses import FIRST_INDEX
 from vaults.models import Vault
 from vaults.representation import addresses
 from wire.address_list import AddressQuery

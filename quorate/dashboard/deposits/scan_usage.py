@@ -3,9 +3,9 @@
 from django.utils import timezone
 
 from chains.evm_networks import evm_chain
+from quorate.deposits.evm.selectors import followed_chains
+from quorate.deposits.evm.usage import count_daily_requests
 from quorate.deposits.models import ChainCursor
-from quorate.deposits.selectors import followed_chains
-from quorate.deposits.usage import count_daily_requests
 from wire.typed_input import chain_name
 
 _DELEGATED = ", which is read in full because a watched address delegates to a contract (EIP-7702)"

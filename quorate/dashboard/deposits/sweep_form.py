@@ -15,13 +15,13 @@ from quorate.dashboard.payments.transfer_details import coin_symbol, first_sende
 from quorate.dashboard.requests.sign_forms import PaymentForm
 from quorate.dashboard.templatetags.quorate import neutral
 from quorate.dashboard.vaults.vault_forms import refuse_signing_form, require_vault_member
+from quorate.deposits.evm.selectors import followed_chains
+from quorate.deposits.evm.sweep_senders import find_senders, load_holdings, select_holdings, sort_holdings
 from quorate.deposits.models import AddressBalance
-from quorate.deposits.selectors import followed_chains
-from quorate.deposits.sweep_senders import find_senders, load_holdings, select_holdings, sort_holdings
-from quorate.payments import queue
+from quorate.payments.evm import queue
+from quorate.payments.evm.representation import serialize_sweep
+from quorate.payments.evm.sweeps.creation import create_sweep, plan_sweep
 from quorate.payments.models import Sweep, WatchedAddress
-from quorate.payments.representation import serialize_sweep
-from quorate.payments.sweeps.creation import create_sweep, plan_sweep
 from vaults import policies
 from vaults.errors import as_api_errors
 from vaults.models import Vault

@@ -21,12 +21,12 @@ from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search.query import parse_evm_address
+from quorate.deposits.evm.selectors import IS_HELD, ListedBalances, followed_chains
+from quorate.deposits.evm.settlement import find_obstacle
+from quorate.deposits.evm.totals import load_totals
 from quorate.deposits.models import AddressBalance, Deposit
 from quorate.deposits.representation import format_signed
-from quorate.deposits.selectors import IS_HELD, ListedBalances, followed_chains
-from quorate.deposits.settlement import find_obstacle
-from quorate.deposits.totals import load_totals
-from quorate.payments import accounts, addresses
+from quorate.payments.evm import accounts, addresses
 from quorate.payments.models import WatchedAddress
 from vaults.models import Curve, Vault
 from wire.typed_input import chain_name

@@ -15,10 +15,10 @@ from mpc.xpub import path_text
 from quorate.dashboard.exports.csv_writer import format_id, read_by_id, read_newest_first
 from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.payments.payment_status import deposit_status
+from quorate.deposits.evm.selectors import select_deposits
 from quorate.deposits.models import AddressBalance, Adjustment, Deposit, DepositState
 from quorate.deposits.representation import format_signed
-from quorate.deposits.selectors import select_deposits
-from quorate.payments.accounts import as_sender
+from quorate.payments.evm.accounts import as_sender
 from vaults.models import Organisation
 
 COLUMNS = (

@@ -23,9 +23,9 @@ from quorate.dashboard.forms.base import form_view, require_member
 from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.payments import payment_status
 from quorate.dashboard.payments.transfer_details import coin_symbol
-from quorate.deposits.matching import find_watched
+from quorate.deposits.evm.matching import find_watched
+from quorate.payments.evm.selectors import has_attempt
 from quorate.payments.models import Attempt
-from quorate.payments.selectors import has_attempt
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_policy
 from tss.models import Decision, RequestType, State, TssRequest

@@ -15,7 +15,7 @@ from quorate.dashboard.onboarding.checklists import Checklist, OnboardingStep, S
 from quorate.dashboard.onboarding.node_setup import can_pair, current_report
 from quorate.dashboard.organisation.invitation_status import describe_invitation
 from quorate.dashboard.permissions import Viewer
-from quorate.payments import provider
+from quorate.payments.evm import provider
 from tss.models import RequestType, TssRequest
 from vaults.models import Member, Node
 

@@ -30,7 +30,7 @@ from quorate.dashboard.models import KeyPlan
 from quorate.dashboard.onboarding import key_plans
 from quorate.dashboard.organisation.member_fields import require_exclusive_user
 from quorate.dashboard.vaults.vault_forms import require_vault_member
-from quorate.payments import provider
+from quorate.payments.evm import provider
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import policies, services
 from vaults.errors import ServiceError, invalid

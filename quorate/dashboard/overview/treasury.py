@@ -14,9 +14,9 @@ from quorate.dashboard.overview.prices import Prices
 from quorate.dashboard.payments.vault_balances import load_totals
 from quorate.dashboard.permissions import Viewer, get_viewer
 from quorate.dashboard.vaults import vault_health
+from quorate.deposits.evm.selectors import IS_HELD
 from quorate.deposits.models import Deposit
-from quorate.deposits.selectors import IS_HELD
-from quorate.payments import balance_cache
+from quorate.payments.evm import balance_cache
 from vaults.models import Vault
 
 # The page lists and charts this many vaults, because each vault's chart costs queries of its own.

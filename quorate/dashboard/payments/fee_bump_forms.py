@@ -19,9 +19,9 @@ from quorate.dashboard.permissions import get_viewer
 from quorate.dashboard.requests import summaries
 from quorate.dashboard.requests.request_actions import RequestForm, preview_or_submit
 from quorate.dashboard.views import get_request_or_404
-from quorate.payments import replacement
+from quorate.payments.evm import replacement
+from quorate.payments.evm.preparation import PreparedTransfers
 from quorate.payments.models import AttemptState, Transfer
-from quorate.payments.preparation import PreparedTransfers
 from tss.abilities import CREATE_REQUEST_SCOPE
 from tss.models import TssRequest
 from tss.services import replace_request

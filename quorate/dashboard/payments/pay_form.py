@@ -21,16 +21,16 @@ from quorate.dashboard.payments.transfer_details import first_senders
 from quorate.dashboard.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.dashboard.requests.sign_forms import PaymentForm
 from quorate.dashboard.vaults.vault_forms import refuse_signing_form, require_vault_member
-from quorate.payments import accounts, queue, services
-from quorate.payments.gas import resolve_gas_index
-from quorate.payments.models import Transfer
-from quorate.payments.preparation import (
+from quorate.payments.evm import accounts, queue, services
+from quorate.payments.evm.gas import resolve_gas_index
+from quorate.payments.evm.preparation import (
     PreparedTransfers,
     TransferOrder,
     describe_payment,
     prepare_transfers,
 )
-from quorate.payments.provider import configured_chains, has_provider
+from quorate.payments.evm.provider import configured_chains, has_provider
+from quorate.payments.models import Transfer
 from quorate.payments.recipients import RecipientDirectory
 from tss.models import TssRequest
 from vaults import policies

@@ -52,12 +52,12 @@ from quorate.dashboard.search.query import (
     parse_query,
 )
 from quorate.dashboard.search.terms import effect_terms, identifier_term, transfer_terms
-from quorate.deposits.matching import find_watched
+from quorate.deposits.evm.matching import find_watched
+from quorate.deposits.evm.selectors import IS_HELD, followed_chains
 from quorate.deposits.models import Deposit, DepositState
-from quorate.deposits.selectors import IS_HELD, followed_chains
-from quorate.payments import queue
+from quorate.payments.evm import queue
+from quorate.payments.evm.selectors import has_attempt
 from quorate.payments.models import Attempt, Transfer, TransferState, WatchedAddress
-from quorate.payments.selectors import has_attempt
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
 from vaults.models import Vault

@@ -15,9 +15,10 @@ from quorate.dashboard.payments.transfer_details import describe_transfers
 from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
 from quorate.deposits.models import Deposit, DepositState, HoldReason
-from quorate.payments import addresses, queue, replacement
+from quorate.payments.evm import addresses, queue, replacement
+from quorate.payments.evm.restore import release
 from quorate.payments.models import OPEN_STATES
-from quorate.payments.restore import ending, progress, rebuild, release
+from quorate.payments.restore import ending, progress, rebuild
 from vaults import policies
 from vaults.errors import wrong_state
 from vaults.models import Role, Vault

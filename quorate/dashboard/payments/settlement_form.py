@@ -8,7 +8,7 @@ from quorate.dashboard.forms.base import as_form_errors, check_recent_login, for
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
-from quorate.payments.settlement import settle_transfer
+from quorate.payments.evm.settlement import settle_transfer
 from vaults import policies
 
 

@@ -18,8 +18,8 @@ from quorate.dashboard.forms.base import get_or_404
 from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.views import TemplateAndContext, live_update_response
+from quorate.payments.evm.selectors import has_attempt
 from quorate.payments.models import OPEN_STATES, Account, Transfer, TransferState
-from quorate.payments.selectors import has_attempt
 from tss import freezes
 from tss.models import State
 from tss.reports.explanation import explain_request

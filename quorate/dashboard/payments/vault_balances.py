@@ -14,13 +14,13 @@ from chains.evm_networks import evm_chain
 from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.overview.prices import Prices, Worth
 from quorate.dashboard.payments import transfer_pages
-from quorate.deposits.ledger import read_total
+from quorate.deposits.evm.ledger import read_total
+from quorate.deposits.evm.selectors import followed_chains
 from quorate.deposits.models import AddressBalance, VaultScan
-from quorate.deposits.selectors import followed_chains
-from quorate.payments import accounts, balance_cache, queue
-from quorate.payments.balance_cache import Holding
+from quorate.payments.evm import accounts, balance_cache, queue
+from quorate.payments.evm.balance_cache import Holding
+from quorate.payments.evm.provider import configured_chains
 from quorate.payments.models import BalanceSnapshot
-from quorate.payments.provider import configured_chains
 from vaults.models import Vault
 from wire.typed_input import chain_name
 

@@ -15,8 +15,8 @@ from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search.distinct_values import distinct_values
 from quorate.dashboard.search.query import find_named_addresses, parse_evm_address, parse_evm_hash
+from quorate.deposits.evm.selectors import received_by
 from quorate.deposits.models import Deposit
-from quorate.deposits.selectors import received_by
 from quorate.payments.models import WatchedAddress
 from vaults.selectors import parse_id
 from wire import typed_input

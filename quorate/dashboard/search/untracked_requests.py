@@ -11,7 +11,7 @@ from django.db.models import OuterRef, Q
 from django.utils import timezone
 
 from quorate.dashboard.models import SearchProgress, SearchTerm
-from quorate.payments.selectors import has_attempt
+from quorate.payments.evm.selectors import has_attempt
 from tss.models import RequestType, TssRequest
 
 _REQUESTS_PER_STEP = 2000

@@ -22,7 +22,7 @@ from quorate.dashboard.vaults.freeze_panel import load_freeze_panel
 from quorate.dashboard.vaults.history_panel import load_history_panel
 from quorate.dashboard.vaults.old_shares_panel import load_old_shares_panel
 from quorate.dashboard.views import TemplateAndContext, get_vault_or_404, live_update_response
-from quorate.payments import balance_cache
+from quorate.payments.evm import balance_cache
 from tss.abilities import owns
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.nodes import backup_status

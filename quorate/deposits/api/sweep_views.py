@@ -1,10 +1,10 @@
 """API views for sweeps."""
 
-from quorate.deposits.sweep_senders import find_senders
+from quorate.deposits.evm.sweep_senders import find_senders
 from quorate.payments import responses
+from quorate.payments.evm.representation import serialize_sweep
+from quorate.payments.evm.sweeps.creation import SweepPlan, create_sweep, plan_sweep
 from quorate.payments.models import Sweep
-from quorate.payments.representation import serialize_sweep
-from quorate.payments.sweeps.creation import SweepPlan, create_sweep, plan_sweep
 from tss.api import filters
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults import policies

@@ -2,8 +2,10 @@
 
 from django.db.models import Q, QuerySet
 
-from quorate.deposits import rescans, responses, selectors
+from quorate.deposits import responses
 from quorate.deposits.api.schemas import BALANCE_PARAMETERS, DEPOSIT_PARAMETERS, FLAGS
+from quorate.deposits.evm import rescans, selectors
+from quorate.deposits.evm.totals import load_totals
 from quorate.deposits.models import Deposit, DepositState
 from quorate.deposits.representation import (
     serialize_balance,
@@ -11,7 +13,6 @@ from quorate.deposits.representation import (
     serialize_deposits,
     serialize_rescan,
 )
-from quorate.deposits.totals import load_totals
 from quorate.payments.api import query
 from quorate.payments.api.schemas import CHAIN_ID
 from quorate.payments.models import WatchedAddress

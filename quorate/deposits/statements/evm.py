@@ -13,7 +13,8 @@ from django.db.models import BigIntegerField, Case, F, OuterRef, Q, QuerySet, Su
 
 from chains.addresses import evm_checksum_address
 from chains.evm_networks import NETWORKS, evm_chain
-from quorate.deposits.differences import STATEMENTS_SINCE
+from quorate.deposits.evm.differences import STATEMENTS_SINCE
+from quorate.deposits.evm.selectors import IS_HELD
 from quorate.deposits.models import (
     AddressBalance,
     Adjustment,
@@ -26,10 +27,9 @@ from quorate.deposits.models import (
     TraceGap,
     VaultScan,
 )
-from quorate.deposits.selectors import IS_HELD
 from quorate.deposits.statements.source import Asset, Coverage, Entry, Kind, Sums
-from quorate.payments import addresses
-from quorate.payments.balances import list_balance_assets
+from quorate.payments.evm import addresses
+from quorate.payments.evm.balances import list_balance_assets
 from quorate.payments.models import Transfer
 from vaults import policies, upgrades
 

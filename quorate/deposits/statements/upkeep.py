@@ -13,18 +13,18 @@ from typing import Any, TypeVar
 from django.db.models import Exists, OuterRef, QuerySet
 
 from foundation.runtime import db_clock
-from quorate.deposits.differences import STATEMENTS_SINCE, find_opening, update_unrecorded
-from quorate.deposits.holding import Holding
-from quorate.deposits.leased_chain import LeasedChain
-from quorate.deposits.ledger import drop_day_totals
-from quorate.deposits.matching import Matcher
+from quorate.deposits.evm.differences import STATEMENTS_SINCE, find_opening, update_unrecorded
+from quorate.deposits.evm.holding import Holding
+from quorate.deposits.evm.leased_chain import LeasedChain
+from quorate.deposits.evm.ledger import drop_day_totals
+from quorate.deposits.evm.matching import Matcher
+from quorate.deposits.evm.reading.blocks import BlockContents, read_transactions
+from quorate.deposits.evm.reading.logs import LogReader
 from quorate.deposits.models import BalanceReading, ChainCursor, DayTotals, Outflow, VaultScan
-from quorate.deposits.reading.blocks import BlockContents, read_transactions
-from quorate.deposits.reading.logs import LogReader
 from quorate.deposits.statements.evm import LATEST, EvmSource
 from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.evm.queue import COIN
 from quorate.payments.models import Transfer
-from quorate.payments.queue import COIN
 from vaults import upgrades
 from wire.software_version import parse_version
 

@@ -1,9 +1,10 @@
 """API views for named addresses."""
 
 from mpc.xpub import path_text
-from quorate.payments import accounts, addresses, responses
+from quorate.payments import responses
 from quorate.payments.api import query
 from quorate.payments.api.schemas import ADDRESS
+from quorate.payments.evm import accounts, addresses
 from quorate.payments.models import WatchedAddress
 from tss.api.addresses import AddressListView
 from tss.representation import milliseconds

@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from quorate.payments.accounts import Sender
 from quorate.payments.api import query
 from quorate.payments.api.schemas import FROM_INDEX_PARAMETER
 from quorate.payments.errors import NoProvider, RowError
-from quorate.payments.gas import resolve_gas_index
-from quorate.payments.orders import OrderedTransfers
-from quorate.payments.preparation import MAX_ROWS, TransferOrder, row_errors
-from quorate.payments.provider import has_provider
+from quorate.payments.evm.accounts import Sender
+from quorate.payments.evm.gas import resolve_gas_index
+from quorate.payments.evm.orders import OrderedTransfers
+from quorate.payments.evm.preparation import MAX_ROWS, TransferOrder, row_errors
+from quorate.payments.evm.provider import has_provider
 from tss.api import filters
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER
 from vaults import policies

@@ -4,7 +4,7 @@ from django.db.models import Q
 
 from chains.addresses import evm_checksum_address
 from mpc.xpub import HARDENED
-from quorate.payments import accounts
+from quorate.payments.evm import accounts
 from tss.api import filters
 from vaults.api.base import ApiRequest
 from vaults.errors import as_api_errors, invalid

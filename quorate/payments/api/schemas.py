@@ -1,9 +1,9 @@
 """The OpenAPI schemas of the request bodies and query parameters for transfers and addresses."""
 
 from mpc.xpub import HARDENED
-from quorate.payments.addresses import MAX_LABEL
+from quorate.payments.evm.addresses import MAX_LABEL
+from quorate.payments.evm.preparation import MAX_ROWS
 from quorate.payments.models import TransferState
-from quorate.payments.preparation import MAX_ROWS
 from vaults.api.operations import TEXT, TIME, UUID, QueryParameter, Schema, array, choice, strict_object
 from vaults.api.schemas import PAGE_PARAMETERS
 from wire.codec.client_fields import MAX_EXTERNAL_ID

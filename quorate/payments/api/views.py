@@ -7,16 +7,17 @@ from django.db.models import QuerySet
 from django.db.models.functions import Upper
 from django.http import HttpRequest
 
-from quorate.payments import balances, lifecycle, replacement, responses, selectors
+from quorate.payments import lifecycle, responses
 from quorate.payments.api import bodies, query
 from quorate.payments.api.schemas import ADDRESS, CHAIN_ID, FROM_INDEX_PARAMETER, INDEX, LIST_PARAMETERS
 from quorate.payments.errors import NoProvider
-from quorate.payments.estimates import estimate_transfer
+from quorate.payments.evm import balances, replacement, selectors
+from quorate.payments.evm.estimates import estimate_transfer
+from quorate.payments.evm.orders import OrderedTransfers, Plan
+from quorate.payments.evm.preparation import PreparedTransfers
+from quorate.payments.evm.provider import configured_chains, has_provider
+from quorate.payments.evm.representation import serialize_balances, serialize_transfer
 from quorate.payments.models import Transfer, TransferState
-from quorate.payments.orders import OrderedTransfers, Plan
-from quorate.payments.preparation import PreparedTransfers
-from quorate.payments.provider import configured_chains, has_provider
-from quorate.payments.representation import serialize_balances, serialize_transfer
 from quorate.payments.restore.state import refusals_postponed
 from tss.api import filters
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER

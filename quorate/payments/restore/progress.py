@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 from django.db.models import Max, Min, Q
 
+from quorate.payments.evm.provider import RpcProvider, has_provider
 from quorate.payments.models import Account, NodeAnswer, VaultRestore
-from quorate.payments.provider import RpcProvider, has_provider
 from quorate.payments.restore.rebuild import select_reported
 from tss.documents import parse_intent, parse_manifest
 from tss.models import ShareSet, State

@@ -12,7 +12,13 @@ from django.db.models import Q, QuerySet
 from django.dispatch import Signal
 
 from chains.addresses import evm_checksum_address
-from quorate.payments import accounts, lifecycle, queue, services
+from quorate.payments import lifecycle
+from quorate.payments.evm import accounts, queue, services
+from quorate.payments.evm.preparation import PreparedRow, TransferOrder, describe_payment
+from quorate.payments.evm.provider import has_provider
+from quorate.payments.evm.restore.details import TransferDetails, parse_details
+from quorate.payments.evm.tracking.inclusion import NOT_INCLUDED
+from quorate.payments.evm.wakeups import wake_account
 from quorate.payments.models import (
     OPEN_STATES,
     Account,
@@ -24,12 +30,7 @@ from quorate.payments.models import (
     Transfer,
     TransferState,
 )
-from quorate.payments.preparation import PreparedRow, TransferOrder, describe_payment
-from quorate.payments.provider import has_provider
-from quorate.payments.restore.details import TransferDetails, parse_details
 from quorate.payments.restore.state import ACTOR
-from quorate.payments.tracking.inclusion import NOT_INCLUDED
-from quorate.payments.wakeups import wake_account
 from tss.documents import parse_intent
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES, transition

@@ -14,9 +14,9 @@ from django.utils import timezone
 from foundation.events import renumbering
 from quorate.payments import restore_guard
 from quorate.payments.errors import VaultRestored
+from quorate.payments.evm.wakeups import may_sign_transfers
 from quorate.payments.models import AddressCounter, Attempt, CommitCounter, RestoreCause, VaultRestore
 from quorate.payments.restore import detection
-from quorate.payments.wakeups import may_sign_transfers
 from tss.ceremonies.supervisor import fail_ceremony
 from tss.models import Ceremony, CeremonyState, TssRequest
 from tss.representation import milliseconds

@@ -9,7 +9,8 @@ import urllib3
 
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
-from quorate.deposits import metrics, worker
+from quorate.deposits import metrics
+from quorate.deposits.evm import worker
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow, TraceGap, VaultScan
 from quorate.payments.models import WatchedAddress
 from tests.chains.evm_builders import abi_call

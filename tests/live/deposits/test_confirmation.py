@@ -4,8 +4,9 @@ import httpx2
 import pytest
 from django.conf import settings
 
-from quorate.deposits.reading import networks
-from quorate.payments import pacing, provider
+from quorate.deposits.evm.reading import networks
+from quorate.payments import pacing
+from quorate.payments.evm import provider
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN, fail
 from tests.quorate.payments.fake_chain import ETHER, TOKEN, transfer_log
 

@@ -3,11 +3,11 @@
 import pytest
 
 from chains.decoders import rlp
-from quorate.deposits.reading import networks
-from quorate.deposits.reading.blocks import read_transactions
-from quorate.deposits.reading.logs import LogReader
-from quorate.deposits.reading.receipt_root import encode_receipt, matches_root
-from quorate.payments.provider import RpcProvider
+from quorate.deposits.evm.reading import networks
+from quorate.deposits.evm.reading.blocks import read_transactions
+from quorate.deposits.evm.reading.logs import LogReader
+from quorate.deposits.evm.reading.receipt_root import encode_receipt, matches_root
+from quorate.payments.evm.provider import RpcProvider
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN
 from tests.live.differential.anvil import anvil
 from tests.quorate.payments.conftest import BOOK

@@ -3,7 +3,8 @@
 import pytest
 from django.conf import settings
 
-from quorate.payments import pacing, provider
+from quorate.payments import pacing
+from quorate.payments.evm import provider
 from tests.live.deposits.exchange import CONFIRMATIONS, TRACE_METHODS, fail
 from tests.quorate.payments.fake_chain import ETHER
 

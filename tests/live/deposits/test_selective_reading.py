@@ -7,11 +7,12 @@ from django.conf import settings
 from django.db.models import F
 
 from foundation.runtime import db_clock
-from quorate.deposits import balance_check, search, settlement
+from quorate.deposits.evm import balance_check, search, settlement
+from quorate.deposits.evm.reading import balances
 from quorate.deposits.models import AddressBalance, BalanceReading, ChainCursor
-from quorate.deposits.reading import balances
-from quorate.payments import addresses, pacing
-from quorate.payments.provider import RpcProvider
+from quorate.payments import pacing
+from quorate.payments.evm import addresses
+from quorate.payments.evm.provider import RpcProvider
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN, fail, found, hide_logs
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
 from tests.tss.request_helpers import create_member

@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from quorate.deposits import leased_chain
+from quorate.deposits.evm import leased_chain
 from quorate.deposits.models import ChainCursor, TraceGap
 from tests.quorate.payments.fake_chain import ETHER
 

@@ -21,12 +21,13 @@ from foundation.runtime.keyed_pool import KeyedPool
 from quorate.cobo.models import Order
 from quorate.cobo.tasks import advance_orders
 from quorate.deposits import tasks as deposit_tasks  # noqa: F401 (It adds the scan to `poll_due_chains`.)
+from quorate.deposits.evm.reading import balances
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow
-from quorate.deposits.reading import balances
-from quorate.payments import provider, restore_guard
+from quorate.payments import restore_guard
+from quorate.payments.evm import provider
+from quorate.payments.evm.tracking import signing
 from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, VaultRestore
 from quorate.payments.tasks import advance_sweeps, poll_due_chains
-from quorate.payments.tracking import signing
 from quorate.webhooks.representation import event_fields
 from signers.store.tables.requests import ASK
 from tests.live.restore.chain import CONFIRMATIONS
@@ -177,7 +178,7 @@ def running_installation(folder, chain, scan_mode):
         patch.setattr(KeyedPool, "dispatch", _run_at_once)
         patch.setattr(task_queue, "enqueue", lambda *_: None)
         patch.setattr(signing, "RETRY_DELAY", timedelta(0))
-        for pause in ("tracking.worker._SHORT", "tracking.worker._MEDIUM", "sweeps.worker._PAUSE"):
+        for pause in ("evm.tracking.worker._SHORT", "evm.tracking.worker._MEDIUM", "evm.sweeps.worker._PAUSE"):
             patch.setattr(f"quorate.payments.{pause}", timedelta(seconds=_TIMEOUT_S))
         try:
             with closing(CoordinatorWithRealNodes(folder)) as coordinator:

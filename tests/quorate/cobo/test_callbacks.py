@@ -105,7 +105,10 @@ def test_an_outage_and_a_crash_after_the_approval_lose_and_double_nothing(backen
     id = backend.create()
     with patch.object(pipeline.chain, "intercept", lambda *_: httpx2.Response(503)):
         backend.work()
-    with patch("quorate.payments.services.wake_account", side_effect=MemoryError), pytest.raises(MemoryError):
+    with (
+        patch("quorate.payments.evm.services.wake_account", side_effect=MemoryError),
+        pytest.raises(MemoryError),
+    ):
         backend.work()
     assert (backend.get(id)["status"], count_requests()) == ("Submitted", 0)
     backend.work()

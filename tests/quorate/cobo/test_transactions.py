@@ -9,8 +9,8 @@ from chains.addresses import evm_account
 from foundation.events.models import OutboxEvent
 from mpc.message_hash import hash_message
 from quorate.cobo.models import Entry
+from quorate.deposits.evm.settlement import settle_deposit
 from quorate.deposits.models import ChainCursor
-from quorate.deposits.settlement import settle_deposit
 from quorate.payments.models import Transfer
 from tests.quorate.cobo.backend import KINDS, succeeded
 from tests.quorate.deposits.recorded import allocate, deposit, record_block

@@ -11,9 +11,9 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from quorate.dashboard.emails import approver_emails
-from quorate.payments.accounts import find_sender, sender_of
-from quorate.payments.preparation import TransferOrder, prepare_transfers
-from quorate.payments.services import create_sign_request, create_transfers
+from quorate.payments.evm.accounts import find_sender, sender_of
+from quorate.payments.evm.preparation import TransferOrder, prepare_transfers
+from quorate.payments.evm.services import create_sign_request, create_transfers
 from tests.foundation.db.query_plans import analyse, copy_row, count_queries_and_scans
 from tests.quorate.dashboard.browsing import OF_A_REQUEST, OF_A_VAULT, PLAIN, TABS, read_page
 from tests.quorate.dashboard.conftest import recently_logged_in

@@ -6,16 +6,16 @@ from datetime import UTC, datetime
 
 from django.db import transaction
 
-from quorate.deposits.matching import Matcher
+from quorate.deposits.evm.matching import Matcher
+from quorate.deposits.evm.reading.blocks import BlockContents, Movement
+from quorate.deposits.evm.reading.networks import get_rules
+from quorate.deposits.evm.recording import Recorder
 from quorate.deposits.models import BalanceReading, ChainCursor, VaultScan
-from quorate.deposits.reading.blocks import BlockContents, Movement
-from quorate.deposits.reading.networks import get_rules
-from quorate.deposits.recording import Recorder
 from quorate.deposits.statements import upkeep
 from quorate.deposits.statements.report import Report
+from quorate.payments.evm.provider import Block
+from quorate.payments.evm.receipts import Receipt
 from quorate.payments.models import WatchedAddress
-from quorate.payments.provider import Block
-from quorate.payments.receipts import Receipt
 from tests.quorate.deposits.recorded import SENDER
 from tests.quorate.deposits.rows import block_hash
 

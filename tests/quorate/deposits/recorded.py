@@ -9,14 +9,14 @@ from django.db import transaction
 from django.utils import timezone
 from django.utils.html import strip_tags
 
-from quorate.deposits.holding import Holding
-from quorate.deposits.matching import Matcher
+from quorate.deposits.evm.holding import Holding
+from quorate.deposits.evm.matching import Matcher
+from quorate.deposits.evm.poisoning import mark_lookalikes
+from quorate.deposits.evm.reading.blocks import BlockContents, Movement
+from quorate.deposits.evm.recording import Recorder
 from quorate.deposits.models import BalanceReading, Deposit
-from quorate.deposits.poisoning import mark_lookalikes
-from quorate.deposits.reading.blocks import BlockContents, Movement
-from quorate.deposits.recording import Recorder
-from quorate.payments import addresses
-from quorate.payments.provider import Block
+from quorate.payments.evm import addresses
+from quorate.payments.evm.provider import Block
 from tests.quorate.payments.fake_chain import TOKEN
 from tests.tss.simulation import SYSTEM
 from vaults.models import RootKey, Vault

@@ -5,11 +5,11 @@ import uuid
 from django.utils import timezone
 
 from foundation.events.models import OutboxEvent
-from quorate.deposits.holding import Holding
+from quorate.deposits.evm.holding import Holding
 from quorate.deposits.models import AddressBalance, Adjustment, BalanceReading, ChainCursor, Deposit, Outflow
+from quorate.payments.evm.provider import Block
+from quorate.payments.evm.queue import COIN
 from quorate.payments.models import WatchedAddress
-from quorate.payments.provider import Block
-from quorate.payments.queue import COIN
 from vaults.models import Organisation, Vault
 from vaults.policies import initial_policy
 

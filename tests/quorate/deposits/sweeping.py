@@ -3,9 +3,9 @@
 import secrets
 
 from foundation.runtime import db_clock
-from quorate.payments import accounts
+from quorate.payments.evm import accounts
+from quorate.payments.evm.sweeps import worker
 from quorate.payments.models import Sweep
-from quorate.payments.sweeps import worker
 from tests.quorate.deposits.recorded import SENDER, allocate, deposit
 from tests.quorate.payments.fake_chain import ETHER
 from tss.models import State, TssRequest

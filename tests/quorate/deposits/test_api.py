@@ -7,11 +7,12 @@ from django.conf import settings
 from django.utils import timezone
 
 from foundation.events.models import OutboxEvent
-from quorate.deposits import metrics, tasks, worker
-from quorate.deposits.matching import deposit_id
+from quorate.deposits import metrics, tasks
+from quorate.deposits.evm import worker
+from quorate.deposits.evm.matching import deposit_id
+from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import ChainCursor, Deposit, VaultScan
-from quorate.deposits.reading.blocks import Movement
-from quorate.payments import accounts, addresses
+from quorate.payments.evm import accounts, addresses
 from tests.quorate.deposits.recorded import SENDER, allocate, create_twin, deposit, imitate, record_block
 from tests.quorate.payments.conftest import BOOK, RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, TOKEN

@@ -6,8 +6,8 @@ import pytest
 from django.utils import timezone
 
 from quorate.deposits.changes import DepositChanges
-from quorate.deposits.confirmation import hold_unreadable, judge_deposits, reread_skipped
-from quorate.payments.queue import COIN
+from quorate.deposits.evm.confirmation import hold_unreadable, judge_deposits, reread_skipped
+from quorate.payments.evm.queue import COIN
 from tests.quorate.deposits.rows import CHAIN, OTHER_CHAIN, events, outcomes, stored
 from tests.quorate.payments.fake_chain import TOKEN
 

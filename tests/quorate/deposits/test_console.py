@@ -13,10 +13,10 @@ from playwright.sync_api import expect
 
 from quorate.dashboard.deposits import watched_addresses
 from quorate.dashboard.payments import payment_history, vault_balances
-from quorate.deposits import worker
-from quorate.deposits.ledger import Ledger
+from quorate.deposits.evm import worker
+from quorate.deposits.evm.ledger import Ledger
 from quorate.deposits.models import Deposit
-from quorate.payments import accounts, balance_cache
+from quorate.payments.evm import accounts, balance_cache
 from quorate.payments.models import AddressCounter, Sweep, Transfer
 from tests.quorate.dashboard.live_server import serve
 from tests.quorate.deposits.recorded import SENDER, allocate, deposit, imitate, record_block, visible_text

@@ -4,13 +4,13 @@ import pytest
 from django.conf import settings
 
 from foundation.runtime.leases import Lease
-from quorate.deposits import scanner
-from quorate.deposits.leased_chain import LeasedChain
+from quorate.deposits.evm import scanner
+from quorate.deposits.evm.leased_chain import LeasedChain
+from quorate.deposits.evm.reading.blocks import BlockContents, Movement
+from quorate.deposits.evm.retries import Retry
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit
-from quorate.deposits.reading.blocks import BlockContents, Movement
-from quorate.deposits.retries import Retry
-from quorate.payments import provider
 from quorate.payments.errors import ProviderRefusal
+from quorate.payments.evm import provider
 from tests.quorate.deposits.recorded import SENDER
 from tests.quorate.deposits.rows import CHAIN, block_hash, header, outcomes
 

@@ -6,12 +6,13 @@ from django.urls import reverse
 from chains.evm_networks import NETWORKS
 from foundation.audit.models import PendingEvent
 from foundation.events.models import OutboxEvent
-from quorate.deposits import metrics, worker
-from quorate.deposits.holding import Holding
-from quorate.deposits.ledger import Ledger
+from quorate.deposits import metrics
+from quorate.deposits.evm import worker
+from quorate.deposits.evm.holding import Holding
+from quorate.deposits.evm.ledger import Ledger
+from quorate.deposits.evm.reading.networks import RULES
+from quorate.deposits.evm.settlement import settle_deposit
 from quorate.deposits.models import AddressBalance, Adjustment, ChainCursor, Deposit, TraceGap
-from quorate.deposits.reading.networks import RULES
-from quorate.deposits.settlement import settle_deposit
 from tests.quorate.deposits.recorded import allocate, deposit, visible_text
 from tests.tss.simulation import SYSTEM
 from vaults import upgrades

@@ -5,9 +5,9 @@ from django.contrib.auth.models import User
 from django.urls import reverse
 
 from quorate.dashboard.payments import payment_history, transfer_pages
-from quorate.deposits import selectors
-from quorate.payments import accounts, balance_cache
-from quorate.payments.services import create_sign_request
+from quorate.deposits.evm import selectors
+from quorate.payments.evm import accounts, balance_cache
+from quorate.payments.evm.services import create_sign_request
 from tests.quorate.dashboard.conftest import browser_of
 from tests.quorate.deposits.recorded import allocate, deposit, visible_text
 from tests.quorate.payments.conftest import RECIPIENT

@@ -2,8 +2,8 @@
 
 import pytest
 
-from quorate.deposits import differences
-from quorate.deposits.holding import Holding
+from quorate.deposits.evm import differences
+from quorate.deposits.evm.holding import Holding
 from quorate.deposits.models import BalanceReading
 from tests.quorate.deposits.recorded import allocate, deposit
 

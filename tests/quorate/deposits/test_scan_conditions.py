@@ -9,14 +9,14 @@ from django.conf import settings
 from django.utils import timezone
 
 from foundation.runtime.leases import Lease
-from quorate.deposits import balance_check, delegations, scanner, search
-from quorate.deposits.leased_chain import LeasedChain
+from quorate.deposits.evm import balance_check, delegations, scanner, search
+from quorate.deposits.evm.leased_chain import LeasedChain
+from quorate.deposits.evm.reading.blocks import BlockContents
+from quorate.deposits.evm.retries import add_gap
 from quorate.deposits.models import BalanceReading, ChainCursor, TraceGap, VaultScan
-from quorate.deposits.reading.blocks import BlockContents
-from quorate.deposits.retries import add_gap
 from quorate.payments.errors import ProviderUnavailable, RateLimited
+from quorate.payments.evm.provider import RpcProvider
 from quorate.payments.models import WatchedAddress
-from quorate.payments.provider import RpcProvider
 from tests.quorate.deposits.rows import CHAIN, ORPHANED, OTHER_CHAIN, block_hash, header, stored
 from tests.quorate.payments.fake_chain import TOKEN
 

@@ -8,7 +8,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from config.environment import InvalidSetting, read_scan_modes
-from quorate.deposits import usage, worker
+from quorate.deposits.evm import usage, worker
 from quorate.deposits.models import ChainCursor
 
 

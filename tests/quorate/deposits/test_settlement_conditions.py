@@ -6,8 +6,8 @@ import pytest
 from django.utils import timezone
 
 from foundation.audit.models import PendingEvent
+from quorate.deposits.evm.settlement import book_adjustment, settle_deposit
 from quorate.deposits.models import AddressBalance, ChainCursor, Deposit
-from quorate.deposits.settlement import book_adjustment, settle_deposit
 from tests.quorate.deposits.rows import CHAIN, events, outcomes, stored
 from vaults.actors import Actor
 from vaults.errors import ServiceError

@@ -7,9 +7,9 @@ import pytest
 from django.contrib.auth.models import User
 from django.core.management import call_command
 
-from quorate.deposits import differences, settlement
+from quorate.deposits.evm import differences, settlement
+from quorate.deposits.evm.rescans import note_extension
 from quorate.deposits.models import AddressBalance, BalanceReading, DayTotals, Deposit, Outflow, VaultScan
-from quorate.deposits.rescans import note_extension
 from quorate.deposits.statements import daily, evm, upkeep
 from quorate.deposits.statements.evm import LATEST, EvmSource
 from quorate.deposits.statements.report import Report

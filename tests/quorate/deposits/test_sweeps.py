@@ -9,11 +9,11 @@ from django.db import connection, transaction
 from django.db.models import F, QuerySet
 from django.utils import timezone
 
-from quorate.deposits import sweep_senders
+from quorate.deposits.evm import sweep_senders
+from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import AddressBalance
-from quorate.deposits.reading.blocks import Movement
+from quorate.payments.evm.sweeps import batches, creation, planning, worker
 from quorate.payments.models import AddressCounter, Attempt, Sweep, Transfer, WatchedAddress
-from quorate.payments.sweeps import batches, creation, planning, worker
 from tests.quorate.deposits.recorded import allocate, deposit, record_block
 from tests.quorate.deposits.sweeping import Customers, advance
 from tests.quorate.payments.conftest import RECIPIENT

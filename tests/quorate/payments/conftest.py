@@ -13,9 +13,10 @@ from django.conf import settings
 from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
-from quorate.payments import accounts, metrics, provider
+from quorate.payments import metrics
+from quorate.payments.evm import accounts, provider
+from quorate.payments.evm.tracking import worker
 from quorate.payments.models import Account, Attempt, Transfer
-from quorate.payments.tracking import worker
 from tests.fixture_cache import cached_setup
 from tests.quorate.payments.fake_chain import TOKEN, FakeChain
 from tests.tss.simulation import SYSTEM, SimulatedCoordinator, reload_request

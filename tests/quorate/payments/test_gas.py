@@ -4,9 +4,9 @@ import pytest
 from django.conf import settings
 
 from chains.decoders.registry import decode_effects
-from quorate.payments import accounts, replacement, services
+from quorate.payments.evm import accounts, replacement, services
+from quorate.payments.evm.preparation import TransferOrder, prepare_transfers
 from quorate.payments.models import Attempt, Transfer
-from quorate.payments.preparation import TransferOrder, prepare_transfers
 from signers.checks.rules.spending_limits import SpendingLimits
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI, RpcFailure

@@ -6,9 +6,9 @@ import httpx2
 import pytest
 from django.db import connection
 
-from quorate.payments import queue, replacement
+from quorate.payments.evm import queue, replacement
+from quorate.payments.evm.tracking import gaps, signing
 from quorate.payments.models import Transfer
-from quorate.payments.tracking import gaps, signing
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI
 from tss.models import TssRequest

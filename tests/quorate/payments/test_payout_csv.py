@@ -4,8 +4,8 @@ import pytest
 
 from quorate.payments import csv_reader
 from quorate.payments.csv_reader import CsvFileError, decode_csv
-from quorate.payments.payout_csv import MAX_FILE_SIZE, parse_payouts
-from quorate.payments.preparation import describe_payment
+from quorate.payments.evm.payout_csv import MAX_FILE_SIZE, parse_payouts
+from quorate.payments.evm.preparation import describe_payment
 from tests.chains.evm_builders import BOOK, PAYEE_TEXT
 from tests.quorate.payments.fake_chain import TOKEN
 

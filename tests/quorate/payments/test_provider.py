@@ -9,10 +9,11 @@ from django.conf import settings
 
 from config.environment import InvalidSetting, read_confirmations, read_rpc_providers
 from foundation.runtime.keyed_pool import KeyedPool
-from quorate.payments import pacing, provider
+from quorate.payments import pacing
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RateLimited
-from quorate.payments.provider import RpcProvider, parse_quantity
-from quorate.payments.receipts import read_receipt
+from quorate.payments.evm import provider
+from quorate.payments.evm.provider import RpcProvider, parse_quantity
+from quorate.payments.evm.receipts import read_receipt
 from tests.quorate.payments.fake_chain import FakeChain, RpcFailure
 
 

@@ -1,8 +1,8 @@
 """Wake-ups of the workers that track accounts."""
 
-from quorate.payments import wakeups
+from quorate.payments.evm import wakeups
+from quorate.payments.evm.tracking import worker
 from quorate.payments.models import Account
-from quorate.payments.tracking import worker
 
 
 def test_a_rejected_request_schedules_its_account_for_tracking(pipeline):

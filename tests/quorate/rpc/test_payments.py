@@ -14,9 +14,9 @@ from django.utils import timezone
 from chains.decoders import rlp
 from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
-from quorate.payments import accounts
+from quorate.payments.evm import accounts
+from quorate.payments.evm.tracking.signing import follow_requests
 from quorate.payments.models import Account, Attempt, Transfer
-from quorate.payments.tracking.signing import follow_requests
 from quorate.rpc import deduplication
 from quorate.rpc.models import Asked
 from quorate.rpc.payments import PendingPayment

@@ -7,9 +7,9 @@ from django.db import transaction
 from django.db.models import F
 from django.utils import timezone
 
-from quorate.deposits import confirmation, rescans, worker
+from quorate.deposits.evm import confirmation, rescans, worker
 from quorate.deposits.models import BalanceReading, ChainCursor, VaultScan
-from quorate.payments.provider import RpcProvider
+from quorate.payments.evm.provider import RpcProvider
 from vaults.management.command_helpers import as_command_errors, int_in_range, print_json
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
 

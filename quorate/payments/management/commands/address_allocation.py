@@ -5,7 +5,8 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from mpc.xpub import HARDENED
-from quorate.payments import addresses, restore_guard
+from quorate.payments import restore_guard
+from quorate.payments.evm import addresses
 from quorate.payments.models import AddressCounter, RestoreCause
 from quorate.payments.restore import ending, state
 from vaults.management.command_helpers import (

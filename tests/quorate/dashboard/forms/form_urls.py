@@ -7,12 +7,12 @@ from django.utils import timezone
 
 from foundation.events.models import WebhookEndpoint
 from quorate.dashboard import form_urls
-from quorate.deposits.holding import Holding
+from quorate.deposits.evm.holding import Holding
 from quorate.deposits.models import AddressBalance, ChainCursor
-from quorate.payments import addresses
-from quorate.payments.accounts import find_sender
-from quorate.payments.preparation import TransferOrder, prepare_transfers
-from quorate.payments.services import create_transfers
+from quorate.payments.evm import addresses
+from quorate.payments.evm.accounts import find_sender
+from quorate.payments.evm.preparation import TransferOrder, prepare_transfers
+from quorate.payments.evm.services import create_transfers
 from quorate.rpc.rpc_keys import create_key
 from tests.quorate.deposits.recorded import deposit
 from tests.quorate.deposits.sweeping import create_finished_sweep

@@ -10,7 +10,8 @@ from embit.psbt import PSBT
 
 from chains.decoders.ethereum import EvmTransaction
 from mpc.xpub import ExtendedPublicKey
-from quorate.payments import balance_cache, tasks
+from quorate.payments import tasks
+from quorate.payments.evm import balance_cache
 from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.quorate.dashboard.browsing import submit_form
 from tests.quorate.dashboard.conftest import recently_logged_in
@@ -81,7 +82,7 @@ def work(pipeline, monkeypatch):
     monkeypatch.setattr(balance_cache.task_queue, "enqueue", lambda *message: queued.append(message))
     monkeypatch.setattr(balance_cache.pool, "dispatch", dispatch)
     monkeypatch.setattr(tasks.worker.pool, "dispatch", lambda chain_id: None)
-    monkeypatch.setattr("quorate.deposits.worker.pool.dispatch", lambda chain_id: None)
+    monkeypatch.setattr("quorate.deposits.evm.worker.pool.dispatch", lambda chain_id: None)
     monkeypatch.setitem(
         settings.QUORATE, "ETHEREUM_NODES", {1: "https://me:secret@one.example/v3/secret?secret"}
     )

@@ -8,9 +8,9 @@ from django.urls import reverse
 from django.utils import timezone
 
 from quorate.dashboard.payments import payment_history
-from quorate.payments import accounts, balance_cache
+from quorate.payments.evm import accounts, balance_cache
+from quorate.payments.evm.provider import display_host
 from quorate.payments.models import BalanceSnapshot, Transfer
-from quorate.payments.provider import display_host
 from tests.chains.evm_builders import usdc_transfer
 from tests.quorate.dashboard.browsing import TABS, count_queries, page, words
 from tests.quorate.dashboard.payments.paying import olga, work

@@ -6,7 +6,8 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.db import connection
 
-from quorate.payments import accounts, addresses, restore_guard
+from quorate.payments import restore_guard
+from quorate.payments.evm import accounts, addresses
 from quorate.payments.models import AddressCounter, WatchedAddress
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.tss.simulation import SYSTEM

@@ -4,7 +4,7 @@ import httpx2
 import pytest
 from django.conf import settings
 
-from quorate.payments import balance_cache
+from quorate.payments.evm import balance_cache
 from quorate.payments.models import Attempt, Transfer
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import GWEI, TOKEN, RpcFailure
@@ -188,7 +188,7 @@ def test_a_misspelt_query_parameter_is_refused(pipeline):
 
 def test_a_transfer_with_an_unknown_query_parameter_does_not_reach_the_provider(pipeline, monkeypatch):
     prepared = []
-    monkeypatch.setattr("quorate.payments.orders.prepare_transfers", lambda *args: prepared.append(args))
+    monkeypatch.setattr("quorate.payments.evm.orders.prepare_transfers", lambda *args: prepared.append(args))
     body = {"chain_id": 1, "from": pipeline.sender, "to": RECIPIENT, "asset": "ETH", "amount": "1"}
     path = f"/vaults/{pipeline.coordinator.vault.pk}/transfers"
     call = pipeline.api.sign("POST", path, query="dry_run=1", body=body | {"external_id": "a"})

@@ -10,8 +10,9 @@ from foundation.audit import services as audit
 from foundation.audit import throttle
 from foundation.audit.models import AuditRow
 from foundation.events import event_feed
-from quorate.payments import addresses, restore_guard
+from quorate.payments import restore_guard
 from quorate.payments.errors import VaultRestored
+from quorate.payments.evm import addresses
 from quorate.payments.models import VaultRestore
 from quorate.payments.restore import detection, state
 from signers.store.store import RECORDS_LOST_AT, clock

@@ -6,12 +6,12 @@ from django.utils import timezone
 from quorate.cobo import callbacks
 from quorate.cobo.models import Callback
 from quorate.deposits.changes import DepositChanges
-from quorate.deposits.confirmation import judge_deposits
-from quorate.deposits.holding import Holding
+from quorate.deposits.evm.confirmation import judge_deposits
+from quorate.deposits.evm.holding import Holding
+from quorate.deposits.evm.reading.blocks import Movement
 from quorate.deposits.models import Deposit
-from quorate.deposits.reading.blocks import Movement
-from quorate.payments import addresses
 from quorate.payments.errors import VaultRestored
+from quorate.payments.evm import addresses
 from quorate.payments.lifecycle import change_transfer
 from quorate.payments.models import Attempt, Transfer
 from quorate.rpc import rpc_keys

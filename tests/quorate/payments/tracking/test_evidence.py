@@ -6,8 +6,8 @@ import httpx2
 import pytest
 from django.utils import timezone
 
+from quorate.payments.evm.tracking import inclusion
 from quorate.payments.models import Transfer
-from quorate.payments.tracking import inclusion
 from tests.quorate.payments.conftest import RECIPIENT, read_gauge
 from tests.quorate.payments.fake_chain import TOKEN, transfer_log
 

@@ -4,7 +4,7 @@ import httpx2
 import pytest
 from django.conf import settings
 
-from quorate.payments.tracking.finality import MIN_REFUSALS
+from quorate.payments.evm.tracking.finality import MIN_REFUSALS
 from tests.quorate.payments.conftest import read_gauge
 from tests.quorate.payments.fake_chain import FakeBlock, FakeChain
 

@@ -8,11 +8,11 @@ import pytest
 from django.conf import settings
 from django.db.models import Q
 
+from quorate.payments.evm.provider import Block
+from quorate.payments.evm.receipts import Receipt, TransferEvent
+from quorate.payments.evm.tracking.evidence import Verdict, judge, judge_again
+from quorate.payments.evm.tracking.finality import Finality, in_final_block, read_finality
 from quorate.payments.models import Account, ChainFinality, Transfer
-from quorate.payments.provider import Block
-from quorate.payments.receipts import Receipt, TransferEvent
-from quorate.payments.tracking.evidence import Verdict, judge, judge_again
-from quorate.payments.tracking.finality import Finality, in_final_block, read_finality
 
 pytestmark = pytest.mark.django_db
 

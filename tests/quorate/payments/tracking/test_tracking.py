@@ -9,11 +9,12 @@ from django.db import transaction
 from django.utils import timezone
 
 from foundation.events.models import OutboxEvent
-from quorate.payments import accounts, lifecycle
+from quorate.payments import lifecycle
+from quorate.payments.evm import accounts
+from quorate.payments.evm.orders import OrderedTransfers
+from quorate.payments.evm.preparation import TransferOrder
+from quorate.payments.evm.tracking import broadcast, signing
 from quorate.payments.models import Account, Attempt, Transfer
-from quorate.payments.orders import OrderedTransfers
-from quorate.payments.preparation import TransferOrder
-from quorate.payments.tracking import broadcast, signing
 from tests.quorate.payments.conftest import RECIPIENT, read_gauge
 from tests.quorate.payments.fake_chain import ETHER, GWEI, FakeBlock, RpcFailure, SentTransaction
 from tss.errors import StaleRowError

@@ -1,0 +1,1 @@
+"""The scan of EVM chains for deposits and balances (docs/development/deposits.md)."""

@@ -1,0 +1,147 @@
+"""The worker that follows a chain for deposits. Each chain has its own thread in a worker process."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import timedelta
+
+from django.db.models import Exists, Min, OuterRef, QuerySet
+
+from foundation.app_settings import app_settings
+from foundation.runtime import db_clock
+from foundation.runtime.keyed_pool import KeyedPool
+from foundation.runtime.leases import Lease, LeaseLost, unleased
+from quorate.deposits.evm import balance_check, retries, usage
+from quorate.deposits.evm.leased_chain import LeasedChain
+from quorate.deposits.evm.reading.traces import may_trace
+from quorate.deposits.evm.rescans import note_extension
+from quorate.deposits.evm.scanner import Scanner
+from quorate.deposits.evm.search import search_differences
+from quorate.deposits.evm.selectors import followed_chains
+from quorate.deposits.models import ChainCursor, VaultScan
+from quorate.deposits.statements import upkeep
+from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.evm import addresses
+from quorate.payments.models import WatchedAddress
+from quorate.payments.restore.state import notice_evidence
+from vaults.models import Curve, RootKey
+
+_PAUSE, _MAX_PAUSE = timedelta(seconds=1), timedelta(seconds=10)
+_MAX_LATE_START = timedelta(days=1)
+
+
+def create_cursors() -> None:
+    """Give each followed chain a cursor. This needs no provider, so an outage cannot delay the start."""
+    known = dict(ChainCursor.objects.values_list("chain_id", "is_selective"))
+    if missing := set(followed_chains()) - known.keys():
+        start = now = db_clock.now()
+        if not known:
+            # The API may have allocated addresses before the first worker ran.
+            first = WatchedAddress.objects.aggregate(time=Min("created_at", default=now))["time"]
+            start = max(first, now - _MAX_LATE_START)
+        # An installation that has scanned with release 0.4.0 keeps the full reading, also on a new chain.
+        rows = [
+            ChainCursor(chain_id=chain_id, look_at=now, starts_at=start, is_selective=all(known.values()))
+            for chain_id in sorted(missing)
+        ]
+        ChainCursor.objects.bulk_create(rows, ignore_conflicts=True)
+
+
+def due_cursors() -> "QuerySet[ChainCursor]":
+    now = db_clock.now_for_write()
+    return ChainCursor.objects.filter(unleased(), chain_id__in=followed_chains(), look_at__lte=now)
+
+
+def follow_chain(chain_id: int) -> bool:
+    """Make one pass over the chain if it is due, and return whether the next pass is due at once."""
+    lease = Lease.claim(due_cursors().filter(chain_id=chain_id), seconds=app_settings.JOB_LEASE_S)
+    if lease is not None:
+        try:
+            notice_evidence()
+            with suppress(LeaseLost):
+                return _Pass(LeasedChain(lease)).run()
+        finally:
+            lease.release()
+    return False
+
+
+pool = KeyedPool("deposits", follow_chain)
+
+
+class _Pass:
+    """The steps of one pass. A provider may fail only one method, so a failed step does not stop the next."""
+
+    def __init__(self, chain: LeasedChain) -> None:
+        self._chain = chain
+        self._errors: list[ProviderUnavailable] = []
+
+    def run(self) -> bool:
+        chain, began = self._chain, db_clock.now()
+        has_more = self._try(self._run_steps)
+        has_more |= upkeep.run_step(chain)
+        failures, now = chain.cursor.failures + 1 if self._errors else 0, db_clock.now()
+        look_at = now if has_more else now + min(_PAUSE * max(1, failures), _MAX_PAUSE)
+        if (
+            not (has_more or failures)
+            and chain.is_selective
+            and not (may_trace(chain.provider) and retries.has_urgent_retries(chain.chain_id))
+        ):
+            look_at = max(look_at, began + timedelta(seconds=app_settings.DEPOSIT_SCAN_INTERVAL_S))
+        chain.update_cursor(
+            look_at=look_at,
+            failures=failures,
+            error=self._errors[0].message if self._errors else "",
+            **usage.add_requests(chain.cursor, chain.pacer.take_counts(), now),
+        )
+        return has_more
+
+    def _try(self, step: Callable[[], bool | None]) -> bool:
+        try:
+            return bool(step())
+        except ProviderUnavailable as error:
+            self._errors.append(error)
+            return False
+
+    def _run_steps(self) -> bool:
+        chain = self._chain
+        head = chain.provider.latest_block()
+        # This follows the reading of the head, so it covers every address that can occur up to that block.
+        self._extend_watch_list()
+        chain.update_cursor(head_number=head.number)
+        scanner = Scanner(chain, head)
+        has_more = self._try(scanner.scan_final_blocks)
+        # After downtime, blocks that are final already are read only once.
+        if chain.cursor.recent or not has_more:
+            has_more |= self._try(scanner.scan_new_blocks)
+        # Providers soon prune the state of older blocks.
+        is_current = chain.cursor.tip[0] == head.number
+        if is_current:
+            self._try(lambda: balance_check.compare_coins(chain))
+        if is_current or not has_more:
+            search_differences(chain, scanner.reread)
+        if has_more:
+            return True
+        if not self._errors:
+            chain.update_cursor(caught_up_at=head.time)
+        has_more = scanner.rescan()
+        if is_current:
+            has_more |= self._try(lambda: balance_check.check_changed_balances(chain))
+        scanner.retry()
+        if is_current:
+            balance_check.check_next_addresses(chain)
+        return has_more
+
+    def _extend_watch_list(self) -> None:
+        chain_id, now = self._chain.chain_id, db_clock.now_for_write()
+        is_known = Exists(VaultScan.objects.filter(vault=OuterRef("vault"), chain_id=chain_id))
+        keys = RootKey.objects.filter(~is_known, curve=Curve.SECP256K1).order_by("vault")
+        if new := list(keys.values_list("vault", flat=True)):
+            addresses.create_counters(new)
+            rows = [VaultScan(vault_id=vault_id, chain_id=chain_id, check_at=now) for vault_id in new]
+            VaultScan.objects.bulk_create(rows, batch_size=500, ignore_conflicts=True)
+        while vault_id := addresses.watch_next_addresses():
+            # Only a rescan may report what these addresses have received before.
+            note_extension(vault_id)
+            VaultScan.objects.filter(vault=vault_id).update(
+                check_at=now, check_index=0, checked_at=None, compared={}
+            )
+            self._chain.keep_lease()

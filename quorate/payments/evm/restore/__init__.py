@@ -1,0 +1,1 @@
+"""The EVM transfers of a restored vault (`quorate.payments.restore`)."""

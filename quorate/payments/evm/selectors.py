@@ -1,0 +1,61 @@
+"""Queries for transfers."""
+
+from datetime import timedelta
+
+from django.db.models import Q, QuerySet, Subquery, Value
+from django.db.models.functions import Coalesce
+from django.utils import timezone
+
+from foundation.app_settings import app_settings
+from quorate.payments.evm import queue
+from quorate.payments.models import OPEN_STATES, Attempt, AttemptState, Transfer, TransferState
+from vaults.errors import not_found
+from vaults.models import Organisation
+from vaults.selectors import parse_id
+
+
+def select_transfers(organisation: Organisation) -> "QuerySet[Transfer]":
+    """Select an organisation's transfers, with their accounts and attempts."""
+    return queue.with_attempts(Transfer.objects.filter(organisation=organisation).select_related("account"))
+
+
+def get_transfer(*, organisation: Organisation, transfer_id: str) -> Transfer:
+    """Return the organisation's transfer with this id. Raises ServiceError 2028 if there is none."""
+    key = parse_id(transfer_id)
+    transfer = select_transfers(organisation).filter(pk=key).first() if key else None
+    if transfer is None:
+        raise not_found("transfer")
+    return transfer
+
+
+def has_attempt(**lookups: object) -> Q:
+    """Return the condition that such an attempt exists, which takes one index lookup for each outer row.
+
+    The planner turns EXISTS into a join, for which it may read the attempts of all finished transfers.
+    """
+    attempts = Attempt.objects.filter(**lookups).order_by().values(found=Value(True))
+    return Q(Coalesce(Subquery(attempts[:1]), False))
+
+
+def stuck_transfers() -> "QuerySet[Transfer]":
+    """Select the transfers that the coordinator should have got mined by now (TRANSFER_STUCK_S)."""
+    return Transfer.objects.filter(
+        state__in=OPEN_STATES,
+        outcome="",
+        attempts__state=AttemptState.SIGNED,
+        attempts__withheld=False,
+        attempts__signed_at__lt=timezone.now() - timedelta(seconds=app_settings.TRANSFER_STUCK_S),
+    ).distinct()
+
+
+def unsettled_transfers() -> "QuerySet[Transfer]":
+    """Select the mined transfers whose outcome is unknown."""
+    return Transfer.objects.filter(state__in=OPEN_STATES, outcome=TransferState.MINED)
+
+
+def overdue_transfers() -> "QuerySet[Transfer]":
+    """Select the other transfers whose block should be final by now (TRANSFER_FINAL_S)."""
+    oldest = timezone.now() - timedelta(seconds=app_settings.TRANSFER_FINAL_S)
+    return Transfer.objects.filter(state__in=OPEN_STATES, mined_at__lt=oldest).exclude(
+        outcome=TransferState.MINED
+    )

@@ -1,0 +1,99 @@
+"""The worker that advances the sweeps of one chain, on another thread than that which tracks transfers."""
+
+from contextlib import suppress
+from datetime import timedelta
+
+from django.db import transaction
+from django.db.models import Q, QuerySet
+from django.utils import timezone
+
+from foundation.runtime import db_clock, pubsub
+from foundation.runtime.keyed_pool import KeyedPool
+from foundation.runtime.leases import Lease, LeaseLost, unleased
+from quorate.payments.errors import NoProvider, ProviderUnavailable
+from quorate.payments.evm.preparation import MAX_ROWS
+from quorate.payments.evm.provider import has_provider
+from quorate.payments.evm.queue import ENDED_UNSIGNED
+from quorate.payments.evm.sweeps.batches import Batch
+from quorate.payments.models import OPEN_STATES, Attempt, Sweep, SweepSender
+from quorate.payments.restore.state import is_restored
+from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
+from tss.models import TssRequest
+
+_PAUSE, _PAUSE_AFTER_FAILURE = timedelta(seconds=1), timedelta(seconds=30)
+# The lease cannot be renewed while the provider simulates up to 64 top-ups.
+_LEASE_S = 60
+_MAX_IDLE_HOURS = 24
+
+
+def due_sweeps() -> "QuerySet[Sweep]":
+    return Sweep.objects.filter(unleased(), look_at__lte=db_clock.now_for_write()).order_by("look_at")
+
+
+def advance_next_sweep(chain_id: int) -> bool:
+    """Take the next step of the chain's next due sweep, and return whether there was such a sweep."""
+    due, retry_at = due_sweeps().filter(chain_id=chain_id), db_clock.now_for_write() + _PAUSE_AFTER_FAILURE
+    lease = Lease.claim(due, seconds=_LEASE_S, look_at=retry_at)
+    if lease is None:
+        return False
+    try:
+        with suppress(LeaseLost):
+            reason = _advance(lease)
+            look_at = db_clock.now_for_write() + _PAUSE if reason else None
+            lease.fenced_row().update(look_at=look_at, state_reason=reason)
+            if not reason:
+                pubsub.notify([lease.row.wakeup_key])
+    except (NoProvider, ProviderUnavailable) as error:
+        lease.fenced_row().update(state_reason=error.message[:500])
+    finally:
+        lease.release()
+    return True
+
+
+pool = KeyedPool("sweeps", advance_next_sweep)
+
+
+def _advance(lease: Lease[Sweep]) -> str:
+    """Take one step, and return what the sweep waits for, or "" if it has finished."""
+    sweep = lease.row
+    if is_restored(sweep.vault_id):
+        return "The database was restored, and the vault waits for its nodes."
+    _stop_if_refused_or_stuck(lease)
+    pending = list(sweep.senders.filter(SweepSender.IS_PENDING).select_related("top_up")[:MAX_ROWS])
+    if not pending:
+        is_open = Q(transfer__state__in=OPEN_STATES) | Q(top_up__state__in=OPEN_STATES)
+        return "The transfers are not final yet." if sweep.senders.filter(is_open).exists() else ""
+    if not has_provider(sweep.chain_id):
+        raise NoProvider(sweep.chain_id)
+    # One batch is funded at a time, so that a rejected request leaves no gap before later top-ups.
+    funded = [row for row in pending if row.is_gas_decided or not sweep.gas_from]
+    if not funded:
+        Batch(lease, pending).fund()
+    elif any(row.top_up and row.top_up.is_open and not row.top_up.outcome for row in funded):
+        return "The gas is not approved and mined yet."
+    else:
+        Batch(lease, funded).empty()
+    return "The transfers are being requested."
+
+
+@transaction.atomic
+def _stop_if_refused_or_stuck(lease: Lease[Sweep]) -> None:
+    """Skip the senders that the sweep should no longer wait for, so that another sweep can take them."""
+    sweep = lease.row
+    pending = sweep.senders.filter(SweepSender.IS_PENDING)
+    if not pending.exists():
+        return
+    lease.renew()
+    transfers = sweep.senders.order_by().values("top_up").union(sweep.senders.order_by().values("transfer"))
+    ids = Attempt.objects.filter(transfer__in=transfers).values("request")
+    requests = list(TssRequest.objects.filter(pk__in=ids).only("state", "replaces", "updated_at"))
+    for request in requests:
+        if request.state in ENDED_UNSIGNED and request.replaces_id is None:
+            reason = f"The sweep stopped, because request {request.pk} ended unsigned ({request.state})."
+            # A batch that has begun continues, because its gas may be paid already.
+            pending.filter(is_gas_decided=False).update(skip_reason=reason)
+    if all(each.state not in OPEN_REQUEST_STATES for each in requests):
+        last_change = max((each.updated_at for each in requests), default=sweep.created_at)
+        if timezone.now() - last_change > timedelta(hours=_MAX_IDLE_HOURS):
+            reason = f"The sweep stopped after {_MAX_IDLE_HOURS} hours without progress. {sweep.state_reason}"
+            pending.update(skip_reason=reason.strip())
