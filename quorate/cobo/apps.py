@@ -10,11 +10,13 @@ class CoboConfig(AppConfig):
     def ready(self) -> None:
         from quorate.cobo import publishing, restore, wallets
         from quorate.deposits.changes import deposits_changed
+        from quorate.deposits.models import Deposit
         from quorate.payments.lifecycle import transfer_changed
+        from quorate.payments.models import Transfer
         from quorate.payments.restore.ending import restore_ending
         from vaults.signals import upgrade_reopening
 
-        deposits_changed.connect(publishing.publish_deposits)
-        transfer_changed.connect(publishing.publish_transfer)
+        deposits_changed.connect(publishing.publish_deposits, Deposit)
+        transfer_changed.connect(publishing.publish_transfer, Transfer)
         upgrade_reopening.connect(wallets.check_rollback)
         restore_ending.connect(restore.hold_orders)

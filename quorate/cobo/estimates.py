@@ -11,10 +11,10 @@ from quorate.cobo.models import Wallet
 from quorate.cobo.representation import describe_prices, fee_type
 from quorate.cobo.responses import CoboFeeEstimate
 from quorate.deposits.evm.sweep_senders import select_holdings
+from quorate.payments.attempts import find_newest
 from quorate.payments.evm import fees
 from quorate.payments.evm.preparation import prepare_transfers
 from quorate.payments.evm.replacement import prepare_replacement
-from quorate.payments.evm.representation import find_newest
 from vaults import policies
 from vaults.errors import invalid, wrong_state
 from vaults.models import Organisation

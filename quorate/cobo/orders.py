@@ -19,6 +19,7 @@ from quorate.cobo.models import Callback, Entry, Order, drop_id
 from quorate.cobo.publishing import publish, publish_transfer
 from quorate.cobo.representation import describe_output
 from quorate.payments import restore_guard
+from quorate.payments.attempts import cancel_if_unsigned
 from quorate.payments.evm import fees, replacement, services
 from quorate.payments.models import AttemptState, Transfer
 from quorate.payments.restore.detection import count_on_commit
@@ -146,7 +147,7 @@ def cancel(actor: Actor, entry: Entry) -> None:
         if status == statuses.POSSIBLY_SIGNED:
             raise wrong_state("Signing has begun, so the message cannot be cancelled. A signature may exist.")
         publish(entry, status)
-    elif not replacement.cancel_if_unsigned(get_transfer(entry), actor):
+    elif not cancel_if_unsigned(get_transfer(entry), actor):
         raise wrong_state("Signing has begun, so the transaction cannot be cancelled. Drop it instead.")
 
 

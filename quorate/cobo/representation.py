@@ -11,7 +11,8 @@ from quorate.cobo.statuses import FINAL_EVENTS, RESTORED
 from quorate.cobo.wallets import SUBTYPE
 from quorate.deposits.models import Deposit, DepositState
 from quorate.deposits.representation import serialize_deposit
-from quorate.payments.evm.representation import find_delay, find_newest
+from quorate.payments.attempts import find_newest
+from quorate.payments.evm.representation import find_delay
 from quorate.payments.models import AttemptState, Transfer, TransferState
 from tss.ceremonies import signatures
 from tss.models import OPEN_STATES, Refusal

@@ -14,8 +14,8 @@ from quorate.cobo.models import Entry, Order
 from quorate.cobo.publishing import publish
 from quorate.payments import restore_guard
 from quorate.payments.errors import VaultRestored
-from quorate.payments.evm.restore.release import release_repeated
 from quorate.payments.models import Transfer, VaultRestore
+from quorate.payments.restore.held import release_repeated
 from quorate.payments.restore.state import require_not_restored
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError

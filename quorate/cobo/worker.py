@@ -17,8 +17,8 @@ from quorate.cobo.drafts import Draft
 from quorate.cobo.errors import cobo_errors
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.publishing import publish
+from quorate.payments.attempts import will_be_retried
 from quorate.payments.errors import ProviderUnavailable
-from quorate.payments.evm.tracking.signing import will_be_retried
 from quorate.payments.lifecycle import ACTOR
 from quorate.payments.restore.state import require_not_restored
 from quorate.payments.restore_guard import copy_identity

@@ -12,9 +12,10 @@ class DepositsConfig(AppConfig):
         from quorate.deposits.statements.upkeep import prepare_rollback
         from quorate.payments.evm.tracking.inclusion import nonce_sought
         from quorate.payments.lifecycle import transfer_changed
+        from quorate.payments.models import Transfer
         from vaults.signals import upgrade_reopening
 
         upgrade_reopening.connect(check_rollback)
         nonce_sought.connect(nonces.find_block)
-        transfer_changed.connect(lost_transfers.judge_again_soon)
+        transfer_changed.connect(lost_transfers.judge_again_soon, Transfer)
         upgrade_reopening.connect(prepare_rollback)

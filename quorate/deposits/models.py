@@ -171,20 +171,14 @@ class AssetAtAddress(models.Model):
         abstract = True
 
 
-class Deposit(AssetAtAddress):
-    """An amount that a watched address has received, in base units."""
+class BaseDeposit(models.Model):
+    """The columns that a deposit has on any kind of network."""
 
-    id = models.UUIDField(primary_key=True, editable=False)  # See `matching.deposit_id`.
+    id = models.UUIDField(primary_key=True, editable=False)  # It does not depend on the block.
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="+", db_index=False)
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+", db_index=False)
     transaction_hash = models.CharField(max_length=66)
     position = models.PositiveIntegerField()
-    sender = models.CharField(max_length=42)
-    amount = Uint256Field()
-    # The sender is an address of the same vault, or only looks like the known address `resembles`.
-    internal = models.BooleanField()
-    resembles = models.CharField(max_length=42, blank=True)
-
     state = models.CharField(max_length=10, choices=DepositState.choices)
     version = models.PositiveIntegerField(default=0)
     # A reorged deposit keeps the block that it was last in.
@@ -193,6 +187,22 @@ class Deposit(AssetAtAddress):
     mined_at = models.DateTimeField()
     created_at = models.DateTimeField(default=timezone.now)
     updated_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        abstract = True
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+
+class Deposit(AssetAtAddress, BaseDeposit):
+    """An amount that a watched address has received, in base units."""
+
+    sender = models.CharField(max_length=42)
+    amount = Uint256Field()
+    # The sender is an address of the same vault, or only looks like the known address `resembles`.
+    internal = models.BooleanField()
+    resembles = models.CharField(max_length=42, blank=True)
 
     # The block was final when it was last read. Release 0.4.0 does not set this column or those below.
     is_final = models.BooleanField(default=False, db_default=False)
@@ -238,9 +248,6 @@ class Deposit(AssetAtAddress):
                 fields=["chain_id", "reread_at"], condition=Q(reread_at__isnull=False), name="due_reread"
             ),
         ]
-
-    def __str__(self) -> str:
-        return str(self.id)
 
 
 class Dated(models.Model):

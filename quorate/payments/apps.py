@@ -5,7 +5,9 @@ class PaymentsConfig(AppConfig):
     name = "quorate.payments"
 
     def ready(self) -> None:
+        from quorate.payments import drivers
         from quorate.payments.evm import addresses, token_decimals, wakeups
+        from quorate.payments.evm.driver import DRIVER
         from quorate.payments.evm.sweeps.rollback import check_rollback
         from quorate.payments.restore import rollback, state
         from tss.signals import (
@@ -17,6 +19,7 @@ class PaymentsConfig(AppConfig):
         )
         from vaults.signals import upgrade_reopening
 
+        drivers.register(DRIVER)
         upgrade_reopening.connect(check_rollback)
         upgrade_reopening.connect(rollback.check_rollback)
         sign_request_ended.connect(wakeups.wake_accounts_of_request)

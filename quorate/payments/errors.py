@@ -8,7 +8,7 @@ from vaults.errors import ErrorCode, ServiceError
 class ProviderUnavailable(ServiceError):
     """No RPC provider gave a usable response, so the outcome of the request is unknown."""
 
-    def __init__(self, chain_id: int, problem: str) -> None:
+    def __init__(self, chain_id: int | str, problem: str) -> None:
         message = f"The RPC provider of chain {chain_id} is unavailable ({problem}). Try again later."
         super().__init__(ErrorCode.PROVIDER_UNAVAILABLE, message)
 

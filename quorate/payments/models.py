@@ -44,10 +44,9 @@ class Uint256Field(_Field):
         return None if value is None else str(int(value))
 
 
-class AddressCounter(models.Model):
-    """The state of a vault's address allocation (`quorate.payments.evm.addresses`). Its row is the lock."""
+class BaseCounter(models.Model):
+    """The columns by which addresses are allocated, on any kind of network."""
 
-    vault = models.OneToOneField(Vault, on_delete=models.PROTECT, primary_key=True, related_name="+")
     next_index = models.BigIntegerField()
     # `next_index` holds only in the database with this identity (`quorate.payments.restore_guard`). It is ""
     # until an administrator has stated the first free index.
@@ -55,14 +54,23 @@ class AddressCounter(models.Model):
     # This lists the ranges [start, end) of indexes that a worker must still add to the watched addresses.
     unwatched = models.JSONField(null=True, blank=True)
 
-    def __str__(self) -> str:
-        return f"{self.vault_id} at {self.next_index}"
+    class Meta:
+        abstract = True
 
     def watch_until(self, index: int) -> None:
         """Let a worker watch the addresses from `next_index` up to this index, which is left out."""
         skipped = [self.next_index, min(index, self.next_index + MAX_SKIPPED)]
         if index > self.next_index and skipped not in (self.unwatched or ()):
             self.unwatched = [*(self.unwatched or ()), skipped]
+
+
+class AddressCounter(BaseCounter):
+    """The state of a vault's address allocation (`quorate.payments.evm.addresses`). Its row is the lock."""
+
+    vault = models.OneToOneField(Vault, on_delete=models.PROTECT, primary_key=True, related_name="+")
+
+    def __str__(self) -> str:
+        return f"{self.vault_id} at {self.next_index}"
 
 
 class WatchedAddress(models.Model):
@@ -188,11 +196,58 @@ class TransferState(models.TextChoices):
 OPEN_STATES = ("AwaitingApproval", "Signed", "Broadcast", "Mined")
 
 
-class Transfer(models.Model):
-    """One call from an account, bound to one nonce for life, so that it can be executed at most once."""
+class BaseTransfer(models.Model):
+    """The columns of the state machine. A transfer has one conflict key, which a chain accepts only once."""
+
+    attempts: "models.Manager[Any]"
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="+", db_index=False)
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+", db_index=False)
+    external_id = models.CharField(max_length=255, blank=True)
+    description = models.CharField(max_length=1000, blank=True)
+    state = models.CharField(
+        max_length=20, choices=TransferState.choices, default=TransferState.AWAITING_APPROVAL
+    )
+    state_reason = models.CharField(max_length=500, blank=True)
+    version = models.PositiveIntegerField(default=0)
+    # After a restore, another transfer has turned out to pay the same id, so this payment is never broadcast.
+    is_duplicate = models.BooleanField(default=False, db_default=False)
+    # After a restore, a held transfer keeps its key until somebody releases or cancels it.
+    held = models.BooleanField(default=False, db_default=False)
+    # This is the hash of the transaction that was mined, or else of the newest one that was broadcast, or
+    # else of the newest signed one. A cancellation does not count.
+    transaction_hash = models.CharField(max_length=66, blank=True)
+    # These describe the transaction that has used the key, whether or not it is this transfer's. `outcome`
+    # is the state that the transfer gets when that block is final, and `Mined` while there is no evidence of
+    # what a token did. A reorg clears all of them.
+    outcome = models.CharField(max_length=20, choices=TransferState.choices, blank=True)
+    included_hash = models.CharField(max_length=66, blank=True)
+    block_number = models.BigIntegerField(null=True, blank=True)
+    block_hash = models.CharField(max_length=66, blank=True)
+    mined_at = models.DateTimeField(null=True, blank=True)
+    created_at = models.DateTimeField(default=timezone.now)
+    updated_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        abstract = True
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+    @property
+    def is_open(self) -> bool:
+        return self.state in OPEN_STATES
+
+    @property
+    def conflict_key(self) -> tuple[str, int | str]:
+        """Return the name and the value of what all of the transfer's transactions use."""
+        raise NotImplementedError
+
+
+class Transfer(BaseTransfer):
+    """One call from an account, bound to one nonce for life, so that it can be executed at most once."""
+
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="transfers", db_index=False)
     account = models.ForeignKey(Account, on_delete=models.PROTECT, related_name="transfers", db_index=False)
     nonce = models.BigIntegerField()
@@ -203,8 +258,6 @@ class Transfer(models.Model):
     # These name the sweep that made the transfer, and the index of the address that it tops up with gas.
     sweep_id = models.UUIDField(null=True, blank=True)
     gas_for = models.BigIntegerField(null=True, blank=True)
-    external_id = models.CharField(max_length=255, blank=True)
-    description = models.CharField(max_length=1000, blank=True)
 
     # These are the fields of the transaction. `to` is "" for a contract creation, and `data` is hex.
     to = models.CharField(max_length=42, blank=True)
@@ -218,26 +271,6 @@ class Transfer(models.Model):
     decimals = models.PositiveSmallIntegerField()
     amount = Uint256Field()
 
-    state = models.CharField(
-        max_length=20, choices=TransferState.choices, default=TransferState.AWAITING_APPROVAL
-    )
-    state_reason = models.CharField(max_length=500, blank=True)
-    version = models.PositiveIntegerField(default=0)
-    # After a restore, another transfer has turned out to pay the same id, so this payment is never broadcast.
-    is_duplicate = models.BooleanField(default=False, db_default=False)
-    # After a restore, a held transfer keeps its nonce until somebody releases or cancels it.
-    held = models.BooleanField(default=False, db_default=False)
-    # This is the hash of the transaction that was mined, or else of the newest one that was broadcast, or
-    # else of the newest signed one. A cancellation does not count.
-    transaction_hash = models.CharField(max_length=66, blank=True)
-    # These describe the transaction that has used the nonce, whether or not it is this transfer's. `outcome`
-    # is the state that the transfer gets when that block is final, and `Mined` while there is no evidence of
-    # what a token did. A reorg clears all of them.
-    outcome = models.CharField(max_length=20, choices=TransferState.choices, blank=True)
-    included_hash = models.CharField(max_length=66, blank=True)
-    block_number = models.BigIntegerField(null=True, blank=True)
-    block_hash = models.CharField(max_length=66, blank=True)
-    mined_at = models.DateTimeField(null=True, blank=True)
     # This is the fee in wei of this transfer's own transaction or cancellation, if it is in a block.
     fee_paid = Uint256Field(null=True, blank=True)
     gas_used = Uint256Field(null=True, blank=True)  # Releases before 0.6.0 left this null.
@@ -247,9 +280,6 @@ class Transfer(models.Model):
     checked_at = models.DateTimeField(null=True, blank=True)
     # This is the audit label of the administrator who has settled such a transfer. Release 0.3.0 writes null.
     settled_by = models.CharField(max_length=64, null=True, blank=True)  # noqa: DJ001
-
-    created_at = models.DateTimeField(default=timezone.now)
-    updated_at = models.DateTimeField(default=timezone.now)
 
     class Meta:
         constraints: ClassVar = [
@@ -279,16 +309,13 @@ class Transfer(models.Model):
             models.Index(fields=["included_hash"], name="transfer_by_included_hash"),
         ]
 
-    def __str__(self) -> str:
-        return str(self.id)
+    @property
+    def conflict_key(self) -> tuple[str, int]:
+        return "nonce", self.nonce
 
     @property
     def call(self) -> EvmCall:
         return EvmCall(bytes.fromhex(self.to[2:]), self.value, bytes.fromhex(self.data))
-
-    @property
-    def is_open(self) -> bool:
-        return self.state in OPEN_STATES
 
     @property
     def needs_settlement(self) -> bool:
@@ -325,13 +352,13 @@ class RestoreFinding(models.TextChoices):
     UNKNOWN = "unknown", "Too few nodes have answered."
 
 
-class Attempt(models.Model):
-    """One transaction for a transfer's nonce: the original, a speed-up, or a cancellation."""
+class BaseAttempt(models.Model):
+    """One transaction for a transfer's conflict key: the original, a speed-up, or a cancellation."""
 
-    transfer = models.ForeignKey(Transfer, on_delete=models.PROTECT, related_name="attempts", db_index=False)
-    request = models.ForeignKey(TssRequest, on_delete=models.PROTECT, related_name="transfer_attempts")
-    # This is the transaction's position among the payloads of the request. A batch payout has several.
-    position = models.PositiveSmallIntegerField(default=0)
+    transfer: Any
+    position: Any
+
+    request = models.ForeignKey(TssRequest, on_delete=models.PROTECT, related_name="+")
     cancels = models.BooleanField(default=False)
     state = models.CharField(max_length=10, choices=AttemptState.choices, default=AttemptState.PENDING)
     finding = models.CharField(
@@ -343,13 +370,6 @@ class Attempt(models.Model):
     unsigned = models.TextField()  # Both forms of the transaction are hex.
     signed = models.TextField(blank=True)
     transaction_hash = models.CharField(max_length=66, blank=True, db_index=True)
-    # This is the most that the transaction can take from the account in wei: its value and its maximum fee.
-    # On the OP Stack it includes a reserve for the L1 fee.
-    max_cost = Uint256Field()
-    # A speed-up may raise a gas limit that the caller did not name. Release 0.3.0 left this null.
-    gas_named = models.BooleanField(null=True, blank=True)
-    # This lists the sentences that the caller and the approvers should read. It is null if there are none.
-    warnings = models.JSONField(null=True, blank=True)
     # These are the number of broadcasts so far, the time of the next one, and the provider's last refusal.
     sends = models.PositiveIntegerField(default=0)
     send_at = models.DateTimeField(null=True, blank=True)
@@ -357,6 +377,30 @@ class Attempt(models.Model):
     created_at = models.DateTimeField(default=timezone.now)
     signed_at = models.DateTimeField(null=True, blank=True)
     broadcast_at = models.DateTimeField(null=True, blank=True)
+
+    class Meta:
+        abstract = True
+
+    @property
+    def is_live(self) -> bool:
+        """Return whether the coordinator will broadcast this transaction, now or once it is signed."""
+        return self.state in (AttemptState.PENDING, AttemptState.SIGNED) and not self.withheld
+
+
+class Attempt(BaseAttempt):
+    """One transaction for a transfer's nonce: the original, a speed-up, or a cancellation."""
+
+    transfer = models.ForeignKey(Transfer, on_delete=models.PROTECT, related_name="attempts", db_index=False)
+    request = models.ForeignKey(TssRequest, on_delete=models.PROTECT, related_name="transfer_attempts")
+    # This is the transaction's position among the payloads of the request. A batch payout has several.
+    position = models.PositiveSmallIntegerField(default=0)
+    # This is the most that the transaction can take from the account in wei: its value and its maximum fee.
+    # On the OP Stack it includes a reserve for the L1 fee.
+    max_cost = Uint256Field()
+    # A speed-up may raise a gas limit that the caller did not name. Release 0.3.0 left this null.
+    gas_named = models.BooleanField(null=True, blank=True)
+    # This lists the sentences that the caller and the approvers should read. It is null if there are none.
+    warnings = models.JSONField(null=True, blank=True)
 
     class Meta:
         ordering = ("id",)
@@ -370,11 +414,6 @@ class Attempt(models.Model):
     @cached_property
     def transaction(self) -> EvmTransaction:
         return EvmTransaction.parse(bytes.fromhex(self.unsigned))
-
-    @property
-    def is_live(self) -> bool:
-        """Return whether the coordinator will broadcast this transaction, now or once it is signed."""
-        return self.state in (AttemptState.PENDING, AttemptState.SIGNED) and not self.withheld
 
 
 class Sweep(Leased):

@@ -6,7 +6,7 @@ class RpcConfig(AppConfig):
     verbose_name = "JSON-RPC"
 
     def ready(self) -> None:
-        from quorate.payments.restore.rebuild import transfer_rebuilt
+        from quorate.payments.evm.restore.rebuild import transfer_rebuilt
         from quorate.rpc.deduplication import record_rebuilt_payment
 
         transfer_rebuilt.connect(record_rebuilt_payment)

@@ -11,7 +11,7 @@ from typing import Any
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
-from quorate.payments.evm.replacement import usable_group_id
+from quorate.payments.attempts import usable_group_id
 from quorate.rpc import rpc_keys
 from quorate.rpc.errors import FORBIDDEN, PENDING, REJECTED, RpcError
 from quorate.rpc.models import RpcKey

@@ -13,6 +13,7 @@ from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_vie
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.deposits.evm import rescans
 from quorate.deposits.evm.selectors import followed_chains
+from quorate.payments.allocation import MAX_LABEL
 from quorate.payments.evm import addresses
 from quorate.payments.models import MAX_SKIPPED, WatchedAddress
 from vaults.models import Vault
@@ -30,7 +31,7 @@ class AddressForm(forms.Form):
         strip=True,
         error_messages={"invalid": "Use only printable ASCII characters."},
     )
-    label = forms.CharField(label="Label", required=False, max_length=addresses.MAX_LABEL)
+    label = forms.CharField(label="Label", required=False, max_length=MAX_LABEL)
 
 
 class IndexForm(forms.Form):

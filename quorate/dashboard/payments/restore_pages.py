@@ -19,6 +19,7 @@ from quorate.payments.evm import addresses, queue, replacement
 from quorate.payments.evm.restore import release
 from quorate.payments.models import OPEN_STATES
 from quorate.payments.restore import ending, progress, rebuild
+from quorate.payments.restore.held import can_be_released
 from vaults import policies
 from vaults.errors import wrong_state
 from vaults.models import Role, Vault
@@ -97,7 +98,7 @@ def decide_held(request: HttpRequest, transfer_id: str) -> HttpResponse:
             if form.cleaned_data["decision"] == "cancel":
                 prepared = replacement.prepare_replacement(transfer, cancels=True)
                 replacement.replace_transfer(prepared, actor=ctx.actor)
-            elif release.can_be_released(transfer):
+            elif can_be_released(transfer):
                 release.release_transfers([transfer], ctx.actor, transfer.description)
             else:
                 raise wrong_state(

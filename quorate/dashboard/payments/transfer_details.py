@@ -7,9 +7,10 @@ from chains.amounts import format_decimal
 from chains.evm_networks import evm_chain
 from mpc.curves import SECP256K1
 from quorate.dashboard.payments.payment_status import Status, signed_attempt_status, transfer_status
+from quorate.payments.attempts import find_newest
 from quorate.payments.evm import accounts, queue
 from quorate.payments.evm.preparation import describe_payment
-from quorate.payments.evm.representation import find_delay, find_newest
+from quorate.payments.evm.representation import find_delay
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
 from tss.documents import parse_policy
 from tss.models import OPEN_STATES, State, TssRequest

@@ -11,7 +11,7 @@ from itertools import pairwise
 from django.db.models import Q, Subquery
 
 from foundation.runtime import db_clock
-from quorate.deposits.changes import DepositChanges
+from quorate.deposits.evm.changes import DepositChanges
 from quorate.deposits.evm.holding import Holding
 from quorate.deposits.evm.lost_transfers import awaits_transfer
 from quorate.deposits.evm.retries import retry_delay

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from operator import attrgetter
 from uuid import UUID
 
-from quorate.deposits.changes import ROWS_PER_WRITE, DepositChanges
+from quorate.deposits.changes import ROWS_PER_WRITE
 from quorate.deposits.evm import differences
+from quorate.deposits.evm.changes import DepositChanges
 from quorate.deposits.evm.confirmation import HOLDS_SINCE, judge_deposits
 from quorate.deposits.evm.evidence import map_block_hashes
 from quorate.deposits.evm.holding import Holding

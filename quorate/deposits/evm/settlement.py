@@ -5,7 +5,7 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Min
 
-from quorate.deposits.changes import DepositChanges
+from quorate.deposits.evm.changes import DepositChanges
 from quorate.deposits.evm.confirmation import HOLDS_SINCE, judge_deposits
 from quorate.deposits.evm.differences import update_differences
 from quorate.deposits.evm.holding import Holding

@@ -1,7 +1,7 @@
 """The OpenAPI schemas of the request bodies and query parameters for transfers and addresses."""
 
 from mpc.xpub import HARDENED
-from quorate.payments.evm.addresses import MAX_LABEL
+from quorate.payments.allocation import MAX_LABEL
 from quorate.payments.evm.preparation import MAX_ROWS
 from quorate.payments.models import TransferState
 from vaults.api.operations import TEXT, TIME, UUID, QueryParameter, Schema, array, choice, strict_object

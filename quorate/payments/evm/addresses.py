@@ -1,16 +1,15 @@
 """The allocation of named EVM addresses. No index is given out twice (docs/api/deposits.md)."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
 from django.db.models import QuerySet, prefetch_related_objects
 
-from mpc.session import MAX_PAIRED
 from mpc.xpub import HARDENED
 from quorate.payments import restore_guard
+from quorate.payments.allocation import MAX_LABEL, AllocationState, check_can_be_spent, judge_counter
 from quorate.payments.evm import accounts
 from quorate.payments.models import AddressCounter, WatchedAddress
 from quorate.payments.restore import detection, state
@@ -18,23 +17,13 @@ from vaults import upgrades
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Curve, Vault
-from vaults.selectors import groups_in_use, signing_groups
 from vaults.text_validation import validate_name
 from wire.address_list import MAX_COUNT
 from wire.signing.own_addresses import FIRST_CUSTOMER_INDEX
 
 # The addresses below this index are for people and for JSON-RPC. They are always watched, never allocated.
 FIRST_INDEX = FIRST_CUSTOMER_INDEX
-MAX_LABEL = 100
 _WATCH_STEP = 1000
-
-
-@dataclass(frozen=True)
-class AllocationState:
-    """`lowest_free` is the lowest index that may be free. `problem` says why allocation is stopped, if so."""
-
-    lowest_free: int
-    problem: str = ""
 
 
 def start_allocation(vault_id: UUID, **_: Any) -> None:
@@ -57,14 +46,7 @@ def read_state(vault: Vault) -> AllocationState:
     # The mark is read first, so that an allocation in between does not look like a restore.
     mark = restore_guard.read_mark(vault.pk)
     counter = AddressCounter.objects.filter(vault=vault).first() or AddressCounter(next_index=FIRST_INDEX)
-    lowest = max(mark, counter.next_index)
-    if not counter.database_identity:
-        return AllocationState(lowest, "The coordinator does not know which addresses were given out before.")
-    if mark > counter.next_index or counter.database_identity != restore_guard.database_identity():
-        return AllocationState(
-            lowest, "The database was restored or moved, and may lack the newest addresses."
-        )
-    return AllocationState(lowest)
+    return judge_counter(counter, mark)
 
 
 @transaction.atomic
@@ -84,7 +66,7 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
             )
         state.require_not_restored(vault.pk)
         detection.count_on_commit()
-        _check_can_be_spent(vault)
+        check_can_be_spent(vault)
         address = _insert_next(vault, counter.next_index, external_id, label)
         counter.next_index = address.index + 1
         counter.save(update_fields=["next_index"])
@@ -95,15 +77,6 @@ def allocate_address(*, actor: Actor, vault: Vault, external_id: str, label: str
     # A repeated request raises the mark too, because the first one may have crashed after its commit.
     transaction.on_commit(lambda: restore_guard.raise_mark(vault.pk, counter.next_index), robust=True)
     return address
-
-
-def _check_can_be_spent(vault: Vault) -> None:
-    groups = signing_groups(list(groups_in_use().filter(vault=vault).defer("manifest")))
-    if groups and all(group.participants > MAX_PAIRED for group in groups):
-        raise wrong_state(
-            f"The vault could not spend a deposit, because only a group of at most {MAX_PAIRED} holders can "
-            "sign ECDSA. Add a smaller Signing group first."
-        )
 
 
 def _insert_next(vault: Vault, first: int, external_id: str, label: str) -> WatchedAddress:

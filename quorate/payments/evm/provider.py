@@ -5,51 +5,30 @@ could steal a key share (docs/development/payments.md).
 """
 
 import json
-import logging
 import math
 import re
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, suppress
-from copy import copy
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from functools import cache, partial
 from typing import Any, TypeVar
 
 import httpx2
-from django.db import connection
 
 from foundation.app_settings import app_settings
-from foundation.runtime.thread_pool import release_connection
-from quorate.payments.errors import NoProvider, ProviderRefusal, ProviderUnavailable, RateLimited
+from quorate.payments.errors import NoProvider, ProviderRefusal, ProviderUnavailable
+from quorate.payments.failover import BadResponse, Endpoint, FailoverClient, OverLimit, exchange, parse_result
 from quorate.payments.pacing import Pacer
-
-logger = logging.getLogger("quorate.payments")
 
 T = TypeVar("T")
 
-_TIMEOUT_S = 4.0
-# This limits one response, however slowly its bytes arrive.
-_MAX_RESPONSE_S = 10.0
-_MAX_RESPONSE_BYTES = 16 * 1024 * 1024
 # A response that cannot be requested in parts gets this multiple of both limits. Anybody can make a receipt
 # grow by about one byte for each unit of gas, with empty logs.
 _LARGE_SCALE = 16
 _MAX_MESSAGE = 300
-_MIN_TRIES = 2
-# A client with a pacer makes a request this often before it gives way to a rate limit.
-_PACED_TRIES = 4
-# A URL that has been over its limit for this long has used up its quota, and counts as down.
-_EXHAUSTED_S = 600.0
-# A URL is skipped for a while after this many failures in a row, so that callers do not wait for a dead host.
-_FAILURES_BEFORE_PAUSE, _PAUSE_S = 4, 3.0
-# After a time-out, a URL is not asked for evidence with the same method for this long. Otherwise each
-# transfer without evidence would add its time-outs to every pass, and delay the chain's other transfers.
-_TIMED_OUT_PAUSE_S = 20.0
-_CHAIN_ID_VALID_S = 600.0
-# These codes mean that a URL does not have a method (EIP-1474). It is not asked again for this long.
-_NO_METHOD_CODES, _NO_METHOD_S = (-32601, -32004), 600.0
+# These codes mean that a URL does not have a method (EIP-1474).
+_NO_METHOD_CODES = (-32601, -32004)
 # Only some of the nodes behind a load balancer may lack a method, so a URL must say so this often in a row.
 _NO_METHOD_TRIES = 3
 # A URL whose newest block is older than this may have stopped following the chain.
@@ -70,8 +49,6 @@ _PROVIDER_CODES = frozenset({-32603, -32005, -32046, 429})
 _VERDICT_TEXT = re.compile(r"\b(EVM|VM|gas|funds|balance|nonce|opcode|transaction|known)\b", re.IGNORECASE)
 # This call runs no code and moves nothing, so only the provider can make it fail.
 _HARMLESS_CALL = {"from": f"0x{bytes(20).hex()}", "to": f"0x{'11' * 20}", "data": "0x"}
-# A label of a host name with at least this many characters may be an API key.
-_MIN_SECRET_LABEL = 16
 _QUANTITY, _HASH = re.compile(r"0x[0-9a-fA-F]{1,64}"), re.compile(r"0x[0-9a-fA-F]{64}")
 
 
@@ -87,46 +64,6 @@ class Block:
     parent_hash: str | None = None
 
 
-@dataclass
-class _Endpoint:
-    """What this process knows about the health of one URL. Times are monotonic."""
-
-    url: str
-    failures: int = 0
-    is_behind: bool = False
-    paused_until: float = 0.0
-    verified_until: float = 0.0
-    method_paused_until: dict[str, float] = field(default_factory=dict)
-    method_missing_until: dict[str, float] = field(default_factory=dict)
-    # This is when the URL's current run of denials of a method began. It is infinite after a result.
-    method_denied_since: dict[str, float] = field(default_factory=dict)
-    limited_since: float = math.inf
-
-    def note_missing(self, method: str) -> None:
-        """Stop asking for a method. If the URL has served it before, that takes a long run of denials."""
-        now = time.monotonic()
-        since = self.method_denied_since[method] = min(now, self.method_denied_since.get(method, -math.inf))
-        if now - since >= _NO_METHOD_S:
-            self.method_missing_until[method] = now + _NO_METHOD_S
-
-    @property
-    def is_exhausted(self) -> bool:
-        """Return whether waiting for this URL's rate limit is futile, also if it has never answered."""
-        return not self.verified_until or time.monotonic() - self.limited_since >= _EXHAUSTED_S
-
-
-class _BadResponse(Exception):
-    """One URL gave no usable response. The text never contains the URL, which may have a password in it."""
-
-
-class _TimedOut(_BadResponse):
-    """One URL did not respond in time."""
-
-
-class _OverLimit(_BadResponse):
-    """One URL refused a request because of its rate limit."""
-
-
 def configured_chains() -> list[int]:
     """Return the ids of the chains that have an RPC provider."""
     return sorted(app_settings.ETHEREUM_NODES)
@@ -136,43 +73,19 @@ def has_provider(chain_id: int) -> bool:
     return chain_id in app_settings.ETHEREUM_NODES
 
 
-def display_host(url: str) -> str:
-    """Return a name for the provider that members may see. Any other part of its URL may hold a secret."""
-    labels = httpx2.URL(url).host.split(".")
-    subdomains = ("…" if len(label) >= _MIN_SECRET_LABEL else label for label in labels[:-2])
-    return ".".join((*subdomains, *labels[-2:]))
-
-
-class RpcProvider:
+class RpcProvider(FailoverClient):
     """A client that fails over between the URLs of one chain. Raises `NoProvider` if there are none.
 
     Every method raises `ProviderUnavailable` if no URL gives a usable response. Only `simulate` and `forward`
     raise `ProviderRefusal`: the error of any other request is the provider's trouble, whatever it says.
     Retries are safe, because every request only reads, or sends the same signed bytes.
-    Failures pause a URL only for clients with the same `purpose`, so that heavy reading cannot stop payments.
-    With a `pacer`, the client spaces its requests, and repeats them more slowly after a rate limit.
     """
 
     def __init__(self, chain_id: int, purpose: str = "transfers", pacer: Pacer | None = None) -> None:
         if not has_provider(chain_id):
             raise NoProvider(chain_id)
-        urls = app_settings.ETHEREUM_NODES[chain_id]
-        self.chain_id, self.pacer = chain_id, pacer
-        self._endpoints = [
-            _endpoint(chain_id, url, purpose) for url in ([urls] if isinstance(urls, str) else urls)
-        ]
-        self._used_urls: set[str] = set()
-
-    def split(self) -> Iterator["RpcProvider"]:
-        """Yield a client for each URL alone, and that for the URL in use last."""
-        for endpoint in reversed(self._ranked()):
-            single = copy(self)
-            single._endpoints = [endpoint]
-            yield single
-
-    def used_hosts(self) -> list[str]:
-        """Return the display names of the providers that have given this client a result."""
-        return sorted({display_host(url) for url in self._used_urls})
+        super().__init__(chain_id, app_settings.ETHEREUM_NODES[chain_id], purpose, pacer)
+        self.chain_id = chain_id
 
     def call(self, method: str, parameters: Sequence[Any] = ()) -> Any:
         """Call a JSON-RPC method that reads, and return its result unparsed."""
@@ -193,8 +106,8 @@ class RpcProvider:
 
         def request(url: str) -> T:
             try:
-                return _parse_result(parse, _post(url, method, parameters))
-            except _OverLimit as error:
+                return parse_result(parse, _post(url, method, parameters))
+            except OverLimit as error:
                 # A client without a pacer cannot wait, and a plan may exclude the method in these words.
                 if self.pacer is None and isinstance(error.__cause__, ProviderRefusal):
                     raise error.__cause__ from None
@@ -217,13 +130,13 @@ class RpcProvider:
                     result = _post(url, method, parameters)
                 except ProviderRefusal as error:
                     if error.rpc_code not in _NO_METHOD_CODES:
-                        raise _BadResponse(f"JSON-RPC error {error.rpc_code} for {method}") from None
+                        raise BadResponse(f"JSON-RPC error {error.rpc_code} for {method}") from None
                 else:
                     endpoint.method_denied_since[method] = math.inf
                     endpoint.method_missing_until.pop(method, None)
-                    return _parse_result(parse, result)
+                    return parse_result(parse, result)
             endpoint.note_missing(method)
-            raise _BadResponse(f"it does not have {method}")
+            raise BadResponse(f"it does not have {method}")
 
         try:
             return self._ask(self._offering(method), method, request, is_optional=True)
@@ -236,7 +149,7 @@ class RpcProvider:
         """Return False if every URL has recently said that it does not have the method."""
         return bool(self._offering(method))
 
-    def _offering(self, method: str) -> list[_Endpoint]:
+    def _offering(self, method: str) -> list[Endpoint]:
         now = time.monotonic()
         return [each for each in self._ranked() if each.method_missing_until.get(method, 0.0) <= now]
 
@@ -246,7 +159,7 @@ class RpcProvider:
             with suppress(ProviderUnavailable):
                 yield self._read_from(endpoint, parse, method, *parameters)
 
-    def _read_from(self, endpoint: _Endpoint, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
+    def _read_from(self, endpoint: Endpoint, parse: Callable[[Any], T], method: str, *parameters: Any) -> T:
         """Read from one URL, whose failure is not held against it. Raises `ProviderUnavailable`."""
         if endpoint.method_paused_until.get(method, 0.0) > time.monotonic():
             raise ProviderUnavailable(self.chain_id, "it timed out just now")
@@ -292,98 +205,15 @@ class RpcProvider:
             is_conclusive,
         )
 
-    def _ranked(self) -> list[_Endpoint]:
-        return sorted(self._endpoints, key=lambda each: (each.is_behind, each.failures > 0))
-
-    def _ask(
-        self,
-        ranked: list[_Endpoint],
-        method: str,
-        request: Callable[[str], T],
-        is_conclusive: Callable[[ProviderRefusal], bool] = lambda refusal: refusal.is_revert,
-        *,
-        is_optional: bool = False,
-    ) -> T:
-        """Make the request to one URL after another. A failure that `is_optional` is not held against it."""
-        if not connection.in_atomic_block:
-            # The connection returns to the pool, so that a slow provider cannot exhaust it.
-            release_connection()
-        ask = partial(self._ask_in_turn, ranked, method, request, is_conclusive, is_optional=is_optional)
-        if self.pacer is not None:
-            for _ in range(_PACED_TRIES - 1):
-                started = time.monotonic()
-                try:
-                    return ask()
-                except RateLimited:
-                    self.pacer.slow_down(started)
-        return ask()
-
-    def _ask_in_turn(
-        self,
-        ranked: list[_Endpoint],
-        method: str,
-        request: Callable[[str], T],
-        is_conclusive: Callable[[ProviderRefusal], bool],
-        *,
-        is_optional: bool,
-    ) -> T:
-        problem, limited = "it failed repeatedly just now", set[str]()
-        refusals: dict[str, ProviderRefusal] = {}
-        for endpoint in ranked if is_optional else (ranked * _MIN_TRIES)[: max(_MIN_TRIES, len(ranked))]:
-            if endpoint.paused_until > time.monotonic() or endpoint.url in {*refusals, *limited}:
-                continue
-            try:
-                self._verify_chain_id(endpoint)
-                self._pace(method)
-                value = request(endpoint.url)
-            except ProviderRefusal as refusal:
-                if is_conclusive(refusal):
-                    raise
-                refusals[endpoint.url] = refusal
-            except _BadResponse as error:
-                problem = str(error)
-                if self.pacer is not None and isinstance(error, _OverLimit):
-                    limited.add(endpoint.url)
-                    endpoint.limited_since = min(endpoint.limited_since, time.monotonic())
-                    endpoint.failures = max(1, endpoint.failures)
-                elif not is_optional:
-                    self._record_failure(endpoint, method, problem)
-                elif isinstance(error, _TimedOut):
-                    endpoint.method_paused_until[method] = time.monotonic() + _TIMED_OUT_PAUSE_S
-            else:
-                endpoint.failures, endpoint.limited_since = 0, math.inf
-                self._used_urls.add(endpoint.url)
-                if self.pacer is not None:
-                    self.pacer.speed_up()
-                return value
-        # One exhausted quota must not stop what another URL can serve, even with another method.
-        is_brief = any(each.url in limited and not each.is_exhausted for each in ranked)
-        if is_brief or all(each.url in limited for each in self._endpoints):
-            raise RateLimited(self.chain_id, "its rate limit is reached")
-        raise next(iter(refusals.values()), ProviderUnavailable(self.chain_id, problem))
-
-    def _pace(self, method: str) -> None:
-        if self.pacer is not None:
-            self.pacer.wait(method)
-
-    def _verify_chain_id(self, endpoint: _Endpoint) -> None:
-        """Raise `_BadResponse` if the URL serves another chain, whose nonces and receipts would mislead."""
-        if endpoint.verified_until > time.monotonic():
-            return
+    def _verify_chain(self, url: str) -> None:
         self._pace("eth_chainId")
-        actual = _read(endpoint.url, parse_quantity, "eth_chainId", ())
+        actual = _read(url, parse_quantity, "eth_chainId", ())
         if actual != self.chain_id:
-            raise _BadResponse(f"it serves chain {actual}")
-        endpoint.verified_until = time.monotonic() + _CHAIN_ID_VALID_S
+            raise BadResponse(f"it serves chain {actual}")
 
-    def _record_failure(self, endpoint: _Endpoint, method: str, problem: str) -> None:
-        position = self._endpoints.index(endpoint) + 1
-        logger.warning("RPC provider %d of chain %d failed %s: %s", position, self.chain_id, method, problem)
+    def _may_pause(self, method: str) -> bool:
         # A token can make the scan's calls time out, which must not pause the URL for the other assets.
-        is_token_call = self.pacer is not None and method == "eth_call"
-        endpoint.failures = max(1, endpoint.failures) if is_token_call else endpoint.failures + 1
-        if endpoint.failures >= _FAILURES_BEFORE_PAUSE:
-            endpoint.paused_until = time.monotonic() + _PAUSE_S
+        return self.pacer is None or method != "eth_call"
 
     def quantity(self, method: str, *parameters: Any) -> int:
         """Call a JSON-RPC method whose result is a hex quantity."""
@@ -412,7 +242,7 @@ class RpcProvider:
         """
         method, ranked = "eth_getBlockByNumber", self._ranked()
         oldest = head.time - timedelta(seconds=app_settings.TRANSFER_FINAL_S)
-        found: list[tuple[Block, _Endpoint]] = []
+        found: list[tuple[Block, Endpoint]] = []
         for endpoint in ranked:
             with suppress(ProviderUnavailable):
                 block = self._read_from(endpoint, parse_block, method, "finalized", False)
@@ -431,7 +261,7 @@ class RpcProvider:
             raise ProviderUnavailable(self.chain_id, "a URL does not answer, and no other has a final block")
         return None
 
-    def _shared_block(self, other: _Endpoint, number: int) -> Block:
+    def _shared_block(self, other: Endpoint, number: int) -> Block:
         """Return a block that both `other` and the URL in use have. Raises `ProviderUnavailable`.
 
         The URL in use may follow a fork, whose blocks another URL's finality must not make final.
@@ -484,88 +314,49 @@ def parse_block(block: Any) -> Block:
     )
 
 
-def _parse_result(parse: Callable[[Any], T], result: Any) -> T:
-    try:
-        return parse(result)
-    except (ArithmeticError, AttributeError, LookupError, OSError, TypeError, ValueError):
-        raise _BadResponse("its result was malformed") from None
-
-
 def _read(url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any], scale: int = 1) -> T:
-    """Send a request that cannot give a verdict, and parse its result. Raises `_BadResponse`."""
+    """Send a request that cannot give a verdict, and parse its result. Raises `BadResponse`."""
     try:
-        return _parse_result(parse, _post(url, method, parameters, scale))
+        return parse_result(parse, _post(url, method, parameters, scale))
     except ProviderRefusal as error:
         # The provider's own text is left out, because it may repeat the API key.
-        raise _BadResponse(f"JSON-RPC error {error.rpc_code}") from None
+        raise BadResponse(f"JSON-RPC error {error.rpc_code}") from None
 
 
 def _request_verdict(url: str, parse: Callable[[Any], T], method: str, parameters: Sequence[Any]) -> T:
-    """Send a request that can give a verdict. Raises `_BadResponse` or `ProviderRefusal`."""
+    """Send a request that can give a verdict. Raises `BadResponse` or `ProviderRefusal`."""
     try:
-        return _parse_result(parse, _post(url, method, parameters))
+        return parse_result(parse, _post(url, method, parameters))
     except ProviderRefusal as error:
         is_internal = error.rpc_code in _PROVIDER_CODES and not _VERDICT_TEXT.search(error.message)
         # A contract chooses its revert reason, which may contain any of the words for overload.
         if not error.is_revert and (is_internal or _OVERLOAD_TEXT.search(error.message)):
-            raise _BadResponse(f"JSON-RPC error {error.rpc_code}") from None
+            raise BadResponse(f"JSON-RPC error {error.rpc_code}") from None
         raise
 
 
 def _post(url: str, method: str, parameters: Sequence[Any], scale: int = 1) -> Any:
-    """Send one request, and return its result. Raises `_BadResponse` or `ProviderRefusal`."""
-    status, content = _exchange(
+    """Send one request, and return its result. Raises `BadResponse` or `ProviderRefusal`."""
+    status, content = exchange(
         url, {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}, scale
     )
     if status == httpx2.codes.TOO_MANY_REQUESTS:
-        raise _OverLimit(f"HTTP status {status}")
+        raise OverLimit(f"HTTP status {status}")
     # Some providers send JSON-RPC errors with status 400. Any other status comes from a gateway.
     if status not in (httpx2.codes.OK, httpx2.codes.BAD_REQUEST):
-        raise _BadResponse(f"HTTP status {status}")
+        raise BadResponse(f"HTTP status {status}")
     try:
         body = json.loads(content)
     except (ValueError, RecursionError):
-        raise _BadResponse("its response was not JSON") from None
+        raise BadResponse("its response was not JSON") from None
     match body:
         case {"error": {"code": int(code), "message": str(text)} as error}:
             message = "".join(each if each.isprintable() else " " for each in text[:_MAX_MESSAGE])
             refusal = ProviderRefusal(code, message, error.get("data"))
             is_limit = _RATE_LIMIT_TEXT.search(message) or (code == 429 and not _VERDICT_TEXT.search(message))
             if is_limit and not refusal.is_revert and code not in _NO_METHOD_CODES:
-                raise _OverLimit(f"JSON-RPC error {code}") from refusal
+                raise OverLimit(f"JSON-RPC error {code}") from refusal
             raise refusal
         case {"result": result} if status == httpx2.codes.OK and body.get("error") is None:
             return result
-    raise _BadResponse("its response had no result")
-
-
-def _exchange(url: str, body: dict[str, Any], scale: int) -> tuple[int, bytes]:
-    """Return the status and the body of the response to an HTTP request. Raises `_BadResponse`."""
-    deadline, content = time.monotonic() + scale * _MAX_RESPONSE_S, bytearray()
-    try:
-        request = _client().build_request("POST", url, json=body)
-        with closing(_client().send(request, stream=True)) as response:
-            for chunk in response.iter_bytes():
-                content += chunk
-                if len(content) > scale * _MAX_RESPONSE_BYTES:
-                    raise ProviderRefusal(
-                        -32602, "The RPC provider's response is too large. Request less data."
-                    )
-                if time.monotonic() > deadline:
-                    raise _TimedOut("its response was too slow")
-    except httpx2.TimeoutException as error:
-        raise _TimedOut(type(error).__name__) from None
-    except (httpx2.HTTPError, httpx2.InvalidURL) as error:
-        raise _BadResponse(type(error).__name__) from None
-    return response.status_code, bytes(content)
-
-
-@cache
-def _endpoint(chain_id: int, url: str, purpose: str) -> _Endpoint:
-    return _Endpoint(url)
-
-
-@cache
-def _client() -> httpx2.Client:
-    """Return the shared HTTP client. It follows no redirects, so it reaches only the configured URLs."""
-    return httpx2.Client(timeout=_TIMEOUT_S, follow_redirects=False)
+    raise BadResponse("its response had no result")

@@ -13,6 +13,14 @@ from django.db.models import F
 from chains.amounts import format_decimal
 from chains.decoders.ethereum import ACCESS_LIST, DYNAMIC_FEE, LEGACY, EvmTransaction
 from quorate.payments import lifecycle
+from quorate.payments.attempts import (
+    cancel_unsigned,
+    check_replaceable,
+    find_cancellable_request,
+    find_newest,
+    list_replaced,
+    usable_group_id,
+)
 from quorate.payments.errors import ProviderRefusal
 from quorate.payments.evm import accounts, fees, gas_cap, queue, services
 from quorate.payments.evm.l1_fee import read_l1_reserve
@@ -27,17 +35,12 @@ from quorate.payments.evm.preparation import (
     read_balance,
 )
 from quorate.payments.evm.provider import Block, RpcProvider, has_provider
-from quorate.payments.evm.representation import find_newest
 from quorate.payments.evm.wakeups import wake_account
-from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
-from quorate.payments.restore.state import require_not_restored
+from quorate.payments.models import Account, Attempt, AttemptState, Transfer
 from tss.models import TssRequest
-from tss.requests.lifecycle import CANCELLABLE_STATES
-from tss.services import cancel_request
 from vaults import policies
 from vaults.actors import Actor
 from vaults.errors import as_api_errors, invalid, wrong_state
-from vaults.models import Group, GroupStatus, GroupType, Vault
 from wire.signing.fee_bump import (
     MIN_RISE,
     build_cancellation,
@@ -76,10 +79,10 @@ def prepare_replacement(
     """Read the fees and the gas for `replace_transfer`, outside a transaction. Raises ServiceError."""
     with as_api_errors():
         choose_rise(rise)
-    _check_replaceable(transfer)
+    check_replaceable(transfer)
     chain_id, address = transfer.account.chain_id, transfer.account.address
     # A request that has not started can be cancelled while the provider is down.
-    if not has_provider(chain_id) or (cancels and _find_cancellable_request(transfer)):
+    if not has_provider(chain_id) or (cancels and find_cancellable_request(transfer)):
         return PreparedReplacement(transfer, cancels, rise, named=named)
     provider = RpcProvider(chain_id)
     head = provider.latest_block()
@@ -154,15 +157,6 @@ def locked_transfer(transfer: Transfer) -> Iterator[None]:
         yield
 
 
-def cancel_if_unsigned(transfer: Transfer, actor: Actor) -> bool:
-    """Cancel a transfer if its signing has not begun, and return whether that was so. Raises 2029."""
-    with locked_transfer(transfer):
-        _check_replaceable(transfer)
-        if request := _find_cancellable_request(transfer):
-            _cancel_unsigned(transfer, request, actor)
-        return request is not None
-
-
 def replace_transfer(
     prepared: PreparedReplacement,
     *,
@@ -178,18 +172,10 @@ def replace_transfer(
     """
     transfer = prepared.transfer
     with locked_transfer(transfer):
-        _check_replaceable(transfer)
-        if prepared.cancels and (request := _find_cancellable_request(transfer)):
-            return _cancel_unsigned(transfer, request, actor)
-        attempts = list(Attempt.objects.filter(transfer=transfer).exclude(state=AttemptState.VOID))
-        if pending := next((each for each in attempts if each.state == AttemptState.PENDING), None):
-            raise wrong_state(_explain_pending(pending, is_first=pending is attempts[0]))
-        if transfer.is_duplicate and not prepared.cancels:
-            raise wrong_state("Another transfer pays the same id, so this one can only be cancelled.")
-        if transfer.held and not attempts:
-            raise wrong_state(transfer.state_reason)
-        if not attempts or (attempts[-1].cancels and not prepared.cancels):
-            raise wrong_state("The transfer is being cancelled, so it cannot be sped up.")
+        check_replaceable(transfer)
+        if prepared.cancels and (request := find_cancellable_request(transfer)):
+            return cancel_unsigned(transfer, request, actor)
+        attempts = list_replaced(transfer, cancels=prepared.cancels)
         fee_limit = NodeFeeLimit.of(policies.current_policy(transfer.vault).book, transfer.account.chain_id)
         replacement = _choose_replacement(prepared, attempts[-1], fee_limit)
         if prepared.balance is not None:
@@ -329,59 +315,3 @@ def fill_gap(prepared: PreparedTransfers, *, actor: Actor = lifecycle.ACTOR) -> 
             fills_gap=True,
         )
         return filler
-
-
-def usable_group_id(vault: Vault, preferred: Group | None) -> str:
-    """Return the id of `preferred` if it can sign, or else of the oldest Signing group, or else ""."""
-    groups = vault.groups.filter(type=GroupType.SIGNING, status=GroupStatus.VALID, retired_at=None)
-    ids = list(groups.order_by("created_at").values_list("pk", flat=True))
-    return str(preferred.pk if preferred and preferred.pk in ids else next(iter(ids), ""))
-
-
-def _check_replaceable(transfer: Transfer) -> None:
-    require_not_restored(transfer.vault_id)
-    if not transfer.is_open:
-        raise wrong_state(f"The transfer is {transfer.state}, which is final.")
-    if transfer.outcome:
-        raise wrong_state(f"Block {transfer.block_number} has already used the transfer's nonce.")
-
-
-def _find_cancellable_request(transfer: Transfer) -> TssRequest | None:
-    """Return the transfer's only request if signing has not begun. Raises 2029 for a row of a batch."""
-    rows = list(Attempt.objects.filter(transfer=transfer).select_related("request"))
-    # A restore has withdrawn these attempts.
-    attempts = [each for each in rows if not (each.finding and each.state == AttemptState.VOID)]
-    if not attempts:
-        return rows[-1].request
-    request = attempts[0].request
-    if len(attempts) > 1 or request.state not in CANCELLABLE_STATES or request.ceremonies.exists():
-        return None
-    if request.transfer_attempts.count() > 1:
-        message = (
-            f"The transfer is part of a batch, which can be cancelled only as a whole: request {request.pk}."
-        )
-        raise wrong_state(message)
-    return request
-
-
-def _cancel_unsigned(transfer: Transfer, request: TssRequest, actor: Actor) -> TssRequest:
-    """Cancel a transfer together with its only request. Raises ServiceError 2029 if it has started."""
-    if Attempt.objects.filter(transfer=transfer, request=request, state=AttemptState.VOID).exists():
-        reason = f"The transfer was cancelled by {actor.label} before it was signed."
-        lifecycle.change_transfer(transfer, to=TransferState.CANCELLED, reason=reason)
-        wake_account(transfer.account)
-        return request
-    cancelled = cancel_request(actor=actor, request=request)
-    if not cancelled.ceremonies.exists():
-        Attempt.objects.filter(transfer=transfer).update(state=AttemptState.VOID)
-        reason = f"Request {request.pk} was cancelled before it was signed."
-        lifecycle.change_transfer(transfer, to=TransferState.CANCELLED, reason=reason)
-    return cancelled
-
-
-def _explain_pending(attempt: Attempt, *, is_first: bool) -> str:
-    if is_first:
-        return f"The transfer is not signed yet (request {attempt.request_id}). Try again later."
-    return (
-        f"Request {attempt.request_id} already replaces the transfer. Approve or cancel that request first."
-    )

@@ -1,11 +1,11 @@
 """Serialization of transfers, sweeps and balances, for API responses and webhook payloads."""
 
-from collections.abc import Sequence
 from datetime import datetime
 
 from quorate.payments import responses
+from quorate.payments.attempts import find_newest
 from quorate.payments.evm.balances import AccountBalances
-from quorate.payments.models import Attempt, AttemptState, Sweep, SweepSender, Transfer, TransferState
+from quorate.payments.models import Attempt, Sweep, SweepSender, Transfer, TransferState
 from tss.representation import milliseconds
 from wire.signing.transfer_request import COIN_DECIMALS, format_amount
 
@@ -52,11 +52,6 @@ def serialize_transfer(transfer: Transfer, attempts: list[Attempt] | None = None
         "updated_timestamp": milliseconds(transfer.updated_at),
         "mined_timestamp": _optional_time(transfer.mined_at),
     }
-
-
-def find_newest(attempts: Sequence[Attempt]) -> Attempt:
-    """Return the newest attempt that is or may be signed, or else the newest of all."""
-    return ([each for each in attempts if each.state != AttemptState.VOID] or attempts)[-1]
 
 
 def find_delay(transfer: Transfer) -> responses.TransferDelay | None:

@@ -2,5 +2,5 @@
 
 `detection` notices lost commits, and `state` enters the state. Nodes report what they signed to `node_api`.
 `progress` says what is still unknown, and `ending` ends the state, in which `rebuild` recreates the lost
-transfers. Those that cannot go on by themselves are held until `release`.
+transfers. Those that cannot go on by themselves are `held`.
 """

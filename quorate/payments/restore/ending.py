@@ -50,7 +50,7 @@ def advance_next_restore(_key: object = None) -> bool:
     silent = Node.objects.filter(pk__in=[node_id for each in quorums for node_id in each.problems])
     state.ask_nodes(silent.filter(restore_question__lt=milliseconds(restore.entered_at)))
     try:
-        waits_for = progress.explain_silence(restore, quorums) or progress.explain_unknown_nonces(restore)
+        waits_for = progress.explain_silence(restore, quorums) or progress.explain_unknown(restore)
         if not waits_for:
             _end(state.ACTOR, restore, RestoreFinding.UNSIGNED)
     except ServiceError as error:
@@ -70,7 +70,7 @@ def end_by_hand(*, actor: Actor, restore: VaultRestore, reason: str) -> None:
     reason = validate_name(reason, field="reason", max_length=MAX_REASON)
     silence = progress.explain_silence(restore, progress.list_quorums(restore))
     with suppress(ProviderUnavailable):
-        restore.waits_for = f"{silence} {progress.explain_unknown_nonces(restore)}".strip()
+        restore.waits_for = f"{silence} {progress.explain_unknown(restore)}".strip()
     _end(actor, restore, RestoreFinding.UNKNOWN if silence else RestoreFinding.UNREPORTED, reason)
 
 
@@ -102,7 +102,7 @@ def _end(actor: Actor, restore: VaultRestore, finding: RestoreFinding, reason: s
             list(sweeps.select_for_update().order_by("pk"))
             lock_vault(vault)
             _close(actor, restore, reason)
-            rebuild.hold_transfers(rebuild.withdraw_requests(vault, finding) | rebuild.apply_reports(vault))
+            rebuild.apply_reports(vault, finding)
             senders = SweepSender.objects.filter(SweepSender.IS_PENDING, sweep__in=sweeps)
             senders.update(skip_reason="The sweep stopped, because the database was restored.")
     except StaleRowError:

@@ -8,7 +8,8 @@ from django.db import transaction
 from django.db.models import Q
 from django.utils import timezone
 
-from quorate.payments.models import OPEN_STATES, Attempt, NodeAnswer, ReportedRequest, RestoreFinding
+from quorate.payments.drivers import list_drivers
+from quorate.payments.models import OPEN_STATES, NodeAnswer, ReportedRequest, RestoreFinding
 from quorate.payments.restore import rebuild, state
 from tss import notes
 from tss.documents import parse_intent
@@ -65,12 +66,13 @@ def _read_texts(fields: FieldReader, limit: int) -> dict[str, str]:
 def _record_known(node: Node, digests: Collection[str]) -> None:
     """Record the node's unverified word that it has signed requests that were open in the backup."""
     is_asked = Q(transfer__vault__in=state.select_open().values("vault")) | Q(finding=RestoreFinding.UNKNOWN)
-    attempts = Attempt.objects.filter(
-        is_asked, request__digest__in=digests, request__voters__node=node, transfer__state__in=OPEN_STATES
-    )
-    for request in TssRequest.objects.filter(pk__in=attempts.values("request")).exclude(
-        state=State.SUCCEEDED
-    ):
+    is_reported = Q(request__digest__in=digests, request__voters__node=node, transfer__state__in=OPEN_STATES)
+    ids = {
+        pk
+        for each in list_drivers()
+        for (pk,) in each.attempts.filter(is_asked, is_reported).values_list("request")
+    }
+    for request in TssRequest.objects.filter(pk__in=ids).exclude(state=State.SUCCEEDED):
         with transaction.atomic():
             lock_vault(request.vault)
             _queue(request)
@@ -97,7 +99,7 @@ def _queue(request: TssRequest) -> None:
     """Keep a request until the state ends, when all can be applied in their order. The vault is locked."""
     ReportedRequest.objects.get_or_create(request=request)
     if not state.select_open().filter(vault=request.vault_id).exists():
-        rebuild.hold_transfers(rebuild.apply_reports(request.vault))
+        rebuild.apply_reports(request.vault)
 
 
 @transaction.atomic

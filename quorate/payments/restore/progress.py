@@ -1,21 +1,18 @@
-"""What a restored vault still lacks: the answers of nodes, and transfers for the nonces that it has used."""
+"""What a restored vault still lacks: the answers of nodes, and transfers for what it has spent."""
 
-from collections import defaultdict
 from dataclasses import dataclass
 
-from django.db.models import Max, Min, Q
+from django.db.models import Q
 
-from quorate.payments.evm.provider import RpcProvider, has_provider
-from quorate.payments.models import Account, NodeAnswer, VaultRestore
-from quorate.payments.restore.rebuild import select_reported
-from tss.documents import parse_intent, parse_manifest
-from tss.models import ShareSet, State
+from quorate.payments.drivers import list_drivers
+from quorate.payments.models import NodeAnswer, VaultRestore
+from tss.documents import parse_manifest
+from tss.models import ShareSet
 from tss.nodes.sync_response import SIGNED_REPORTS_SINCE
 from tss.representation import milliseconds
 from tss.vault_state import select_epochs_ahead
 from vaults.models import GroupType, Node
 from wire.holders.manifest import Manifest
-from wire.signing.conflict_keys import evm_payments
 from wire.software_version import parse_version
 
 
@@ -76,33 +73,6 @@ def explain_silence(restore: VaultRestore, quorums: list[Quorum]) -> str:
     return ""
 
 
-def explain_unknown_nonces(restore: VaultRestore) -> str:
-    """Name the nonces that were used since the backup without a known transfer. Raises ProviderUnavailable.
-
-    This catches a node that lies or has lost its records unnoticed. It leaves out the many addresses that
-    were only swept, because a sweep pays nobody.
-    """
-    reported = defaultdict(set)
-    for request in select_reported(restore.vault):
-        for each in evm_payments(parse_intent(request.intent)):
-            reported[each.transaction.chain_id, each.item.path].add(each.transaction.nonce)
-    paying = restore.vault.transfers.filter(sweep_id=None, fills_gap=False).values("account")
-    sentences = []
-    for account in Account.objects.filter(pk__in=paying).order_by("pk"):
-        if not has_provider(account.chain_id):
-            continue
-        was_mined = Q(updated_at__lte=restore.complete_until) & ~Q(outcome="")
-        bounds = account.transfers.aggregate(first=Min("nonce"), mined=Max("nonce", filter=was_mined))
-        used = range(
-            bounds["first"] if bounds["mined"] is None else bounds["mined"] + 1,
-            RpcProvider(account.chain_id).transaction_count(account.address, "pending"),
-        )
-        signed = account.transfers.filter(nonce__gte=used.start, attempts__request__state=State.SUCCEEDED)
-        known = {*signed.values_list("nonce", flat=True), *reported[account.chain_id, tuple(account.path)]}
-        if count := len(used) - sum(each in used for each in known):
-            first = next(each for each in used if each not in known)
-            more = f" and {count - 1} more" if count > 1 else ""
-            sentences.append(
-                f"{account} has used nonce {first}{more}, for which no node has reported a transfer."
-            )
-    return " ".join(sentences)
+def explain_unknown(restore: VaultRestore) -> str:
+    """Name what the vault has spent since the backup without a known transfer. Raises ProviderUnavailable."""
+    return " ".join(filter(None, (each.explain_unknown(restore) for each in list_drivers())))

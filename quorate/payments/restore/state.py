@@ -13,9 +13,9 @@ from django.utils import timezone
 
 from foundation.events import renumbering
 from quorate.payments import restore_guard
+from quorate.payments.drivers import list_drivers
 from quorate.payments.errors import VaultRestored
-from quorate.payments.evm.wakeups import may_sign_transfers
-from quorate.payments.models import AddressCounter, Attempt, CommitCounter, RestoreCause, VaultRestore
+from quorate.payments.models import CommitCounter, RestoreCause, VaultRestore
 from quorate.payments.restore import detection
 from tss.ceremonies.supervisor import fail_ceremony
 from tss.models import Ceremony, CeremonyState, TssRequest
@@ -61,9 +61,11 @@ def refusals_postponed(vault: Vault) -> Iterator[None]:
 
 def must_wait(request: TssRequest, **_: Any) -> bool:
     """Return whether the request would sign a transfer of a restored vault. This receives a Django signal."""
-    if not (may_sign_transfers(request) and is_restored(request.vault_id)):
-        return False
-    return Attempt.objects.filter(request__in=[request.pk, request.replaces_id]).exists()
+    return any(
+        each.attempts.filter(request__in=[request.pk, request.replaces_id]).exists()
+        for each in list_drivers()
+        if each.may_sign(request) and is_restored(request.vault_id)
+    )
 
 
 def notice_evidence() -> None:
@@ -118,8 +120,8 @@ def enter(actor: Actor, cause: RestoreCause, vaults: "QuerySet[Vault]", complete
         actor.record_audit_event(
             "vault.restored", f"vault:{vault.pk}", {"cause": cause.value}, vault.organisation_id
         )
-    for counter in AddressCounter.objects.filter(vault__in=vaults).select_for_update().order_by("pk"):
-        _stop_allocation(counter, cause)
+    for driver in list_drivers():
+        driver.stop_allocation(vaults, cause)
     transaction.on_commit(lambda: _stop_ceremonies(), robust=True)
     logger.warning(
         "%d vaults are Restored, and their transfers wait for the nodes. %s", len(rows), cause.label
@@ -138,22 +140,13 @@ def _lock_counter() -> CommitCounter:
     return CommitCounter.objects.select_for_update().get()
 
 
-def _stop_allocation(counter: AddressCounter, cause: RestoreCause) -> None:
-    # After a move, the changed identity stops the allocation, so that the operator can still resume it.
-    if cause != RestoreCause.MOVED:
-        counter.database_identity = ""
-    # A payment from a lost address must not look like a deposit from outside.
-    counter.watch_until(restore_guard.read_mark(counter.vault_id))
-    counter.save()
-
-
 def _stop_ceremonies() -> None:
     """Fail the unfinished signing of transfers. The next attempt waits like any other (`must_wait`)."""
     running = Ceremony.objects.filter(
         state=CeremonyState.OPEN,
         round__lt=F("rounds"),
         vault__in=select_open().values("vault"),
-        request__transfer_attempts__isnull=False,
     )
-    for ceremony in set(running):
-        fail_ceremony(ceremony, actor=ACTOR, reason="the database was restored", blamed=[], offline=True)
+    for driver in list_drivers():
+        for ceremony in running.filter(request__in=driver.attempts.values("request")):
+            fail_ceremony(ceremony, actor=ACTOR, reason="the database was restored", blamed=[], offline=True)

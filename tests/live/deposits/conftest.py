@@ -9,7 +9,7 @@ from django.conf import settings
 
 from quorate.deposits.evm import leased_chain, retries
 from quorate.deposits.evm.reading import balances
-from quorate.payments.evm import provider
+from quorate.payments import failover
 from quorate.payments.models import AddressCounter
 from tests.live.deposits.exchange import CONFIRMATIONS, CUSTOMER, UNLISTED_TOKEN, Exchange
 from tests.live.differential.anvil import anvil, deploy_source
@@ -39,7 +39,7 @@ def exchange(pipeline, mode, payer_code, monkeypatch, tmp_path):
         chain.fund(CUSTOMER)
         made = Exchange(pipeline, chain)
         client = httpx2.Client(transport=httpx2.MockTransport(made.respond))
-        monkeypatch.setattr(provider, "_client", lambda: client)
+        monkeypatch.setattr(failover, "_client", lambda: client)
         monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {1: "https://one.example"})
         monkeypatch.setitem(settings.QUORATE, "ETHEREUM_CONFIRMATIONS", {1: CONFIRMATIONS})
         monkeypatch.setattr(retries, "_FIRST_DELAY", timedelta(days=1))

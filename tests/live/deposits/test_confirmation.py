@@ -5,8 +5,7 @@ import pytest
 from django.conf import settings
 
 from quorate.deposits.evm.reading import networks
-from quorate.payments import pacing
-from quorate.payments.evm import provider
+from quorate.payments import failover, pacing
 from tests.live.deposits.exchange import CUSTOMER, TRACE_METHODS, UNLISTED_TOKEN, fail
 from tests.quorate.payments.fake_chain import ETHER, TOKEN, transfer_log
 
@@ -129,7 +128,7 @@ def test_an_exhausted_url_does_not_stop_what_another_can_serve(exchange, monkeyp
         return httpx2.Response(429) if request.url.host == "spent.example" else exchange.respond(request)
 
     client = httpx2.Client(transport=httpx2.MockTransport(respond))
-    monkeypatch.setattr(provider, "_client", lambda: client)
+    monkeypatch.setattr(failover, "_client", lambda: client)
     monkeypatch.setattr(pacing, "_MAX_INTERVAL_S", 0.001)
     monkeypatch.setitem(
         settings.QUORATE, "ETHEREUM_NODES", {1: ["https://spent.example", "https://one.example"]}

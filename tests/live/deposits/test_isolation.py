@@ -10,7 +10,7 @@ from foundation.runtime import db_clock
 from quorate.deposits.evm import differences, leased_chain, search
 from quorate.deposits.evm.reading import log_ranges
 from quorate.deposits.models import BalanceReading, ChainCursor
-from quorate.payments.evm import provider
+from quorate.payments import failover
 from quorate.payments.models import WatchedAddress
 from tests.live.deposits.exchange import TRACE_METHODS, UNLISTED_TOKEN, fail, found, hide_logs
 from tests.quorate.payments.fake_chain import ETHER, TOKEN
@@ -43,9 +43,9 @@ def break_token(exchange):
 
 
 def test_a_token_that_times_out_holds_up_no_deposit_of_the_coin(exchange, monkeypatch):
-    monkeypatch.setattr(provider, "_PAUSE_S", 86_400)
+    monkeypatch.setattr(failover, "_PAUSE_S", 86_400)
     # Parallel calls that time out fail together, with no success between them.
-    monkeypatch.setattr(provider, "_FAILURES_BEFORE_PAUSE", 2)
+    monkeypatch.setattr(failover, "_FAILURES_BEFORE_PAUSE", 2)
     monkeypatch.setattr(leased_chain, "_MAX_REQUESTS", 1)
     exchange.prune_state()
     break_token(exchange)

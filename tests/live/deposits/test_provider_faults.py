@@ -3,7 +3,7 @@
 import pytest
 from django.conf import settings
 
-from quorate.payments import pacing
+from quorate.payments import failover, pacing
 from quorate.payments.evm import provider
 from tests.live.deposits.exchange import CONFIRMATIONS, TRACE_METHODS, fail
 from tests.quorate.payments.fake_chain import ETHER
@@ -232,7 +232,7 @@ def test_an_unreadable_token_balance_is_reported_and_does_not_stop_the_scan(exch
 
 
 def test_failures_of_the_scan_do_not_pause_the_provider_for_transfers(exchange, monkeypatch):
-    monkeypatch.setattr(provider, "_PAUSE_S", 3600)
+    monkeypatch.setattr(failover, "_PAUSE_S", 3600)
     exchange.distortions[BLOCK] = fail()
     assert "failed repeatedly" in [exchange.scan() for _ in range(3)][-1]
     exchange.distortions = {}
@@ -249,7 +249,7 @@ def test_a_list_of_logs_that_was_cut_off_without_an_error_loses_no_deposit(excha
 
 
 def test_a_block_and_a_receipt_above_the_usual_size_limit_do_not_stop_the_scan(exchange, monkeypatch):
-    monkeypatch.setattr(provider, "_MAX_RESPONSE_BYTES", 10_000)
+    monkeypatch.setattr(failover, "_MAX_RESPONSE_BYTES", 10_000)
     padding = {"padding": "0" * 10_000}
     exchange.distortions = {
         BLOCK: change_full_blocks(**padding),

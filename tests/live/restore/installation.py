@@ -23,9 +23,7 @@ from quorate.cobo.tasks import advance_orders
 from quorate.deposits import tasks as deposit_tasks  # noqa: F401 (It adds the scan to `poll_due_chains`.)
 from quorate.deposits.evm.reading import balances
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit, Outflow
-from quorate.payments import restore_guard
-from quorate.payments.evm import provider
-from quorate.payments.evm.tracking import signing
+from quorate.payments import failover, restore_guard
 from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, VaultRestore
 from quorate.payments.tasks import advance_sweeps, poll_due_chains
 from quorate.webhooks.representation import event_fields
@@ -177,8 +175,12 @@ def running_installation(folder, chain, scan_mode):
             patch.setitem(settings.QUORATE, name, value)
         patch.setattr(KeyedPool, "dispatch", _run_at_once)
         patch.setattr(task_queue, "enqueue", lambda *_: None)
-        patch.setattr(signing, "RETRY_DELAY", timedelta(0))
-        for pause in ("evm.tracking.worker._SHORT", "evm.tracking.worker._MEDIUM", "evm.sweeps.worker._PAUSE"):
+        patch.setattr("quorate.payments.attempts.RETRY_DELAY", timedelta(0))
+        for pause in (
+            "evm.tracking.worker._SHORT",
+            "evm.tracking.worker._MEDIUM",
+            "evm.sweeps.worker._PAUSE",
+        ):
             patch.setattr(f"quorate.payments.{pause}", timedelta(seconds=_TIMEOUT_S))
         try:
             with closing(CoordinatorWithRealNodes(folder)) as coordinator:
@@ -198,4 +200,4 @@ def _forget_process_state():
     throttle.reset()
     handlers._NODE_CACHE.clear()
     balances._known_sizes.clear()
-    provider._endpoint.cache_clear()
+    failover._endpoint.cache_clear()

@@ -9,6 +9,7 @@ from quorate.deposits.evm.leased_chain import LeasedChain
 from quorate.deposits.evm.reading.blocks import BlockContents, Movement
 from quorate.deposits.evm.retries import Retry
 from quorate.deposits.models import BalanceReading, ChainCursor, Deposit
+from quorate.payments import failover
 from quorate.payments.errors import ProviderRefusal
 from quorate.payments.evm import provider
 from tests.quorate.deposits.recorded import SENDER
@@ -29,7 +30,7 @@ def scan(rows, monkeypatch):
     def read(*balances):
         def post(url, method, parameters, *_):
             if urls[url] is None:
-                raise provider._BadResponse("ConnectError")
+                raise failover.BadResponse("ConnectError")
             if method == "eth_chainId":
                 return hex(CHAIN)
             if (number := int(parameters[1]["blockHash"], 16)) not in urls[url]:
@@ -39,7 +40,7 @@ def scan(rows, monkeypatch):
         urls = {f"https://{position}.example": each for position, each in enumerate(balances)}
         monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {CHAIN: list(urls)})
         monkeypatch.setattr(provider, "_post", post)
-        provider._endpoint.cache_clear()
+        failover._endpoint.cache_clear()
         chain = LeasedChain(lease)
         chain.is_selective, chain.map = False, map
         chain.update_cursor(final_hash=block_hash(20))

@@ -13,8 +13,8 @@ from django.conf import settings
 from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
 from foundation.runtime import db_clock
-from quorate.payments import metrics
-from quorate.payments.evm import accounts, provider
+from quorate.payments import failover, metrics
+from quorate.payments.evm import accounts
 from quorate.payments.evm.tracking import worker
 from quorate.payments.models import Account, Attempt, Transfer
 from tests.fixture_cache import cached_setup
@@ -150,12 +150,12 @@ def pipeline(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> Pipelin
 
 def connect_pipeline(coordinator: Any, secret: str, monkeypatch: pytest.MonkeyPatch) -> Pipeline:
     throttle.reset()
-    provider._endpoint.cache_clear()
+    failover._endpoint.cache_clear()
     made = Pipeline(coordinator, Client(secret), accounts.find_sender(coordinator.vault, None).address)
     client = httpx2.Client(transport=httpx2.MockTransport(made.chain.respond))
-    monkeypatch.setattr(provider, "_client", lambda: client)
+    monkeypatch.setattr(failover, "_client", lambda: client)
     # A paused URL would make a test depend on the clock. test_provider.py covers the pause.
-    monkeypatch.setattr(provider, "_PAUSE_S", 0.0)
+    monkeypatch.setattr(failover, "_PAUSE_S", 0.0)
     monkeypatch.setitem(
         settings.QUORATE, "ETHEREUM_NODES", {1: "https://one.example", 5: "https://five.example"}
     )

@@ -6,8 +6,10 @@ import httpx2
 import pytest
 from django.db import connection
 
+from quorate.payments.attempts import follow_requests
 from quorate.payments.evm import queue, replacement
-from quorate.payments.evm.tracking import gaps, signing
+from quorate.payments.evm.driver import DRIVER
+from quorate.payments.evm.tracking import gaps
 from quorate.payments.models import Transfer
 from tests.quorate.payments.conftest import RECIPIENT
 from tests.quorate.payments.fake_chain import ETHER, GWEI
@@ -214,6 +216,6 @@ def test_a_final_transfer_leaves_the_queue(pipeline):
 def test_the_cancellation_of_a_transfer_that_failed_during_signing_reserves_only_its_fee(pipeline):
     transfer = pipeline.create(amount="90")
     pipeline.fail(final=True)
-    signing.follow_requests(transfer.account)
+    follow_requests(DRIVER, "account", transfer.account)
     assert pipeline.api.post(f"/transfers/{transfer.pk}/cancel").status == 201
     assert queue.QueueSnapshot(transfer.account, 0).reserved_funds() == {queue.COIN: 21_000 * 5 * GWEI}

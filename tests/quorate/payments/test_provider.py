@@ -9,9 +9,8 @@ from django.conf import settings
 
 from config.environment import InvalidSetting, read_confirmations, read_rpc_providers
 from foundation.runtime.keyed_pool import KeyedPool
-from quorate.payments import pacing
+from quorate.payments import failover, pacing
 from quorate.payments.errors import ProviderRefusal, ProviderUnavailable, RateLimited
-from quorate.payments.evm import provider
 from quorate.payments.evm.provider import RpcProvider, parse_quantity
 from quorate.payments.evm.receipts import read_receipt
 from tests.quorate.payments.fake_chain import FakeChain, RpcFailure
@@ -22,8 +21,8 @@ def hosts(monkeypatch):
     """Return the chains behind the two URLs of chain 1, which both contain a password."""
     chains = {"first": FakeChain(), "second": FakeChain()}
     transport = httpx2.MockTransport(lambda request: chains[request.url.host].respond(request))
-    provider._endpoint.cache_clear()
-    monkeypatch.setattr(provider, "_client", lambda: httpx2.Client(transport=transport))
+    failover._endpoint.cache_clear()
+    monkeypatch.setattr(failover, "_client", lambda: httpx2.Client(transport=transport))
     monkeypatch.setitem(
         settings.QUORATE, "ETHEREUM_NODES", {1: [f"https://{name}/hunter2" for name in chains]}
     )
@@ -59,7 +58,7 @@ def test_dead_urls_are_skipped_for_a_while(hosts, monkeypatch):
     def refuse_connection(*_):
         raise httpx2.ConnectError("https://first/hunter2")
 
-    monkeypatch.setattr(provider, "_PAUSE_S", 3600)
+    monkeypatch.setattr(failover, "_PAUSE_S", 3600)
     for chain in hosts:
         chain.intercept = refuse_connection
     for _ in range(10):
@@ -80,7 +79,7 @@ def test_the_scan_waits_for_the_only_url_with_a_method_until_its_quota_is_used_u
     hosts, monkeypatch, patience_s, error
 ):
     monkeypatch.setattr(pacing, "_MAX_INTERVAL_S", 0.001)
-    monkeypatch.setattr(provider, "_EXHAUSTED_S", patience_s)
+    monkeypatch.setattr(failover, "_EXHAUSTED_S", patience_s)
     hosts[0].intercept, hosts[1].intercept = fail_with("rate limit", 429), fail_with("no method", -32601)
     with pytest.raises(ProviderUnavailable) as raised:
         RpcProvider(1, "deposits", pacing.Pacer(0)).read_if_offered(list, "eth_getBlockReceipts")

@@ -16,6 +16,7 @@ from quorate.payments import lifecycle
 from quorate.payments.errors import ProviderRefusal
 from quorate.payments.evm import accounts, queue
 from quorate.payments.evm.provider import RpcProvider, parse_hash
+from quorate.payments.evm.tracking.payment_events import record_payment_event
 from quorate.payments.models import Account, Attempt, AttemptState, Transfer, TransferState
 
 _FIRST_PAUSE, _MAX_PAUSE = timedelta(seconds=4), timedelta(minutes=1)
@@ -87,7 +88,7 @@ def record_accepted(attempt: Attempt) -> None:
     if Attempt.objects.filter(pk=attempt.pk, broadcast_at=None).update(
         broadcast_at=attempt.broadcast_at, refusal=""
     ):
-        lifecycle.record_payment_event(attempt, "sent", attempt.transaction_hash)
+        record_payment_event(attempt, "sent", attempt.transaction_hash)
 
 
 def _send(attempt: Attempt, provider: RpcProvider) -> bool:

@@ -13,6 +13,7 @@ from quorate.payments.evm import queue
 from quorate.payments.evm.provider import Block, RpcProvider
 from quorate.payments.evm.tracking import evidence
 from quorate.payments.evm.tracking.evidence import Verdict
+from quorate.payments.evm.tracking.payment_events import record_payment_event
 from quorate.payments.models import Account, Attempt, Transfer, TransferState
 from vaults import upgrades
 from wire.signing.transfer_request import format_amount
@@ -83,7 +84,7 @@ def report_outcome(attempt: Attempt, outcome: str, block: int | None) -> None:
         )
         if attempt.transfer.settled_by:
             suffix = ", as an administrator has settled"
-        lifecycle.record_payment_event(attempt, kind, f"block {block}{suffix}")
+        record_payment_event(attempt, kind, f"block {block}{suffix}")
 
 
 def report_new_outcome(transfer: Transfer) -> None:
@@ -147,4 +148,4 @@ def _report_final_refusal(transfer: Transfer) -> None:
     if transfer.state in (TransferState.REPLACED, TransferState.CANCELLED):
         refused = Attempt.objects.filter(transfer=transfer, cancels=False).exclude(refusal="")
         if attempt := refused.last():
-            lifecycle.record_payment_event(attempt, "refused", attempt.refusal)
+            record_payment_event(attempt, "refused", attempt.refusal)

@@ -14,8 +14,10 @@ from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, unleased
+from quorate.payments import attempts
 from quorate.payments.errors import ProviderUnavailable, VaultRestored
 from quorate.payments.evm import queue
+from quorate.payments.evm.driver import DRIVER
 from quorate.payments.evm.provider import RpcProvider, has_provider
 from quorate.payments.evm.tracking import broadcast, gaps, outcomes, signing
 from quorate.payments.evm.tracking.inclusion import STEP_SIZE, BlockTracker
@@ -64,7 +66,8 @@ def _track(account: Account) -> timedelta | None:
     try:
         with _collect_outage(errors):
             if not is_restored:
-                signing.follow_requests(account)
+                signing.adopt_replacements(account)
+                attempts.follow_requests(DRIVER, "account", account)
             has_more = has_provider(account.chain_id) and _follow_chain(
                 account, errors, is_restored=is_restored
             )

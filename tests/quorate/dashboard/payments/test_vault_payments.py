@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from quorate.dashboard.payments import payment_history
 from quorate.payments.evm import accounts, balance_cache
-from quorate.payments.evm.provider import display_host
+from quorate.payments.failover import display_host
 from quorate.payments.models import BalanceSnapshot, Transfer
 from tests.chains.evm_builders import usdc_transfer
 from tests.quorate.dashboard.browsing import TABS, count_queries, page, words

@@ -5,7 +5,7 @@ from django.utils import timezone
 
 from quorate.cobo import callbacks
 from quorate.cobo.models import Callback
-from quorate.deposits.changes import DepositChanges
+from quorate.deposits.evm.changes import DepositChanges
 from quorate.deposits.evm.confirmation import judge_deposits
 from quorate.deposits.evm.holding import Holding
 from quorate.deposits.evm.reading.blocks import Movement

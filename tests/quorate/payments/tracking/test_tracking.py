@@ -13,7 +13,7 @@ from quorate.payments import lifecycle
 from quorate.payments.evm import accounts
 from quorate.payments.evm.orders import OrderedTransfers
 from quorate.payments.evm.preparation import TransferOrder
-from quorate.payments.evm.tracking import broadcast, signing
+from quorate.payments.evm.tracking import broadcast
 from quorate.payments.models import Account, Attempt, Transfer
 from tests.quorate.payments.conftest import RECIPIENT, read_gauge
 from tests.quorate.payments.fake_chain import ETHER, GWEI, FakeBlock, RpcFailure, SentTransaction
@@ -345,7 +345,7 @@ def test_a_failed_request_is_retried_after_a_pause(pipeline, monkeypatch):
     pipeline.fail()
     pipeline.track()
     assert (pipeline.newest_request().state, pipeline.create().nonce) == ("Failed", 1)
-    monkeypatch.setattr(signing, "RETRY_DELAY", timedelta(0))
+    monkeypatch.setattr("quorate.payments.attempts.RETRY_DELAY", timedelta(0))
     pipeline.track()
     assert pipeline.newest_request(transfer).state == "Approved"
 

@@ -1,0 +1,62 @@
+"""What the shared parts of the pipeline need from each kind of network. Apps register their drivers."""
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar
+
+from django.db.models import Manager, QuerySet
+
+from quorate.payments.models import BaseAttempt, BaseTransfer, RestoreCause, VaultRestore
+from tss.models import TssRequest
+from vaults.actors import Actor
+from vaults.models import Vault
+from wire.signing.signed_request import SignedHttpRequest
+
+T = TypeVar("T", bound=BaseTransfer)
+A = TypeVar("A", bound=BaseAttempt)
+
+
+@dataclass(frozen=True)
+class Driver(Generic[T, A]):
+    """The tables and the functions of one kind of network."""
+
+    transfers: "Manager[T]"
+    attempts: "Manager[A]"
+    # Webhook events have the type `quorate.<event_family>.<event>`, and the model's name as `data_type`.
+    event_family: str
+    serialize: Callable[[T, list[A]], Mapping[str, Any]]
+    hash_transaction: Callable[[bytes], str]
+    # This tells without a query whether a request has this kind of transaction.
+    may_sign: Callable[[TssRequest], bool]
+    # This opens a transaction in which the transfer is locked and reloaded.
+    lock: Callable[[T], AbstractContextManager[None]]
+    wake: Callable[[T], None]
+    # These are the columns of a transfer whose conflict key is in no block.
+    not_included: Mapping[str, Any]
+
+    # The other functions serve the state Restored. This one runs when vaults enter it.
+    stop_allocation: Callable[["QuerySet[Vault]", RestoreCause], None]
+    # This returns the sentences that name what the chain has and no node has reported.
+    explain_unknown: Callable[[VaultRestore], str]
+    # This creates the attempts and the missing transfers of a request that the database had lost.
+    rebuild: Callable[[TssRequest], None]
+    # This tells whether a transfer need not be held. It gets the attempts that may be signed.
+    is_given_up: Callable[[T, list[A]], bool]
+    # This requests the signatures of held transfers, with a description and the client's signed request.
+    release: Callable[[Sequence[T], Actor, str, SignedHttpRequest | None], None]
+
+
+_drivers: dict[type, Driver[Any, Any]] = {}
+
+
+def register(driver: Driver[Any, Any]) -> None:
+    _drivers[driver.transfers.model] = driver
+
+
+def list_drivers() -> list[Driver[Any, Any]]:
+    return list(_drivers.values())
+
+
+def get_driver(transfer: BaseTransfer) -> Driver[Any, Any]:
+    return _drivers[type(transfer)]
