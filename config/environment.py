@@ -14,6 +14,8 @@ from pathlib import Path
 
 from django.core.exceptions import ImproperlyConfigured
 
+from chains.bitcoin.transfers import NETWORKS
+
 _MIN_TOKEN_LENGTH = 32
 _MAX_PORT = 65535
 
@@ -137,6 +139,31 @@ def read_rpc_providers(name: str) -> dict[int, str | list[str]]:
             )
         providers.setdefault(int(chain_id), []).append(url)
     return {chain_id: urls[0] if len(urls) == 1 else urls for chain_id, urls in providers.items()}
+
+
+def read_bitcoin_nodes(name: str) -> dict[str, list[str]]:
+    """Return the URLs by network, from items such as btc=http://... in the variable `name`."""
+    return _read_network_pairs(name, "URL", r"https?://[^\s#]+")
+
+
+def read_bitcoin_confirmations(name: str) -> dict[str, int]:
+    pairs = _read_network_pairs(name, "BLOCKS", "[1-9][0-9]{0,2}")
+    if any(len(values) > 1 for values in pairs.values()):
+        raise InvalidSetting(f"{name} must name each network only once.")
+    return {network: int(value) for network, (value,) in pairs.items()}
+
+
+def _read_network_pairs(name: str, unit: str, pattern: str) -> dict[str, list[str]]:
+    pairs: dict[str, list[str]] = {}
+    for item in read_list(name):
+        network, _, value = item.partition("=")
+        if network not in NETWORKS or not re.fullmatch(pattern, value):
+            raise InvalidSetting(
+                f"{name} must be a comma-separated list of NETWORK={unit} pairs. The networks are"
+                f" {', '.join(NETWORKS)}."
+            )
+        pairs.setdefault(network, []).append(value)
+    return pairs
 
 
 def read_confirmations(name: str) -> dict[int, int]:

@@ -112,6 +112,9 @@ class AppSettings:
     # The number of blocks after which a transfer is final, by chain id. Other chains use their provider's
     # "finalized" block.
     ETHEREUM_CONFIRMATIONS: Mapping[int, int] = {}
+    # The URLs of Bitcoin nodes by network, and the number of blocks that make a transaction final there.
+    BITCOIN_NODES: Mapping[str, str | Sequence[str]] = {}
+    BITCOIN_CONFIRMATIONS: Mapping[str, int] = {}
     # The ids of the chains that are not scanned for deposits, whose blocks are not traced, and whose logs are
     # not compared with their bloom filters (`quorate.deposits.evm.reading`).
     CHAINS_WITHOUT_DEPOSITS: Collection[int] = ()

@@ -6,8 +6,10 @@ SECRET_KEY. A valid note therefore proves that this coordinator has committed ex
 
 from django.core.signing import BadSignature, Signer
 
+from tss.documents import parse_intent
 from tss.errors import ItemRefused
 from tss.models import TssRequest
+from wire.intents.sign_batch import PSBT
 from wire.node_api.node_api_limits import MAX_NOTE
 
 NO_DETAILS = "[]"
@@ -32,3 +34,12 @@ def open_note(digest: str, note: str) -> dict[str, str]:
 
 def _build_signer(digest: str) -> Signer:
     return Signer(salt=f"quorate/request-note/1/{digest}")
+
+
+def has_psbt(request: TssRequest) -> bool:
+    batch = parse_intent(request.intent).sign
+    return batch is not None and any(each.kind == PSBT for each in batch.payloads)
+
+
+def is_bitcoin_transfer(request: TssRequest) -> bool:
+    return has_psbt(request) and request.note_details not in ("", NO_DETAILS)

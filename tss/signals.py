@@ -15,6 +15,8 @@ tokens_proposed = Signal()
 keys_generated = Signal()
 # This is sent with the argument `request` before a Sign starts or expires, which a result of True delays.
 sign_request_starting = Signal()
+# This is sent with the argument `request` before a PSBT of no transfer is stored. Receivers may refuse it.
+psbt_uploaded = Signal()
 # This is sent with the argument `time` if a node proves that the database lacks a commit of that time.
 lost_commit_proved = Signal()
 

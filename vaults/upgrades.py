@@ -47,6 +47,7 @@ ROLLBACK_TARGETS = (ROLLING_SINCE, *_TABLES)[:-1]
 TASK_VERSIONS: dict[str, str] = {
     "payments.tasks.advance_sweeps": "0.5.0",
     "cobo.tasks.advance_orders": "0.5.0",
+    "bitcoin.tasks.follow": "0.6.0",
     "tss.tasks.repeat_statements": "0.6.0",
 }
 REMINDER = (

@@ -29,6 +29,7 @@ INSTALLED_APPS = [
     "quorate.waas",
     "quorate.payments",
     "quorate.deposits",
+    "quorate.bitcoin",
     "quorate.cobo",
     "quorate.rpc",
 ]
@@ -167,6 +168,7 @@ CELERY_BEAT_SCHEDULE = {
     "wallets": {"task": "waas.tasks.sweep", "schedule": 30.0},
     "payments": {"task": "rpc.tasks.sweep", "schedule": 2.0},
     "address_sweeps": {"task": "payments.tasks.advance_sweeps", "schedule": 2.0},
+    "bitcoin": {"task": "bitcoin.tasks.follow", "schedule": 2.0},
     "cobo_orders": {"task": "cobo.tasks.advance_orders", "schedule": 2.0},
     "letters": {"task": "dashboard.tasks.write_letters", "schedule": 10.0},
     "search": {"task": "dashboard.tasks.index_requests", "schedule": 2.0},

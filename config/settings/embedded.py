@@ -10,6 +10,8 @@ from pathlib import Path
 import product
 from config.database import sqlite_settings
 from config.environment import (
+    read_bitcoin_confirmations,
+    read_bitcoin_nodes,
     read_chain_ids,
     read_chain_numbers,
     read_confirmations,
@@ -48,6 +50,8 @@ QUORATE = QUORATE | {
     "EMBEDDED_WORKER": True,
     "WALLET_TEST_ISSUER_KEY": load_or_create_secret(STATE_DIR / "wallet_issuer_key"),
     "WEBHOOK_NETWORKS": ("127.0.0.0/8",),
+    "BITCOIN_NODES": read_bitcoin_nodes("BITCOIN_NODES"),
+    "BITCOIN_CONFIRMATIONS": read_bitcoin_confirmations("BITCOIN_CONFIRMATIONS"),
     "ETHEREUM_NODES": read_rpc_providers("ETHEREUM_NODES"),
     "ETHEREUM_CONFIRMATIONS": read_confirmations("ETHEREUM_CONFIRMATIONS"),
     "DEPOSIT_SCAN_MODES": read_scan_modes("DEPOSIT_SCAN_MODES"),

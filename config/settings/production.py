@@ -11,6 +11,7 @@ These are optional:
 * METRICS_TOKEN, RELAY_TOKEN, NEXT_RESPONSE_SIGNING_KEY, MIN_SOFTWARE, and LOG_FORMAT (json or line).
 * WEBHOOK_NETWORKS: comma-separated private networks (CIDR) that webhooks may be sent to.
 * WEBHOOK_PORTS: comma-separated ports that webhooks may be sent to.
+* BITCOIN_NODES, BITCOIN_CONFIRMATIONS: like the next two, by network, as btc=http://... and btc=6.
 * ETHEREUM_NODES: comma-separated RPC providers, as 1=https://... Repeat a chain id for failover.
 * ETHEREUM_CONFIRMATIONS: comma-separated confirmation depths, as 137=128.
 * DEPOSIT_SCAN_MODES: the reading of the scan for deposits, as 1=full,8453=selective.
@@ -33,6 +34,8 @@ from urllib.parse import urlsplit
 from config.database import postgres_settings
 from config.environment import (
     InvalidSetting,
+    read_bitcoin_confirmations,
+    read_bitcoin_nodes,
     read_chain_ids,
     read_chain_numbers,
     read_choice,
@@ -165,6 +168,8 @@ QUORATE = (QUORATE | _limits | _tokens) | {
     "REDIS_URL": REDIS_URL,
     "WEBHOOK_NETWORKS": read_networks("WEBHOOK_NETWORKS"),
     "WEBHOOK_PORTS": read_ports("WEBHOOK_PORTS") or QUORATE["WEBHOOK_PORTS"],
+    "BITCOIN_NODES": read_bitcoin_nodes("BITCOIN_NODES"),
+    "BITCOIN_CONFIRMATIONS": read_bitcoin_confirmations("BITCOIN_CONFIRMATIONS"),
     "ETHEREUM_NODES": read_rpc_providers("ETHEREUM_NODES"),
     "ETHEREUM_CONFIRMATIONS": read_confirmations("ETHEREUM_CONFIRMATIONS"),
     "DEPOSIT_SCAN_MODES": read_scan_modes("DEPOSIT_SCAN_MODES"),

@@ -58,4 +58,14 @@ NATIVE_EVENT_TYPES = {
     "quorate.wallet.exported": "A wallet's private key export was requested. The key may now be known.",
     "quorate.webhook_endpoint.disabled": "The coordinator disabled a webhook endpoint.",
 }
-EVENT_TYPES = COBO_EVENT_TYPES | NATIVE_EVENT_TYPES
+# Released clients expect a `chain_id` in events about money, so a stream has these only if it names them.
+BITCOIN_EVENT_TYPES = {
+    "quorate.bitcoin_transfer.created": "A Bitcoin transfer was created, and awaits approval.",
+    "quorate.bitcoin_transfer.updated": "A Bitcoin transfer changed its state, its hash or its reason.",
+    "quorate.bitcoin_transfer.reorged": "A reorganisation removed the block that spent a transfer's anchor.",
+    "quorate.bitcoin_deposit.mined": "A Bitcoin deposit is in a block that is not final yet.",
+    "quorate.bitcoin_deposit.confirmed": "A Bitcoin deposit is final. Credit it once if it is `creditable`.",
+    "quorate.bitcoin_deposit.reorged": "A chain reorganisation removed the block of a Bitcoin deposit.",
+}
+
+EVENT_TYPES = COBO_EVENT_TYPES | NATIVE_EVENT_TYPES | BITCOIN_EVENT_TYPES

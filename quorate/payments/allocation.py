@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from django.db.models import QuerySet
+from django.dispatch import Signal
 
 from mpc.session import MAX_PAIRED
 from quorate.payments import restore_guard
@@ -13,6 +14,8 @@ from vaults.models import Vault
 from vaults.selectors import groups_in_use, signing_groups
 
 MAX_LABEL = 100
+# This is sent with the argument `actor` when the operator states that a failover has lost no commit.
+allocation_resumed = Signal()
 
 
 @dataclass(frozen=True)

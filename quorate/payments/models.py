@@ -241,7 +241,7 @@ class BaseTransfer(models.Model):
 
     @property
     def conflict_key(self) -> tuple[str, int | str]:
-        """Return the name and the value of what all of the transfer's transactions use."""
+        """Return the column and the value of what all of the transfer's transactions use."""
         raise NotImplementedError
 
 

@@ -147,6 +147,8 @@ PAGES: dict[str, tuple[int, ...]] = {
 # Database tables by app: those that an organisation's administrators see, and those only for superusers.
 ORGANISATION = {
     "accounts": "invitation",
+    "bitcoin": "bitcoinaccount bitcoinaddress bitcoinattempt bitcoindeposit bitcointransfer coin"
+    " minedtransaction psbtinput",
     "cobo": "callback entry optin order wallet walletaddress",
     "deposits": "addressbalance adjustment balancereading daytotals deposit outflow rate tracegap vaultscan",
     "audit": "auditrow",
@@ -165,6 +167,7 @@ ORGANISATION = {
 }
 SITE = {
     "accounts": "onetimecodes passkey provideraccount providersession recoverycode",
+    "bitcoin": "networkcursor scannedblock",
     "deposits": "chaincursor",
     "payments": "chainfinality commitcounter",
     "audit": "auditcheckpoint checkpointwitness pendingevent",

@@ -27,6 +27,7 @@ from tss.models import (
 )
 from tss.models.requests import SHARED_DOCUMENTS
 from tss.models.shared_texts import TextPacker
+from tss.notes import NO_DETAILS, has_psbt
 from tss.representation import milliseconds
 from tss.requests.lifecycle import record_creation
 from tss.requests.preconditions import find_unsatisfiable_reason
@@ -34,6 +35,7 @@ from tss.requests.stalled import load_stalls
 from tss.requests.writes import batched_request_writes, defer_insert
 from tss.selectors import count_scope
 from tss.services.signed_requests import encode_signed_request
+from tss.signals import psbt_uploaded
 from tss.sync import notify_nodes, push_events
 from vaults import row_counts
 from vaults.actors import Actor
@@ -95,6 +97,8 @@ def _validate_and_create(params: RequestParams, context: CreationContext) -> Tss
     _check_stalled(params, draft)
     for _ in range(_ID_TRIES):
         request, voters = _build_rows(params, context, draft)
+        if request.note_details == NO_DETAILS and has_psbt(request):
+            psbt_uploaded.send(TssRequest, request=request)
         try:
             _store_request(request, voters, params.actor, context)
         except IntegrityError:

@@ -4,6 +4,7 @@ from chains.bitcoin.replace_by_fee import NotReplaceableError
 from tss.builders import RequestParams
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
+from tss.notes import is_bitcoin_transfer
 from tss.services.creation import create_request
 from vaults.actors import Actor
 from vaults.errors import as_api_errors, invalid, wrong_state
@@ -76,6 +77,8 @@ def explain_not_replaceable(request: TssRequest) -> str:
             "Only a Sign request that has succeeded can be replaced. If the request has not been signed "
             "yet, cancel it instead."
         )
+    if is_bitcoin_transfer(request):
+        return "This request signs a Bitcoin transfer. Speed up or cancel that transfer instead."
     if not can_be_replaced(parse_intent(request.intent)):
         return (
             "Only transactions on EVM chains and Bitcoin can be replaced, and this request did not sign "

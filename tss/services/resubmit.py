@@ -10,6 +10,7 @@ from tss.builders.first_history import (
 from tss.builders.params import ImportedKeys
 from tss.documents import parse_intent, parse_manifest
 from tss.models import RequestType, State, TssRequest
+from tss.notes import is_bitcoin_transfer
 from tss.services.creation import create_request
 from tss.services.proposed_tokens import check_proposed_tokens
 from vaults import policies
@@ -48,8 +49,10 @@ def _has_ended_without_effect(request: TssRequest) -> bool:
 
 
 def _belongs_to_transfer(request: TssRequest) -> bool:
-    """Return whether the request signs a transfer, whose nonce may belong to another transfer by now."""
-    return request.type == RequestType.SIGN and request.transfer_attempts.exists()
+    """Return whether the request signs a transfer, whose nonce or coins another one may have by now."""
+    return request.type == RequestType.SIGN and (
+        is_bitcoin_transfer(request) or request.transfer_attempts.exists()
+    )
 
 
 def resubmit_request(*, actor: Actor, request: TssRequest) -> TssRequest:

@@ -29,24 +29,25 @@ _ROUTES = """
 # A token gets only the fields with these names, at any depth. A new field is withheld until it is listed.
 _FIELD_NAMES = """
     actor address address_index address_label adjustments advice after also_holds amount amount_base_units
-    amount_confirmed amount_received approvals asset assets attempt attempts attempts_left available
+    amount_confirmed amount_received anchor approvals asset assets attempt attempts attempts_left available
     awaiting_approval backup_timestamp backups balance banned_node_id bans before blamed_node_ids block_hash
     block_number broadcast_timestamp by can can_sign cancels canonical chain_id checked_timestamp closing code
     complete_from_timestamp conflict counterparty created_timestamp creditable currency curve data dealers
     decimals deposit_id description detail digest drill_overdue drill_timestamp end_timestamp ended entries
-    epoch erased erasure error evidence expires_timestamp exported_timestamp external_id failed_node_ids
-    fee_paid fees fills_gap final_block_number flags freezes from frozen gas_amount gas_from gas_transfer_id
-    groups has_more health held held_deposits history hold_reason holders index internal internal_in
-    internal_out is_gas key_share_holder_group_id key_share_holders kind label last_block last_seen_timestamp
-    leaves_out level manifest_hash max_gas member_id members message min_amount mined_timestamp missing_rates
-    name needed network networks next next_block next_refresh_timestamp node node_ids nodes_to_upgrade nonce
-    not_creditable_reason not_erased notes objections of online opening outcome owner_id owner_name pagination
-    participants path payments policy policy_hash position possible project_id proved proven provider_error
-    queued rate reason receipts received recoverable refresh_every_days refusal_code replaced_by_hash
-    replacement_tss_node_id replaces request_id rescan resembles restored retired retry retryable root_pubkey
-    root_pubkeys round same_ceremony scanned_timestamp senders session_id settled_by shares shares_ahead
-    shares_behind shares_being_replaced shares_without_backup side signer signing_group_id software
-    source_key_share_holder_group start_timestamp state state_reason status summary sweep_id
+    epoch erased erasure error evidence expires_timestamp exported_timestamp external_id failed_node_ids fee
+    fee_paid fee_rate fees fills_gap final_block_number first_block_number flags freezes from frozen
+    gas_amount gas_from gas_transfer_id groups has_more health held held_deposits history hold_reason holders
+    index internal internal_in internal_out is_gas key_share_holder_group_id key_share_holders kind label
+    last_block last_seen_timestamp leaves_out level manifest_hash max_gas member_id members message min_amount
+    mined_timestamp missing_rates name needed network networks next next_block next_refresh_timestamp node
+    node_ids nodes_to_upgrade nonce not_creditable_reason not_erased notes objections of online opening
+    other_types outcome outputs owner_id owner_name pagination participants path payments pending
+    pending_change policy policy_hash position possible project_id proved proven provider_error queued rate
+    reason receipts received recoverable refresh_every_days refusal_code replaced_by_hash
+    replacement_tss_node_id replaces request_id rescan resembles reserved restored retired retry retryable
+    root_pubkey root_pubkeys round same_ceremony scanned_timestamp senders session_id settled_by shares
+    shares_ahead shares_behind shares_being_replaced shares_without_backup side signer signing_group_id
+    software source_key_share_holder_group start_timestamp state state_reason status summary sweep_id
     target_key_share_holder_group_id threshold time time_zone to token_contract total_count transaction_hash
     transfer_id tss_key_share_group_id tss_key_share_groups tss_node_id tss_node_ids tss_request_id type
     unexplained untraced_blocks updated_timestamp url value vault_id vault_name version votes waiting_for

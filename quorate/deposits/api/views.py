@@ -107,7 +107,7 @@ class AddressBalanceListView(ApiView):
         rows = listed.select(query.parse_texts(request, "asset"))
         if chain_id := _parse_followed_chain(request):
             rows = rows.filter(chain_id=chain_id)
-        rows = rows.filter(_parse_flag(request, "unexplained", ~Q(unexplained=0)))
+        rows = rows.filter(parse_flag(request, "unexplained", ~Q(unexplained=0)))
         return paginate_without_total(
             rows, request, shape=lambda row: serialize_balance(listed.rename(row)), order=CREATION_ORDER
         )
@@ -131,8 +131,8 @@ def _list_deposits(request: ApiRequest, rows: "QuerySet[Deposit]") -> responses.
         rows = rows.filter(chain_id=chain_id)
     rows = rows.filter(
         _parse_assets(request),
-        _parse_flag(request, "internal", Q(internal=True)),
-        _parse_flag(request, "held", selectors.IS_HELD),
+        parse_flag(request, "internal", Q(internal=True)),
+        parse_flag(request, "held", selectors.IS_HELD),
         query.parse_times(request, "min_created_timestamp", "max_created_timestamp", "min_updated_timestamp"),
         **{f"{column}__in": values for column, values in wanted.items() if values},
     )
@@ -150,6 +150,6 @@ def _parse_assets(request: ApiRequest) -> Q:
     return Q(*(Q(asset__iexact=each) for each in query.parse_texts(request, "asset")), _connector=Q.OR)
 
 
-def _parse_flag(request: ApiRequest, name: str, condition: Q) -> Q:
+def parse_flag(request: ApiRequest, name: str, condition: Q) -> Q:
     values = request.query_choices(name, FLAGS)
     return condition if values == ["true"] else ~condition if values == ["false"] else Q()

@@ -25,7 +25,7 @@ class AddressesView(AddressListView):
 
     @ApiOperation(
         "mpc_vault.update",
-        "Allocate the vault's next unused EVM address",
+        "Allocate the vault's next unused address",
         _TAG,
         body=ref("NewAddress"),
         description="A repeated `external_id` returns its address, with the label that it got first.",

@@ -36,15 +36,15 @@ _TRANSFER = {
         "description": 'Such as "12.5", or "all" for the whole balance',
     },
 }
-_PAYMENT_ID = {
+PAYMENT_ID = {
     "external_id": {**_EXTERNAL_ID, "description": "Your id of the payment. It pays once in a vault"}
 }
-_REQUEST = {
+REQUEST_OPTIONS = {
     "description": _DESCRIPTION,
     "target_group_id": {**UUID, "description": "The Signing group, if the vault has several"},
 }
 _OPTIONS = {
-    **_REQUEST,
+    **REQUEST_OPTIONS,
     "nonce": {"type": "integer", "minimum": 0, "description": "By default the next free nonce"},
     "gas": {"type": "integer", "minimum": 1},
     "max_fee_per_gas": _WEI,
@@ -54,17 +54,29 @@ _OPTIONS = {
         "description": "The coin is gas for `to`, so its deposit is not creditable",
     },
 }
-_ROW = strict_object(_PAYMENT | _PAYMENT_ID, {"description": _DESCRIPTION})
+ADDRESS_ID = {"external_id": {**_EXTERNAL_ID, "description": "Your id. It gets one address in a vault"}}
+ADDRESS_OPTIONS = {"label": {"type": "string", "maxLength": MAX_LABEL}}
+REPLACEMENT_OPTIONS: dict[str, Schema] = {
+    "rise": {
+        "type": "integer",
+        "minimum": MIN_RISE,
+        "maximum": MAX_RISE,
+        "description": f"The least fee increase in percent; {DEFAULT_RISE} by default",
+    },
+    "description": _DESCRIPTION,
+    "external_id": {
+        **_EXTERNAL_ID,
+        "description": "That of the transfer, for rules with `requesters`",
+    },
+}
+_ROW = strict_object(_PAYMENT | PAYMENT_ID, {"description": _DESCRIPTION})
 
 REQUEST_BODIES = {
-    "NewAddress": strict_object(
-        {"external_id": {**_EXTERNAL_ID, "description": "Your id. It gets one address in a vault"}},
-        {"label": {"type": "string", "maxLength": MAX_LABEL}},
-    ),
-    "NewTransfer": strict_object(_TRANSFER | _PAYMENT_ID, _OPTIONS),
-    "NewTransferEstimate": strict_object(_TRANSFER, _PAYMENT_ID | _OPTIONS),
+    "NewAddress": strict_object(ADDRESS_ID, ADDRESS_OPTIONS),
+    "NewTransfer": strict_object(_TRANSFER | PAYMENT_ID, _OPTIONS),
+    "NewTransferEstimate": strict_object(_TRANSFER, PAYMENT_ID | _OPTIONS),
     "NewTransferBatch": strict_object(
-        _ACCOUNT | {"transfers": array(_ROW, minItems=1, maxItems=MAX_ROWS)}, _REQUEST
+        _ACCOUNT | {"transfers": array(_ROW, minItems=1, maxItems=MAX_ROWS)}, REQUEST_OPTIONS
     ),
     "NewSweep": strict_object(
         {
@@ -78,25 +90,10 @@ REQUEST_BODIES = {
             "min_amount": {**_PAYMENT["amount"], "description": "The least amount to move from an address"},
             "gas_from": {**ADDRESS, "description": "The vault's address, with an index of 1 to 99, for gas"},
             "max_gas": {**_PAYMENT["amount"], "description": "The most that `gas_from` spends, in the coin"},
-            **_REQUEST,
+            **REQUEST_OPTIONS,
         },
     ),
-    "TransferReplacement": strict_object(
-        {},
-        {
-            "rise": {
-                "type": "integer",
-                "minimum": MIN_RISE,
-                "maximum": MAX_RISE,
-                "description": f"The least fee increase in percent; {DEFAULT_RISE} by default",
-            },
-            "description": _DESCRIPTION,
-            "external_id": {
-                **_EXTERNAL_ID,
-                "description": "That of the transfer, for rules with `requesters`",
-            },
-        },
-    ),
+    "TransferReplacement": strict_object({}, REPLACEMENT_OPTIONS),
 }
 
 LIST_PARAMETERS = (

@@ -1,7 +1,9 @@
 """API views for transfers and balances."""
 
 import json
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import Any, TypeVar
 
 from django.db.models import QuerySet
 from django.db.models.functions import Upper
@@ -10,6 +12,7 @@ from django.http import HttpRequest
 from quorate.payments import lifecycle, responses
 from quorate.payments.api import bodies, query
 from quorate.payments.api.schemas import ADDRESS, CHAIN_ID, FROM_INDEX_PARAMETER, INDEX, LIST_PARAMETERS
+from quorate.payments.drivers import T, get_driver
 from quorate.payments.errors import NoProvider
 from quorate.payments.evm import balances, replacement, selectors
 from quorate.payments.evm.estimates import estimate_transfer
@@ -17,7 +20,7 @@ from quorate.payments.evm.orders import OrderedTransfers, Plan
 from quorate.payments.evm.preparation import PreparedTransfers
 from quorate.payments.evm.provider import configured_chains, has_provider
 from quorate.payments.evm.representation import serialize_balances, serialize_transfer
-from quorate.payments.models import Transfer, TransferState
+from quorate.payments.models import BaseTransfer, Transfer, TransferState
 from quorate.payments.restore.state import refusals_postponed
 from tss.api import filters
 from tss.api.schemas import EXPECTED_GROUP_PARAMETER
@@ -25,12 +28,14 @@ from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import UUID, ApiOperation, QueryParameter, ref
 from vaults.api.pagination import paginate_without_total
 from vaults.api.views import require_vault
-from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid
+from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid, not_found
+from vaults.models import Vault
 from vaults.scopes import has_scope
 from wire.codec.client_fields import ClientFields, read_external_id
 from wire.signing.transfer_request import parse_address
 
 _READ_SCOPE, _WRITE_SCOPE, _TAG = "mpc_key_group.read", "mpc_key_group.create", "Transfers"
+R = TypeVar("R", bound=Mapping[str, Any])
 _UNTIL_FINAL = "the transfer is final"
 
 
@@ -42,6 +47,8 @@ class VaultTransferListView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
             return None
         try:
             body = json.loads(request.body)
+            if "chain_id" not in body:
+                return request.path, str(body["network"])
             return request.path, str(body["chain_id"]), str(body["from"]).lower()
         except (LookupError, RecursionError, TypeError, ValueError):
             return None
@@ -52,14 +59,16 @@ class VaultTransferListView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
         return _list_transfers(request, selectors.select_transfers(request.organisation).filter(vault=vault))
 
     def prepare(self, request: ApiRequest, **ids: str) -> tuple[OrderedTransfers, Plan]:
-        vault = require_vault(request, ids["vault_id"])
+        return self.plan(request, require_vault(request, ids["vault_id"]))
+
+    def plan(self, request: ApiRequest, vault: Vault) -> tuple[OrderedTransfers, Plan]:
         with refusals_postponed(vault):
             ordered = bodies.parse_transfer(request, vault)
             return ordered, ordered.plan()
 
     @ApiOperation(
         _WRITE_SCOPE,
-        "Create a transfer on an EVM chain",
+        "Create a transfer",
         _TAG,
         (EXPECTED_GROUP_PARAMETER, FROM_INDEX_PARAMETER),
         body=ref("NewTransfer"),
@@ -73,7 +82,7 @@ class VaultTransferListView(PreparingApiView[tuple[OrderedTransfers, Plan]]):
         signed_call = None if ordered.orders[0].sends_all else request.credential.signed_request
         (transfer,) = ordered.create(plan, request.actor, signed_call)
         # The account stays locked until the response is stored, so a new transfer is not read again.
-        return _respond(request, transfer, is_current=isinstance(plan, PreparedTransfers))
+        return respond(request, transfer, serialize_transfer, is_current=isinstance(plan, PreparedTransfers))
 
 
 class TransferEstimateView(PreparingApiView[responses.TransferEstimate]):
@@ -135,7 +144,7 @@ class TransferListView(ApiView):
 class TransferDetailView(ApiView):
     @ApiOperation(_READ_SCOPE, "Get a transfer", _TAG, waits_until=_UNTIL_FINAL)
     def handle_get(self, request: ApiRequest, **ids: str) -> responses.Transfer:
-        return _respond(request, _get_transfer(request, ids["transfer_id"]))
+        return respond(request, _get_transfer(request, ids["transfer_id"]), serialize_transfer)
 
 
 @dataclass(frozen=True)
@@ -148,17 +157,30 @@ class _Replacement:
 def _prepare_replacement(request: ApiRequest, transfer_id: str, *, cancels: bool) -> _Replacement:
     transfer = _get_transfer(request, transfer_id)
     with as_api_errors():
-        body = ClientFields(request.optional_body().fields(), "")
-        rise = body.integer("rise") if body.has("rise") else None
-        description = body.text("description", empty=True) if body.has("description") else ""
-        external_id = read_external_id(body) if body.has("external_id") else ""
-        body.end()
+        rise, description, names_id = read_replacement(
+            ClientFields(request.optional_body().fields(), ""), transfer
+        )
+    return _Replacement(
+        replacement.prepare_replacement(transfer, cancels=cancels, rise=rise), description, names_id
+    )
+
+
+def read_replacement(body: ClientFields, transfer: BaseTransfer) -> tuple[int | None, str, bool]:
+    """Read the rest of a replacement's body: its rise, its description, and whether it names the id."""
+    rise = body.integer("rise") if body.has("rise") else None
+    description = body.text("description", empty=True) if body.has("description") else ""
+    external_id = read_external_id(body) if body.has("external_id") else ""
+    body.end()
     if external_id not in ("", transfer.external_id):
         raise invalid(
             "external_id", f"must be that of the transfer, which has {transfer.external_id or 'none'}"
         )
-    prepared = replacement.prepare_replacement(transfer, cancels=cancels, rise=rise)
-    return _Replacement(prepared, description, bool(external_id))
+    return rise, description, bool(external_id)
+
+
+def require_delete_scope(request: ApiRequest) -> None:
+    if not has_scope(request.credential.api_key, "mpc_key_group.delete"):
+        raise ServiceError(ErrorCode.FORBIDDEN, "The API key also needs the scope mpc_key_group.delete.")
 
 
 def _replace(request: ApiRequest, change: _Replacement) -> responses.Transfer:
@@ -190,8 +212,7 @@ class TransferSpeedUpView(PreparingApiView[_Replacement]):
 class TransferCancelView(PreparingApiView[_Replacement]):
     def prepare(self, request: ApiRequest, **ids: str) -> _Replacement:
         change = _prepare_replacement(request, ids["transfer_id"], cancels=True)
-        if not has_scope(request.credential.api_key, "mpc_key_group.delete"):
-            raise ServiceError(ErrorCode.FORBIDDEN, "The API key also needs the scope mpc_key_group.delete.")
+        require_delete_scope(request)
         return change
 
     @ApiOperation(
@@ -200,8 +221,8 @@ class TransferCancelView(PreparingApiView[_Replacement]):
         _TAG,
         body=ref("TransferReplacement"),
         body_required=False,
-        description="Once signing has begun, this requests an empty transaction with the same nonce, and the"
-        " transfer may still be paid. The key also needs the scope `mpc_key_group.delete`.",
+        description="Once signing has begun, this requests a conflicting transaction that pays nobody, and"
+        " the transfer may still be paid. The key also needs the scope `mpc_key_group.delete`.",
         uses_provider=True,
     )
     def handle_post(self, request: ApiRequest, **ids: str) -> responses.Transfer:
@@ -261,16 +282,18 @@ def _get_transfer(request: ApiRequest, transfer_id: str) -> Transfer:
     return transfer
 
 
-def _respond(request: ApiRequest, transfer: Transfer, *, is_current: bool = False) -> responses.Transfer:
+def respond(request: ApiRequest, transfer: T, serialize: Callable[[T], R], *, is_current: bool = False) -> R:
     """Serialize a transfer, and delay the response until it is final if the client sent `Prefer: wait`."""
 
-    def poll() -> tuple[responses.Transfer, bool]:
-        fresh = _get_transfer(request, str(transfer.pk))
-        return serialize_transfer(fresh), not fresh.is_open
+    def poll() -> tuple[R, bool]:
+        fresh = get_driver(transfer).transfers.select_related("account").filter(pk=transfer.pk).first()
+        if fresh is None:
+            raise not_found("transfer")
+        return serialize(fresh), not fresh.is_open
 
     request.listen(lifecycle.wakeup_key(transfer))
     # The transfer is read after subscribing, so that no wake-up is lost.
-    result, is_final = (serialize_transfer(transfer), not transfer.is_open) if is_current else poll()
+    result, is_final = (serialize(transfer), not transfer.is_open) if is_current else poll()
     if not is_final:
         request.wait_until_final(_READ_SCOPE, poll)
     return result

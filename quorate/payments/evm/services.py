@@ -14,7 +14,7 @@ from chains.addresses import evm_checksum_address
 from chains.amounts import format_decimal
 from chains.decoders.ethereum import EvmTransaction
 from chains.schemes import ECDSA
-from quorate.payments import lifecycle
+from quorate.payments import external_ids, lifecycle
 from quorate.payments.errors import MissingGas
 from quorate.payments.evm import accounts, fees, queue
 from quorate.payments.evm.accounts import Sender
@@ -88,6 +88,7 @@ def find_by_external_id(vault: Vault, chain_id: int, sender: Sender, order: Tran
     """
     if not order.external_id:
         return None
+    external_ids.check_other_networks(vault, Transfer, [order.external_id])
     existing = vault.transfers.filter(external_id=order.external_id).first()
     if existing is not None and not (
         (existing.account.chain_id, existing.account.address) == (chain_id, sender.address)
@@ -95,8 +96,7 @@ def find_by_external_id(vault: Vault, chain_id: int, sender: Sender, order: Tran
         and order.nonce in (None, existing.nonce)
         and order.gas_for == existing.gas_for
     ):
-        message = f"external_id already belongs to transfer {existing.pk}, which pays something else."
-        raise ServiceError(ErrorCode.DUPLICATE, message, "external_id")
+        raise external_ids.pays_something_else(existing)
     return existing
 
 
@@ -164,6 +164,7 @@ def request_transfers(
     """Create the transfers of one or more accounts, with one Sign request. Raises like `create_request`."""
     rows = [(each.account, each.prepared, row) for each in reserved for row in each.prepared.rows]
     transfers = [build_transfer(account, row, fills_gap=fills_gap) for account, _, row in rows]
+    external_ids.claim(reserved[0].account.vault, Transfer, [each.external_id for each in transfers])
     request = create_sign_request(
         reserved[0].account.vault,
         [(prepared.sender, row.transaction) for _, prepared, row in rows],

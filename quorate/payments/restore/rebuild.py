@@ -6,9 +6,9 @@ Nothing is signed because of a report, and only the chain gives a reported trans
 
 from collections.abc import Collection
 from typing import Any
-from uuid import UUID
+from uuid import UUID, uuid4
 
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from quorate.payments import lifecycle
 from quorate.payments.drivers import Driver, get_driver, list_drivers
@@ -24,6 +24,7 @@ from quorate.payments.restore.state import ACTOR
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES, transition
 from tss.restore.records import SIGNED_REASON
+from tss.services import cancel_request
 from tss.sync.notify_nodes import wake_holders
 from vaults.errors import wrong_state
 from vaults.models import Vault
@@ -134,7 +135,45 @@ def _explain_hold(transfer: BaseTransfer) -> str:
     return _HELD_CANCELLING if attempts[-1].cancels else _HELD_SIGNED
 
 
-def is_repetition_safe(transfer: BaseTransfer) -> bool:
+def _is_repetition_safe(transfer: BaseTransfer) -> bool:
     """Return whether the nodes had shown, before the transfer was created, that its id was never signed."""
     last = transfer.vault.restores.order_by("pk").last()
     return bool(last and last.ended_at and not last.is_incomplete and last.ended_at < transfer.created_at)
+
+
+def undo_repetition(transfer: BaseTransfer, key: int | str) -> bool:
+    """Move a transfer to the conflict key with which its id was signed before the client repeated it.
+
+    Returns whether that was possible. The attempts of the repetition go to a transfer without an id, and are
+    never broadcast.
+    """
+    is_unsent = transfer.state in (TransferState.AWAITING_APPROVAL, TransferState.SIGNED)
+    if not is_unsent or transfer.outcome or _is_repetition_safe(transfer):
+        return False
+    repetition = get_driver(transfer).transfers.get(pk=transfer.pk)
+    repetition.pk, repetition.external_id, repetition.held = uuid4(), "", False
+    repetition.is_duplicate = True
+    repetition.description = (
+        f"This repeated transfer {transfer.pk} after a restore. Check that it is not paid."
+    )
+    repetition.save(force_insert=True)
+    for attempt in transfer.attempts.filter(request__state__in=CANCELLABLE_STATES):
+        cancel_request(actor=ACTOR, request=attempt.request)
+    transfer.attempts.update(transfer=repetition, withheld=True)
+    setattr(transfer, transfer.conflict_key[0], key)
+    transfer.state, transfer.transaction_hash = TransferState.AWAITING_APPROVAL, ""
+    transfer.version += 1
+    transfer.save()
+    return True
+
+
+def find_rival(vault: Vault, transfer_id: UUID, external_id: str) -> BaseTransfer | None:
+    """Return the transfer, on any network, that has taken an id of a lost transfer."""
+    is_taken = Q(pk=transfer_id) | (Q(external_id=external_id) & ~Q(external_id=""))
+    return next(
+        (row for each in list_drivers() for row in each.transfers.filter(is_taken, vault=vault)), None
+    )
+
+
+def describe_duplicate(rival: BaseTransfer) -> str:
+    return f"This was signed for transfer {rival.pk} before a restore. Check whether both were paid."

@@ -1,7 +1,7 @@
 """The EVM transfers and attempts of requests that a restore has lost. The vault must be locked."""
 
 from dataclasses import replace
-from uuid import UUID, uuid4, uuid5
+from uuid import UUID, uuid5
 
 from django.db.models import Q
 from django.dispatch import Signal
@@ -19,14 +19,11 @@ from quorate.payments.models import (
     RestoreFinding,
     SweepSender,
     Transfer,
-    TransferState,
 )
-from quorate.payments.restore.rebuild import is_repetition_safe
+from quorate.payments.restore.rebuild import describe_duplicate, find_rival, undo_repetition
 from quorate.payments.restore.state import ACTOR
 from tss.documents import parse_intent
 from tss.models import TssRequest
-from tss.requests.lifecycle import CANCELLABLE_STATES
-from tss.services import cancel_request
 from vaults import policies
 from wire.signing.conflict_keys import EvmPayment, evm_payments
 from wire.signing.transfer_request import EvmCall
@@ -89,32 +86,9 @@ def _find_transfer(account: Account, details: TransferDetails, call: EvmCall | N
             continue
         if transfer.nonce == details.nonce:
             return transfer
-        if transfer.state in (TransferState.AWAITING_APPROVAL, TransferState.SIGNED) and not (
-            transfer.outcome or call is None or is_repetition_safe(transfer)
-        ):
-            _undo_repetition(transfer, details.nonce)
+        if call is not None and undo_repetition(transfer, details.nonce):
             return transfer
     return None
-
-
-def _undo_repetition(transfer: Transfer, nonce: int) -> None:
-    """Move a transfer to the nonce with which its id was signed before the client repeated it.
-
-    The attempts of the repetition go to a transfer without an id, and are never broadcast.
-    """
-    repetition = Transfer.objects.get(pk=transfer.pk)
-    repetition.pk, repetition.external_id, repetition.held = uuid4(), "", False
-    repetition.is_duplicate = True
-    repetition.description = (
-        f"This repeated transfer {transfer.pk} after a restore. Check that it is not paid."
-    )
-    repetition.save(force_insert=True)
-    for attempt in transfer.attempts.filter(request__state__in=CANCELLABLE_STATES):
-        cancel_request(actor=ACTOR, request=attempt.request)
-    transfer.attempts.update(transfer=repetition, withheld=True)
-    transfer.nonce, transfer.state, transfer.transaction_hash = nonce, TransferState.AWAITING_APPROVAL, ""
-    transfer.version += 1
-    transfer.save()
 
 
 def _create_transfer(
@@ -128,10 +102,10 @@ def _create_transfer(
         order = replace(
             order, sweep_id=UUID(details.sweep_id) if details.sweep_id else None, gas_for=details.gas_for
         )
-        is_taken = Q(pk=details.id) | (Q(external_id=details.external_id) & ~Q(external_id=""))
-        if other := vault.transfers.filter(is_taken).first():
-            text = f"This was signed for transfer {other.pk} before a restore. Check whether both were paid."
-            order = replace(order, description=text, transfer_id=_derive_spare_id(details))
+        if other := find_rival(vault, UUID(details.id), details.external_id):
+            order = replace(
+                order, description=describe_duplicate(other), transfer_id=_derive_spare_id(details)
+            )
         else:
             order = replace(order, external_id=details.external_id, transfer_id=UUID(details.id))
     paid = describe_payment(call, policies.current_policy(vault).book, account.chain_id)

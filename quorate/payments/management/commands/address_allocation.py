@@ -6,6 +6,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from mpc.xpub import HARDENED
 from quorate.payments import restore_guard
+from quorate.payments.allocation import allocation_resumed
 from quorate.payments.evm import addresses
 from quorate.payments.models import AddressCounter, RestoreCause
 from quorate.payments.restore import ending, state
@@ -66,4 +67,5 @@ class Command(BaseCommand):
             ending.dismiss_move(shell_actor())
             for each in counters:
                 addresses.state_first_free_index(actor=shell_actor(), vault=each.vault, index=each.next_index)
+            allocation_resumed.send(None, actor=shell_actor())
         print_json(self.stdout, resumed=len(counters))

@@ -1,0 +1,1 @@
+"""Bitcoin addresses, deposits, balances and transfers (docs/development/bitcoin.md)."""

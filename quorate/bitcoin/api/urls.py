@@ -1,0 +1,24 @@
+"""URL patterns below /v2 for the addresses, transfers, deposits and balances of all networks."""
+
+from django.urls import path
+
+import vaults.api.converters  # noqa: F401 - registers <id:...>
+from quorate.bitcoin.api import deposit_views, transfer_views
+
+urlpatterns = [
+    path("vaults/<id:vault_id>/transfers", transfer_views.VaultTransferListView.as_view()),
+    path("vaults/<id:vault_id>/transfers/estimate", transfer_views.TransferEstimateView.as_view()),
+    path("vaults/<id:vault_id>/addresses", deposit_views.AddressesView.as_view()),
+    path("vaults/<id:vault_id>/addresses/allocated", deposit_views.AllocatedAddressListView.as_view()),
+    path("vaults/<id:vault_id>/balances", deposit_views.BalancesView.as_view()),
+    path("transfers", transfer_views.TransferListView.as_view()),
+    path("transfers/<id:transfer_id>", transfer_views.TransferDetailView.as_view()),
+    path("transfers/<id:transfer_id>/speed_up", transfer_views.TransferSpeedUpView.as_view()),
+    path("transfers/<id:transfer_id>/cancel", transfer_views.TransferCancelView.as_view()),
+    path("deposits", deposit_views.DepositListView.as_view()),
+    path("deposits/<id:deposit_id>", deposit_views.DepositDetailView.as_view()),
+    path("vaults/<id:vault_id>/deposits", deposit_views.VaultDepositListView.as_view()),
+    path("vaults/<id:vault_id>/deposits/rescan", deposit_views.RescanView.as_view()),
+    path("vaults/<id:vault_id>/balances/total", deposit_views.TotalsView.as_view()),
+    path("vaults/<id:vault_id>/balances/addresses", deposit_views.AddressBalanceListView.as_view()),
+]

@@ -1,0 +1,132 @@
+"""The unspent coins of an account: which are final, which are reserved, and the balance that they make."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any, TypeVar
+
+from django.db.models import Case, Model, Q, QuerySet, Sum, Value, When
+
+from chains.bitcoin.key_finder import P2WPKH
+from chains.bitcoin.spend import BitcoinSpend
+from quorate.bitcoin import accounts
+from quorate.bitcoin.blocks import format_outpoint
+from quorate.bitcoin.models import (
+    BitcoinAccount,
+    BitcoinAttempt,
+    BitcoinTransfer,
+    Coin,
+    NetworkCursor,
+    PsbtInput,
+)
+from quorate.payments.models import OPEN_STATES, AttemptState
+from tss.documents import parse_intent
+from tss.models import OPEN_STATES as OPEN_REQUEST_STATES
+from tss.models import State, TssRequest
+from vaults.errors import wrong_state
+
+M = TypeVar("M", bound=Model)
+# For a longer list, Postgres may prefer reading the whole table to using its index.
+_LOOKUP_SIZE = 250
+# Transfers spend only this type, because its transaction id is known before signing.
+IS_SELECTABLE_TYPE = Q(address__purpose=P2WPKH.purpose)
+
+
+@dataclass(frozen=True)
+class Balance:
+    """The four parts of a balance in satoshis. `pending_change` is the part of `reserved` that returns."""
+
+    available: int = 0
+    reserved: int = 0
+    pending: int = 0
+    other_types: int = 0
+    pending_change: int = 0
+
+    @property
+    def total(self) -> int:
+        return self.available + self.reserved + self.pending + self.other_types
+
+
+def look_up(rows: "QuerySet[M]", column: str, values: Iterable[object]) -> Iterator[M]:
+    """Yield the rows that have one of any number of values in an indexed column."""
+    remaining = iter(values)
+    while chunk := list(islice(remaining, _LOOKUP_SIZE)):
+        yield from rows.filter(**{f"{column}__in": chunk})
+
+
+def is_final(cursor: NetworkCursor) -> Q:
+    """Return the condition that a coin or a deposit is final."""
+    return Q(block_number__lte=cursor.final_number, matures_in_block__lte=cursor.tip_number)
+
+
+def select_unspent(account: BitcoinAccount, pool: str = "", source: str = "") -> "QuerySet[Coin]":
+    """Select the unspent coins of the account, or only those of a pool or of the script `source`."""
+    rows = account.coins.filter(spent_by=None, awaits_rescan=False)
+    return rows.filter(Q(pool=pool) if pool else Q(), Q(address__script=source) if source else Q())
+
+
+def select_open_attempts(account: BitcoinAccount) -> "QuerySet[BitcoinAttempt]":
+    """Select the attempts that reserve coins. A held transfer keeps the coins of its withdrawn request."""
+    rows = BitcoinAttempt.objects.filter(transfer__account=account, transfer__state__in=OPEN_STATES)
+    return rows.exclude(state=AttemptState.VOID, transfer__held=False)
+
+
+def load_reservations(account: BitcoinAccount, without: BitcoinTransfer | None = None) -> dict[str, str]:
+    """Return the name of the transfer or the request that has reserved each outpoint."""
+    may_be_signed = Q(request__state__in=(*OPEN_REQUEST_STATES, State.SUCCEEDED)) | Q(
+        request__ceremonies__isnull=False
+    )
+    uploads = PsbtInput.objects.filter(may_be_signed, vault=account.vault_id)
+    return {each.outpoint: f"request {each.request_id}" for each in uploads} | _load_transfers_coins(
+        account, without
+    )
+
+
+def _load_transfers_coins(account: BitcoinAccount, without: BitcoinTransfer | None = None) -> dict[str, str]:
+    rows = select_open_attempts(account).exclude(Q(transfer=without) if without else Q())
+    return {
+        outpoint: f"transfer {pk}"
+        for pk, inputs in rows.values_list("transfer", "inputs")
+        for outpoint in inputs
+    }
+
+
+def list_outpoints(spend: BitcoinSpend) -> list[str]:
+    return [format_outpoint(each.txid, each.index) for each in spend.psbt.transaction.inputs]
+
+
+def reserve_uploaded(request: TssRequest, **_: Any) -> None:
+    """Receive `tss.signals.psbt_uploaded`. Raises ServiceError 2029 for the coin of an open transfer."""
+    rows = BitcoinAccount.objects.filter(vault=request.vault_id).select_for_update(no_key=True).order_by("pk")
+    spends = (
+        each for each in parse_intent(request.intent).decoded_payloads if isinstance(each, BitcoinSpend)
+    )
+    outpoints = [outpoint for each in spends for outpoint in list_outpoints(each)] if rows else []
+    for reserved in map(_load_transfers_coins, rows):
+        if taken := next((each for each in outpoints if each in reserved), None):
+            raise wrong_state(
+                f"The coin {taken} is reserved for {reserved[taken]}. Spend other coins,"
+                " or cancel that transfer."
+            )
+    PsbtInput.objects.bulk_create(
+        PsbtInput(vault_id=request.vault_id, request_id=request.pk, outpoint=each) for each in outpoints
+    )
+
+
+def load_balance(account: BitcoinAccount, pool: str = "", source: str = "") -> Balance:
+    """Return the balance of `select_unspent`. Raises `ProviderUnavailable` before the first scan."""
+    reserved, unspent = load_reservations(account), select_unspent(account, pool, source)
+    part = Case(
+        When(outpoint__in=reserved, then=Value("reserved")),
+        When(~is_final(accounts.get_cursor(account.network)), then=Value("pending")),
+        When(IS_SELECTABLE_TYPE, then=Value("available")),
+        default=Value("other_types"),
+    )
+    sums = Counter(dict(unspent.annotate(part=part).values_list("part").annotate(Sum("amount"))))
+    unmined = select_open_attempts(account).filter(
+        transfer__anchor__in=unspent.filter(outpoint__in=reserved).values("outpoint")
+    )
+    for change in dict(unmined.values_list("transfer__anchor", "change")).values():
+        sums["pending_change"] += sum(amount for _, amount in change)
+    return Balance(**sums)

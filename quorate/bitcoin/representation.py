@@ -1,0 +1,178 @@
+"""Serialization of Bitcoin's rows, for API responses and webhook payloads."""
+
+from chains.addresses import bitcoin_script_address
+from chains.bitcoin.transfers import DECIMALS, NETWORKS
+from mpc.xpub import path_text
+from quorate.bitcoin import accounts, coins, responses
+from quorate.bitcoin.models import (
+    BitcoinAccount,
+    BitcoinAddress,
+    BitcoinAttempt,
+    BitcoinDeposit,
+    BitcoinTransfer,
+)
+from quorate.payments.models import AttemptState, TransferState
+from tss.representation import milliseconds
+from wire.signing.transfer_request import format_amount
+
+ASSET = "BTC"
+
+
+def format_btc(satoshis: int) -> str:
+    return format_amount(satoshis, DECIMALS)
+
+
+def format_rate(rate: int) -> str:
+    """Format satoshis per 1000 virtual bytes as satoshis per virtual byte."""
+    return format_amount(rate, 3)
+
+
+def serialize_transfer(
+    transfer: BitcoinTransfer, attempts: list[BitcoinAttempt] | None = None
+) -> responses.BitcoinTransfer:
+    """Serialize a transfer. Load `account` with it, and prefetch `attempts` for a list."""
+    attempts, network = attempts or list(transfer.attempts.all()), transfer.account.network
+    outputs: list[responses.BitcoinOutput] = [
+        {"to": bitcoin_script_address(each.script, NETWORKS[network]), "amount": format_btc(each.amount)}
+        for each in transfer.payments
+    ]
+    is_other = transfer.outcome in (TransferState.REPLACED, TransferState.CANCELLED)
+    return {
+        "transfer_id": str(transfer.pk),
+        "vault_id": str(transfer.vault_id),
+        "external_id": transfer.external_id or None,
+        "description": transfer.description,
+        "state": transfer.state,
+        "state_reason": transfer.state_reason,
+        "held": transfer.held,
+        "outcome": transfer.outcome or None,
+        "version": transfer.version,
+        "network": network,
+        "asset": ASSET,
+        "to": outputs[0]["to"] if len(outputs) == 1 else None,
+        "amount": format_btc(transfer.amount),
+        "outputs": outputs,
+        "anchor": transfer.anchor,
+        "transaction_hash": transfer.transaction_hash or None,
+        "replaced_by_hash": transfer.included_hash if is_other else None,
+        "block_number": transfer.block_number,
+        "block_hash": transfer.block_hash or None,
+        "fee_paid": None if transfer.fee_paid is None else format_btc(transfer.fee_paid),
+        "tss_request_id": attempts[0].request_id,
+        "attempts": [_serialize_attempt(each) for each in attempts],
+        "created_timestamp": milliseconds(transfer.created_at),
+        "updated_timestamp": milliseconds(transfer.updated_at),
+        "mined_timestamp": milliseconds(transfer.mined_at) if transfer.mined_at else None,
+    }
+
+
+def _serialize_attempt(attempt: BitcoinAttempt) -> responses.BitcoinTransferAttempt:
+    return {
+        "tss_request_id": attempt.request_id,
+        "cancels": attempt.cancels,
+        "state": attempt.state,
+        "transaction_hash": attempt.transaction_hash,
+        "signed_transaction": attempt.signed or None,
+        "broadcast_timestamp": milliseconds(attempt.broadcast_at) if attempt.broadcast_at else None,
+        "fee": format_btc(attempt.fee),
+        "fee_rate": format_rate(attempt.fee_rate),
+    }
+
+
+def serialize_address(address: BitcoinAddress) -> responses.AllocatedBitcoinAddress:
+    return {
+        "vault_id": str(address.account.vault_id),
+        "network": address.account.network,
+        "index": address.index,
+        "path": path_text(address.path),
+        "address": address.address,
+        "label": address.label,
+        "external_id": address.external_id,
+        "created_timestamp": milliseconds(address.created_at),
+    }
+
+
+def _describe_address(address: BitcoinAddress) -> responses.AtAddress:
+    return {
+        "vault_id": str(address.account.vault_id),
+        "network": address.account.network,
+        "asset": ASSET,
+        "path": path_text(address.path),
+        "address_index": address.index,
+        "address_label": address.label,
+        "external_id": address.external_id or None,
+    }
+
+
+def serialize_address_balance(address: BitcoinAddress, balance: int) -> responses.BitcoinAddressBalance:
+    return {**_describe_address(address), "address": address.address, "balance": format_btc(balance)}
+
+
+def find_transfer(deposit: BitcoinDeposit) -> BitcoinTransfer | None:
+    """Return the vault's transfer that made an internal deposit."""
+    if not deposit.internal:
+        return None
+    rows = BitcoinTransfer.objects.filter(vault=deposit.vault_id)
+    signed = rows.filter(
+        attempts__transaction_hash=deposit.transaction_hash, attempts__state=AttemptState.SIGNED
+    )
+    return (
+        rows.filter(included_hash=deposit.transaction_hash, outcome=TransferState.CONFIRMED).first()
+        or signed.first()
+    )
+
+
+def serialize_deposit(deposit: BitcoinDeposit) -> responses.BitcoinDeposit:
+    """Serialize a deposit. Load `address__account` with it."""
+    transfer = find_transfer(deposit)
+    return {
+        "deposit_id": str(deposit.pk),
+        **_describe_address(deposit.address),
+        "state": deposit.state,
+        "creditable": not deposit.not_creditable_reason,
+        "not_creditable_reason": deposit.not_creditable_reason or None,
+        "version": deposit.version,
+        "to": deposit.address.address,
+        "amount": format_btc(deposit.amount),
+        "amount_base_units": str(deposit.amount),
+        "decimals": DECIMALS,
+        "internal": deposit.internal,
+        "transfer_id": str(transfer.pk) if transfer else None,
+        "transaction_hash": deposit.transaction_hash,
+        "position": deposit.position,
+        "block_number": deposit.block_number,
+        "block_hash": deposit.block_hash,
+        "mined_timestamp": milliseconds(deposit.mined_at),
+        "created_timestamp": milliseconds(deposit.created_at),
+        "updated_timestamp": milliseconds(deposit.updated_at),
+    }
+
+
+def serialize_rescan(account: BitcoinAccount) -> responses.BitcoinRescan:
+    return {
+        "network": account.network,
+        "next_block": account.rescan_next or 0,
+        "last_block": accounts.get_cursor(account.network).tip_number,
+        "error": account.rescan_error or None,
+    }
+
+
+def serialize_total(account: BitcoinAccount) -> responses.BitcoinTotal:
+    """Serialize an account's balance. Raises `ProviderUnavailable` before the first scan."""
+    cursor, balance = accounts.get_cursor(account.network), coins.load_balance(account)
+    return {
+        "network": account.network,
+        "asset": ASSET,
+        "balance": format_btc(balance.total),
+        "available": format_btc(balance.available),
+        "reserved": format_btc(balance.reserved),
+        "pending": format_btc(balance.pending),
+        "other_types": format_btc(balance.other_types),
+        "pending_change": format_btc(balance.pending_change),
+        "first_block_number": cursor.tip_number + 1 if account.first_block is None else account.first_block,
+        "block_number": cursor.tip_number,
+        "final_block_number": cursor.final_number,
+        "scanned_timestamp": milliseconds(cursor.caught_up_at) if cursor.caught_up_at else None,
+        "rescan": None if account.rescan_next is None else serialize_rescan(account),
+        "error": cursor.error or None,
+    }

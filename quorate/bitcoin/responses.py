@@ -1,0 +1,157 @@
+"""Response types for Bitcoin. Their names and texts appear in the OpenAPI document."""
+
+from typing import Annotated, TypedDict
+
+from quorate.deposits.models import DepositState
+from quorate.payments.models import TransferState
+from quorate.payments.responses import AllocatedAddress, TransferAttempt, TransferRefusal
+from vaults.responses import Count, Cursors, Timestamp, Uuid, doc, one_of
+
+_Btc = Annotated[str, doc('A decimal number in BTC, such as "0.5"')]
+_Rate = Annotated[str, doc("In satoshis per virtual byte")]
+
+
+class BitcoinOutput(TypedDict):
+    to: str
+    amount: _Btc
+
+
+class BitcoinTransferAttempt(TransferAttempt):
+    """One transaction that spends the transfer's anchor: the original, a speed-up or a cancellation."""
+
+    fee: _Btc
+    fee_rate: _Rate
+
+
+class BitcoinTransfer(TypedDict):
+    transfer_id: Uuid
+    vault_id: Uuid
+    external_id: str | None
+    description: str
+    state: Annotated[str, one_of(*TransferState.values)]
+    state_reason: str
+    held: Annotated[bool, doc("After a restore, it waits until you repeat its creation or cancel it")]
+    outcome: Annotated[
+        str | None, doc("The state that it gets when the block that spent its anchor is final")
+    ]
+    version: Annotated[Count, doc("Increases with every change")]
+    network: str
+    asset: str
+    to: Annotated[str | None, doc("The recipient, if there is only one output")]
+    amount: Annotated[str, doc("The sum of the outputs, in BTC")]
+    outputs: list[BitcoinOutput]
+    anchor: Annotated[str, doc("The coin that all attempts spend, as TXID:POSITION")]
+    transaction_hash: str | None
+    replaced_by_hash: Annotated[str | None, doc("The other transaction that spent the anchor")]
+    block_number: Annotated[int | None, doc("The block that spent the anchor")]
+    block_hash: str | None
+    fee_paid: _Btc | None
+    tss_request_id: Annotated[str, doc("The Sign request of the original transaction")]
+    attempts: list[BitcoinTransferAttempt]
+    created_timestamp: Timestamp
+    updated_timestamp: Timestamp
+    mined_timestamp: Timestamp | None
+
+
+class BitcoinTransferPage(TypedDict):
+    data: list[BitcoinTransfer]
+    pagination: Cursors
+
+
+class BitcoinTransferEstimate(TypedDict):
+    """What a transfer would cost now. After a refusal, the fee is null."""
+
+    amount: _Btc
+    fee: _Btc | None
+    fee_rate: _Rate | None
+    transfer_id: Annotated[str | None, doc("The transfer that already has the external id")]
+    refusal: TransferRefusal | None
+
+
+class AllocatedBitcoinAddress(AllocatedAddress):
+    """A P2WPKH address. It is only the coordinator's claim: check it against a node's extended public key."""
+
+    network: str
+
+
+class AllocatedBitcoinAddressPage(TypedDict):
+    data: list[AllocatedBitcoinAddress]
+    pagination: Cursors
+
+
+class AtAddress(TypedDict):
+    vault_id: Uuid
+    network: str
+    asset: str
+    path: str
+    address_index: Count
+    address_label: str
+    external_id: Annotated[str | None, doc("Your id of the address; null if it was not allocated")]
+
+
+class BitcoinDeposit(AtAddress):
+    deposit_id: Annotated[Uuid, doc("It stays the same through reorgs, rescans and restores")]
+    state: Annotated[str, one_of(*DepositState.values)]
+    creditable: Annotated[
+        bool, doc("Credit once for each id, when this is true and the state is `Confirmed`")
+    ]
+    not_creditable_reason: Annotated[str | None, doc("One of own_address, unknown_transfer")]
+    version: Annotated[Count, doc("Increases with every change")]
+    to: str
+    amount: _Btc
+    amount_base_units: Annotated[str, doc("In satoshis")]
+    decimals: Count
+    internal: Annotated[bool, doc("The transaction spends coins of the same vault")]
+    transfer_id: Annotated[str | None, doc("The vault's transfer that made an internal deposit")]
+    transaction_hash: str
+    position: Annotated[Count, doc("The number of the output")]
+    block_number: Count
+    block_hash: str
+    mined_timestamp: Timestamp
+    created_timestamp: Timestamp
+    updated_timestamp: Timestamp
+
+
+class BitcoinDepositPage(TypedDict):
+    data: list[BitcoinDeposit]
+    pagination: Cursors
+
+
+class BitcoinRescan(TypedDict):
+    network: str
+    next_block: Count
+    last_block: Count
+    error: Annotated[str | None, doc("Why the rescan cannot continue right now")]
+
+
+class BitcoinTotal(TypedDict):
+    """The unspent mined coins. `available`, `reserved`, `pending` and `other_types` add up to `balance`."""
+
+    network: str
+    asset: str
+    balance: _Btc
+    available: _Btc
+    reserved: Annotated[_Btc, doc("The coins of open transfers and of uploaded PSBTs")]
+    pending: Annotated[_Btc, doc("The coins that are not final yet")]
+    other_types: Annotated[_Btc, doc("The coins that are not P2WPKH, which only a PSBT can spend")]
+    pending_change: Annotated[_Btc, doc("The part of `reserved` that unmined transfers will give back")]
+    first_block_number: Annotated[Count, doc("Coins from earlier blocks are missing until a rescan")]
+    block_number: Annotated[Count, doc("The newest block that was scanned")]
+    final_block_number: Count
+    scanned_timestamp: Annotated[Timestamp | None, doc("When the scan last caught up with the provider")]
+    rescan: BitcoinRescan | None
+    error: str | None
+
+
+class BitcoinTotals(TypedDict):
+    data: list[BitcoinTotal]
+
+
+class BitcoinAddressBalance(AtAddress):
+    address: str
+    balance: _Btc
+
+
+class BitcoinAddressBalancePage(TypedDict):
+    data: list[BitcoinAddressBalance]
+    pagination: Cursors

@@ -1,0 +1,123 @@
+"""Following the best chain: new blocks, reorgs and finality."""
+
+from django.db import transaction
+
+from foundation.app_settings import app_settings
+from foundation.runtime import db_clock
+from foundation.runtime.leases import Lease
+from quorate.bitcoin import accounts, addresses
+from quorate.bitcoin.blocks import Block
+from quorate.bitcoin.models import BitcoinAccount, NetworkCursor, ScannedBlock
+from quorate.bitcoin.provider import BitcoinProvider
+from quorate.bitcoin.scanning import recording
+from quorate.bitcoin.scanning.rescans import load_header
+from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.restore import state
+from vaults.models import Curve, Vault
+
+DEFAULT_CONFIRMATIONS = 6
+# The operator can accept a reorg of at most this many final blocks, so spent coins keep their parents so
+# long.
+MAX_FINAL_REORG = 1000
+_BLOCKS_PER_PASS = 20
+
+
+class FinalBlockRemoved(ProviderUnavailable):
+    """A provider's chain lacks a block whose deposits were confirmed."""
+
+
+def get_confirmations(network: str) -> int:
+    return app_settings.BITCOIN_CONFIRMATIONS.get(network, DEFAULT_CONFIRMATIONS)
+
+
+def scan_new_blocks(lease: Lease[NetworkCursor]) -> bool:
+    """Follow the URL with the longest usable chain, and return whether more blocks are left.
+
+    Raises `ProviderUnavailable`.
+    """
+    cursor, started, heads, errors = lease.row, db_clock.now(), [], list[ProviderUnavailable]()
+    for provider in BitcoinProvider(cursor.network, "deposits").split():
+        try:
+            heads.append((provider.head_number(), provider))
+        except ProviderUnavailable as error:
+            errors.append(error)
+    for head, provider in reversed(sorted(heads, key=lambda each: each[0])):  # noqa: C413 - the last URL wins a tie
+        try:
+            _follow(lease, provider, head)
+        except FinalBlockRemoved:
+            # Another URL agrees with the records only because it has not seen the longer chain.
+            lease.fenced_row().update(is_halted=True)
+            raise
+        except ProviderUnavailable as error:
+            errors.append(error)
+            continue
+        if cursor.tip_number < head:
+            return True
+        lease.fenced_row().update(caught_up_at=started, is_halted=False)
+        state.select_open().filter(entered_at__gte=cursor.caught_up_at or started).update(look_at=started)
+        return False
+    raise errors[-1]
+
+
+def _follow(lease: Lease[NetworkCursor], provider: BitcoinProvider, head: int) -> None:
+    cursor = lease.row
+    if head < max(0, cursor.tip_number):
+        raise ProviderUnavailable(cursor.network, f"it is at block {head}, behind the scan")
+    if cursor.tip_number < 0:
+        _record(lease, provider.block(max(0, head - get_confirmations(cursor.network)), None))
+    _undo_replaced_blocks(lease, provider)
+    # The head was read before this, so no block up to it can have paid a vault that is still missing.
+    _watch_new_vaults(lease)
+    for number in range(cursor.tip_number + 1, head + 1)[:_BLOCKS_PER_PASS]:
+        _record(lease, provider.block(number, load_header(cursor.network, number - 1)))
+
+
+def _watch_new_vaults(lease: Lease[NetworkCursor]) -> None:
+    cursor = lease.row
+    watched = BitcoinAccount.objects.filter(network=cursor.network, first_block__isnull=False)
+    for vault in Vault.objects.filter(root_keys__curve=Curve.SECP256K1).exclude(
+        pk__in=watched.values("vault")
+    ):
+        lease.renew()
+        addresses.watch_own_addresses(account := accounts.open_account(vault.pk, cursor.network))
+        tip = load_header(cursor.network, cursor.tip_number)
+        BitcoinAccount.objects.filter(pk=account.pk).update(
+            first_block=cursor.tip_number + 1, complete_from=tip and tip.time
+        )
+
+
+@transaction.atomic
+def _record(lease: Lease[NetworkCursor], block: Block) -> None:
+    cursor = lease.row
+    lease.renew()
+    ScannedBlock.objects.create(network=cursor.network, number=block.number, header=block.header.raw.hex())
+    final = block.number if cursor.tip_number < 0 else block.number + 1 - get_confirmations(cursor.network)
+    cursor.tip_number, cursor.final_number = block.number, max(cursor.final_number, final)
+    cursor.save(update_fields=["tip_number", "final_number"])
+    recording.prune_spent(cursor.network, cursor.final_number - MAX_FINAL_REORG)
+    recording.BlockRecorder(cursor, block).record()
+
+
+def _undo_replaced_blocks(lease: Lease[NetworkCursor], provider: BitcoinProvider) -> None:
+    cursor = lease.row
+    for number in range(cursor.tip_number, cursor.final_number - 1, -1):
+        header = load_header(cursor.network, number)
+        if header and header.hash == provider.block_hash(number):
+            break
+    else:
+        raise FinalBlockRemoved(
+            cursor.network, f"a reorganisation has removed the final block {cursor.final_number}"
+        )
+    if number == cursor.tip_number:
+        return
+    # A hash alone costs nothing, so the other chain must show a block first.
+    provider.block(number + 1, header)
+    with transaction.atomic():
+        lease.renew()
+        cursor.tip_number = number
+        cursor.save(update_fields=["tip_number"])
+        ScannedBlock.objects.filter(network=cursor.network, number__gt=number).delete()
+        BitcoinAccount.objects.filter(network=cursor.network, rescan_next__gt=number).update(
+            rescan_next=number, rescan_parent=""
+        )
+        recording.undo_later_blocks(cursor)
