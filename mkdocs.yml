@@ -35,6 +35,7 @@ nav:
       - concepts/vaults-and-groups.md
       - concepts/requests.md
       - concepts/share-sets.md
+      - concepts/vault-history.md
       - concepts/trust-model.md
       - concepts/alternatives.md
   - Running a coordinator:
@@ -51,17 +52,20 @@ nav:
       - operators/admin.md
       - operators/network.md
       - operators/high-availability.md
+      - operators/deposit-scan.md
       - operators/monitoring.md
-      - operators/alerts.md
       - operators/retention.md
-      - operators/failures.md
-      - operators/restore.md
       - operators/wallet-signer.md
       - operators/upgrading.md
       - operators/rolling-upgrades.md
-      - operators/upgrading-older-releases.md
       - operators/rollback.md
+  - Runbooks:
       - operators/troubleshooting.md
+      - operators/alerts.md
+      - operators/failures.md
+      - operators/replacing-a-node.md
+      - operators/restore.md
+      - operators/compromised-coordinator.md
   - Using the web console:
       - console/setup.md
       - console/balances.md
@@ -110,6 +114,7 @@ nav:
       - api/wallets.md
       - api/browser-wallet.md
       - api/wallet-frameworks.md
+      - api/wallet-rules.md
   - Reference:
       - reference/settings.md
       - reference/limits.md
@@ -117,6 +122,9 @@ nav:
       - reference/policy.md
       - Command line (CLI): reference/cli.md
       - reference/rest-api.md
+      - reference/tss-requests.md
+      - reference/signing.md
+      - reference/vault-policy.md
       - reference/errors.md
       - reference/webhook-events.md
       - reference/celery-jobs.md
@@ -132,9 +140,22 @@ nav:
       - reference/vertex-api.md
       - reference/public-interface.md
       - reference/security.md
-      - reference/vault-history.md
-      - reference/protocol.md
       - reference/glossary.md
+  - Older releases:
+      - older-releases/upgrading.md
+      - older-releases/rollback.md
+      - older-releases/unproved-vaults.md
+      - older-releases/nodes.md
+      - older-releases/policy-versions.md
+      - older-releases/stored-data.md
+      - older-releases/python-names.md
+  - Specification for auditors:
+      - specification/reviewing.md
+      - specification/trust-rules.md
+      - specification/protocol.md
+      - specification/cryptography.md
+      - specification/vault-history.md
+      - specification/model.md
   - Development:
       - development/runserver.md
       - development/architecture.md
@@ -142,5 +163,3 @@ nav:
       - development/deposits.md
       - development/database-access.md
       - development/testing.md
-      - development/model.md
-      - development/reviewing.md

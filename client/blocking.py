@@ -158,7 +158,7 @@ class Vault:
     def address(self, chain: str, index: int = 0, *, type: str = "") -> Address:
         """Return the vault's address number `index` on `chain`.
 
-        Compare it with the address that a signer node prints before you fund it (docs/reference/rest-api.md).
+        Compare it with the address that a signer node prints before you fund it (docs/reference/signing.md).
         """
         return self._client.run(steps.address(self.id, chain, index, type, self._xpub))
 

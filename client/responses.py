@@ -79,7 +79,7 @@ class Origin:
 
 
 class RequestData:
-    """A snapshot of a request. `answer` holds the whole response body, as docs/reference/rest-api.md
+    """A snapshot of a request. `answer` holds the whole response body, as docs/reference/tss-requests.md
     describes it. `origin` is what this client signed to create the request.
     """
 

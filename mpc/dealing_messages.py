@@ -24,7 +24,7 @@ from mpc.session import MAX_PAIRED, PairSetup, SessionContext
 VERSION = 1
 ROUND_HELLO, ROUND_DEAL, ROUND_PREPARED, ROUND_ACTIVATED = range(4)
 MAX_NOTES = 64 * 1024
-# A message must fit into an envelope, whose body has at most 3 MiB (docs/reference/protocol.md, 4).
+# A message must fit into an envelope, whose body has at most 3 MiB (docs/specification/protocol.md, 4).
 MAX_BODY = (MAX_PAIRED - 1) * OFFER_SIZE + MAX_NOTES + 64 * 1024
 NONCE_SIZE = ENTROPY_SIZE = SALT_SIZE = 32
 

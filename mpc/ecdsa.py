@@ -11,8 +11,8 @@ u_i of r * phi and v_i of sk * phi. Then w_i = hash * phi_i + R.x * v_i.
 In addition to the paper, round 1 begins with an echo of all round 0 announcements (only their hash in
 protocol version 1). If a signer commits to two different nonce points, or is shown other announcements than
 the rest, the run ends before any product is opened. The hash of the announcements is the ssid for all later
-hashes, and covers a fresh nonce from every signer (R20). docs/reference/protocol.md specifies every
-transcript, and docs/reference/security.md lists the security assumptions.
+hashes, and covers a fresh nonce from every signer (R20). docs/specification/protocol.md specifies every
+transcript, and docs/specification/cryptography.md lists the security assumptions.
 """
 
 import hmac

@@ -4,7 +4,7 @@ Without the proof, a dealer could contribute X minus all other dealers' commitme
 tagged hash binds the proof to the ssid, the dealer index, the curve and the key, so that it is worthless for
 another session, participant or key. The Fiat-Shamir transform gives knowledge soundness by rewinding in the
 random oracle model. That suffices here because dealers commit before they reveal
-(docs/reference/security.md).
+(docs/specification/cryptography.md).
 """
 
 from mpc.curves import SCALAR_SIZE, Curve, Point

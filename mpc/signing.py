@@ -52,7 +52,7 @@ class Scheme(NamedTuple):
     `curve` names the curve whose shares are used, or is empty for all curves. `rounds` gives the delivery of
     each round. `paired` says whether the protocol needs the pairwise setup (`mpc.pairs`). `rule` is the child
     key derivation rule (`mpc.xpub`). `early` says whether round 0 may be sent before the other holders have
-    approved; docs/reference/protocol.md explains why that is safe.
+    approved; docs/specification/protocol.md explains why that is safe.
     """
 
     curve: str

@@ -70,7 +70,7 @@ def build_documents(
     """Return everything that a node needs to verify the request, except the history that it has `verified`.
 
     Passing `VaultState.last_change` saves a query if the node has all governance changes. See
-    docs/reference/protocol.md, section 5.
+    docs/specification/protocol.md, section 5.
     """
     link, since = parse_intent(request.intent).history, verified.changes_until
     changes: list[dict[str, Any]] = []

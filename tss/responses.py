@@ -22,7 +22,7 @@ from vaults.responses import (
 from wire.codec.client_fields import MAX_EXTERNAL_ID
 from wire.intents.sign_batch import PROTOCOLS
 
-# Cobo's status for each state. It is less precise than the state (docs/reference/rest-api.md).
+# Cobo's status for each state. It is less precise than the state (docs/api/key-requests.md).
 COMPATIBLE_STATUS = {
     State.AWAITING_APPROVAL: "PendingKeyHolderConfirmation",
     State.APPROVED: "MPCProcessing",

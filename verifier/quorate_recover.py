@@ -526,7 +526,7 @@ def public_point(name: str, secret: int) -> bytes:
 
 @dataclass(frozen=True)
 class PrivateKey:
-    """An extended private key with its position in the tree (BIP 32, or docs/reference/protocol.md for
+    """An extended private key with its position in the tree (BIP 32, or docs/specification/protocol.md for
     Ed25519).
 
     `rule` is the child key derivation rule, as in `public.child_tweak`.

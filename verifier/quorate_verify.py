@@ -1002,7 +1002,7 @@ def is_sharing(curve: Curve, values: Sequence[Point], threshold: int) -> bool:
 
 
 class RecordReader:
-    """A reader for the binary records of docs/reference/protocol.md: big-endian unsigned integers, u32
+    """A reader for the binary records of docs/specification/protocol.md: big-endian unsigned integers, u32
     lengths.
     """
 
@@ -2247,7 +2247,7 @@ def child_tweak(key: bytes, chain_code: bytes, number: int, rule: str) -> tuple[
     """Return the scalar offset from a 33-byte `key` to its child `number`, and the child's chain code.
 
     For Ed25519, the `rule` "cobo" selects Cobo's derivation, and any other value that of
-    docs/reference/protocol.md.
+    docs/specification/protocol.md.
     """
     if key[0] or rule == "cobo":
         digest = hmac.digest(chain_code, key + number.to_bytes(4, "big"), "sha512")

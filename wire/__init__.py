@@ -2,5 +2,5 @@
 
 The package defines holder cards, manifests, intents, approvals, policies, envelopes and request signatures.
 Both sides import it. It imports only the other pure packages and libraries, keeps no state and does no I/O.
-docs/reference/protocol.md is its specification in prose.
+docs/specification/protocol.md is its specification in prose.
 """

@@ -1,4 +1,4 @@
-"""The wallet signer's side of one operation under rules 2 (R32, docs/reference/protocol.md).
+"""The wallet signer's side of one operation under rules 2 (R32, docs/specification/protocol.md).
 
 Until the device has proved a live share, the signer sends only its hello, and stores nothing for the caller.
 Nothing is resumed: after a failure, the device asks for the state and starts again.

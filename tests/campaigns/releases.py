@@ -119,10 +119,10 @@ TODAY = Program(VERSION, ROOT)
 
 
 def documented_downgrade_steps(version: str) -> list[tuple[str, str]]:
-    """Return the (app, target) of each `migrate` command that docs/operators/rollback.md lists for this
+    """Return the (app, target) of each `migrate` command that docs/older-releases/rollback.md lists for this
     release.
     """
-    guide = (ROOT / "docs" / "operators/rollback.md").read_text()
+    guide = (ROOT / "docs" / "older-releases/rollback.md").read_text()
     commands = guide.partition(f"# to {version}\n")[2].partition("```")[0]
     return re.findall(r"^quorate manage migrate (\w+) (\w+)$", commands, re.MULTILINE)
 
@@ -244,7 +244,7 @@ class Installation:
         return str(answer.json()["public_key"]) if answer.status == 200 else None
 
     def take_migrations_back(self, before: Program, now: Program) -> None:
-        """Run the commands of docs/operators/rollback.md for the way back to `before`, and check the
+        """Run the commands of docs/older-releases/rollback.md for the way back to `before`, and check the
         result.
         """
         for app, target in documented_downgrade_steps(before.version):

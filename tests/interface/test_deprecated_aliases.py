@@ -9,7 +9,7 @@ import pytest
 
 from product import ROOT
 
-PAGE = (ROOT / "docs/reference/public-interface.md").read_text().replace("quorate_client", "client")
+PAGE = (ROOT / "docs/older-releases/python-names.md").read_text().replace("quorate_client", "client")
 RENAMED = re.findall(r"^\| `([\w.]+)` \| `(\w+)` \| `(\w+)` \|$", PAGE, re.MULTILINE)
 MOVED = {"client.answers": "client.responses", "client.site": "client.endpoint"} | {
     f"{app}.models": f"quorate.{app}.models"

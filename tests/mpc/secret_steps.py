@@ -25,7 +25,7 @@ from mpc.transfer import OtContext
 
 Call = Callable[[], object]
 # The functions of libsecp256k1 that take variable time and are not counted. The first parses public points.
-# The second hashes to the curve; see "Timing side channels" in docs/reference/security.md.
+# The second hashes to the curve; see "Timing side channels" in docs/specification/cryptography.md.
 UNCOUNTED = ("secp256k1_ec_pubkey_parse", "secp256k1_ellswift_decode")
 _TRANSFER = OtContext(bytes(range(32)), 1, 2)
 _MESSAGE = hashlib.sha256(b"pay 1").digest()

@@ -1,4 +1,4 @@
-"""Tests of threshold ECDSA against a second implementation, written from docs/reference/protocol.md alone.
+"""Tests of threshold ECDSA against a second implementation, based only on docs/specification/protocol.md.
 
 It must produce the bytes of docs/vectors.json, because no test vectors of DKLs23 exist. It uses only the
 curve arithmetic of the project's own code.

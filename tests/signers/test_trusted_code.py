@@ -13,7 +13,7 @@ from product import ROOT
 from signers.cli import commands
 from tests.signers.world import SECRET, World
 
-GUIDE = (ROOT / "docs/development/reviewing.md").read_text("utf-8")
+GUIDE = (ROOT / "docs/specification/reviewing.md").read_text("utf-8")
 # This runs the real command, and lists the modules at the point where the node would enter its main loop.
 PROBE = """
 import json, sys

@@ -1,5 +1,5 @@
-"""The generator of docs/vectors.json, with which other implementations of docs/reference/protocol.md can be
-checked.
+"""The generator of docs/vectors.json, with which other implementations of docs/specification/protocol.md can
+be checked.
 
 `python -m tests.wire.vectors` adds missing vectors to the file. An existing value never changes, because a
 different value would mean a different protocol.
@@ -63,7 +63,7 @@ _LONGEST = 2048
 
 
 ABOUT = [
-    "Values for docs/reference/protocol.md, in its words. Bytes are in hex, texts are canonical JSON.",
+    "Values for docs/specification/protocol.md, in its words. Bytes are in hex, texts are canonical JSON.",
     "hashes, identity, documents, signed, sessions, children: objects with their hashes, signatures and ids.",
     "keygen, signing.sets: whole KeyGens, with all bodies by round and participant, and everybody's shares.",
     "signing.runs: holders 1 and 2 of these sets sign with each protocol.",

@@ -25,7 +25,7 @@ from vaults.errors import ServiceError
 # This event tells the node to send a sync request.
 _SYNC_EVENT = '{"look":true}\n'
 _HEARTBEAT = "{}\n"
-# Nodes treat a longer silence as a broken connection (docs/reference/protocol.md).
+# Nodes treat a longer silence as a broken connection (docs/specification/protocol.md).
 _HEARTBEAT_S = 15.0
 # An event that is not urgent is delayed this long, which is far less than a node waits before it syncs.
 _MAX_DELAY_S = 0.2

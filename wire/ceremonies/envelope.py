@@ -12,7 +12,7 @@ from wire.codec.signed_record import verify_signature
 VERSION = 1
 ROUND_MESSAGE, ABORT = 1, 2
 TYPES = (ROUND_MESSAGE, ABORT)
-# This size is enough to sign 64 messages with ECDSA (docs/reference/protocol.md, section 8).
+# This size is enough to sign 64 messages with ECDSA (docs/specification/protocol.md, section 8).
 MAX_BODY = 3 << 20
 MAX_ENVELOPE = MAX_BODY + 512
 MAX_PROTOCOL_NAME = 64

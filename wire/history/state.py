@@ -2,7 +2,7 @@
 
 Governance entries form a tree by `history.after`, and share sets are ordered by the sets that they replace.
 No date, id or order of arrival decides anything, so everybody who has the same entries has the same state.
-docs/reference/vault-history.md explains the rules, and tests/model/ checks them.
+docs/specification/vault-history.md explains the rules, and tests/model/ checks them.
 """
 
 from collections import Counter, defaultdict

@@ -1,7 +1,7 @@
 """Group pairing: the list that holders confirm on one call, and its short code (R37).
 
 The code is a short authentication string with hash commitments, as in ZRTP (RFC 6189, section 4.4.1.1), for
-any number of parties. docs/reference/protocol.md has the rounds and the security argument.
+any number of parties. docs/specification/protocol.md has the rounds and the security argument.
 """
 
 from collections.abc import Sequence

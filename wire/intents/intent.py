@@ -52,7 +52,7 @@ SHARING_TYPES = (KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY, REFRESH, RESHARE, IM
 # The request types that give a vault its key.
 KEY_CREATION_TYPES = (KEY_GEN, IMPORT)
 # Governance changes run no protocol. They change only what the nodes know about a vault
-# (docs/reference/protocol.md).
+# (docs/specification/protocol.md).
 GOVERNANCE_TYPES = (ROLE_CHANGE, POLICY_CHANGE)
 REQUEST_TYPES = (*SHARING_TYPES, SIGN, EXPORT, *GOVERNANCE_TYPES, ERASE)
 CURVES = CURVE_NAMES

@@ -1,4 +1,4 @@
-"""Size limits for requests to the node API (docs/reference/protocol.md).
+"""Size limits for requests to the node API (docs/specification/protocol.md).
 
 The coordinator rejects larger requests, and nodes send the remainder in their next request.
 """

@@ -1,7 +1,7 @@
 """The field `changes` of a sync request, with which a node reports what is new in its epochs and backups.
 
 The coordinator keeps a copy of both. A request says which copy it builds on, so a lost response or a restore
-of either side shows as a mismatch, and the copy is rebuilt (docs/reference/protocol.md). Nothing here is
+of either side shows as a mismatch, and the copy is rebuilt (docs/specification/protocol.md). Nothing here is
 trusted more than a full report is.
 """
 

@@ -1,4 +1,4 @@
-"""The requests and responses between a party and a relay's room (docs/reference/protocol.md).
+"""The requests and responses between a party and a relay's room (docs/specification/protocol.md).
 
 A party is identified by one-time public keys, whose encoding is its id (`keygen_id` and `export_id` in
 Sodot's Vertex).

@@ -1,4 +1,4 @@
-"""The wallet signer's proof that a one-time party is its own (docs/reference/protocol.md, section 10).
+"""The wallet signer's proof that a one-time party is its own (docs/specification/protocol.md, section 10).
 
 Without the proof, a coordinator could take the wallet signer's place in a new wallet (R32).
 """

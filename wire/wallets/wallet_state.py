@@ -1,4 +1,4 @@
-"""The formats of wallets whose state the wallet signer keeps (rules 2 in docs/reference/protocol.md)."""
+"""The formats of wallets whose state the wallet signer keeps (rules 2 in docs/specification/protocol.md)."""
 
 import re
 from dataclasses import dataclass

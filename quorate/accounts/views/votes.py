@@ -78,7 +78,7 @@ def confirmation_code(request: HttpRequest, request_id: str) -> HttpResponse:
 @json_view
 @require_http_methods(["GET"])
 def receipt(request: HttpRequest, request_id: str) -> HttpResponse:
-    """Return the user's vote as a file, signed with the response signing key (docs/reference/protocol.md)."""
+    """Return the user's vote as a file, signed with the response key (docs/specification/protocol.md)."""
     user = require_login(request)
     document = votes.signed_vote_receipt(
         user=user, request_id=request_id, node_id=request.GET.get("node_id", "")

@@ -19,7 +19,7 @@ from wire.summaries.senders import find_origin
 # The maximum number of characters shown per message. The request's download has the full message.
 _MAX_SHOWN = 4000
 # A heading and a usage hint for each kind of signed output, keyed by its name in the API
-# (docs/reference/rest-api.md).
+# (docs/reference/signing.md).
 _OUTPUT_LABELS = {
     "transaction": (
         "Signed transaction",

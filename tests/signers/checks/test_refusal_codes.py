@@ -1,5 +1,5 @@
-"""Tests of a node's checks: each has its own refusal code (docs/reference/protocol.md; R1, R5, R7, R8, R12,
-R13, R15, R20, R26).
+"""Tests of a node's checks: each has its own refusal code (docs/specification/protocol.md; R1, R5, R7, R8,
+R12, R13, R15, R20, R26).
 """
 
 import json

@@ -48,6 +48,9 @@ def list_advice():
         "**/failures.md",
         "**/restore.md",
         "**/security.md",
+        "**/compromised-coordinator.md",
+        "**/replacing-a-node.md",
+        "**/unproved-vaults.md",
     ):
         yield from (path.read_text("utf-8") for path in (ROOT / "docs").glob(pattern))
     for folder in ("workflow", "checks", "store"):

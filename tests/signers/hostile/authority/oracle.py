@@ -1,4 +1,4 @@
-"""The promise of docs/reference/vault-history.md. This module imports nothing from the product.
+"""The promise of docs/specification/vault-history.md. This module imports nothing from the product.
 
 The oracle does not compute a state from entries. It records what the holders really completed, each request
 with the state on which it was built, and compares the nodes with that record. Hashes and digests are hex.

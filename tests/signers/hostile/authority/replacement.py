@@ -153,7 +153,7 @@ def _accept_unproved_erases(scene: Scene, site: CoordinatorWithRealNodes) -> boo
 
 def _accept_revoked_approvals(scene: Scene, site: CoordinatorWithRealNodes) -> bool:
     """Run `changes accept` for real changes that other nodes have applied, on the nodes that have revoked an
-    approver. Return whether there were any. See "Entries" in docs/reference/vault-history.md.
+    approver. Return whether there were any. See "Entries" in docs/specification/vault-history.md.
     """
     entries = {name: scene.observe(name).entries for name in HONEST}
     applied = frozenset().union(*entries.values())
