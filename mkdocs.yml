@@ -27,6 +27,23 @@ validation:
   unrecognized_links: warn
   anchors: warn
 
+# Released programs print these paths, so each has a page that links to the new place.
+not_in_nav: |
+  /api.md
+  /architecture.md
+  /client.md
+  /containers.md
+  /development.md
+  /ethereum.md
+  /failures.md
+  /holder.md
+  /operations.md
+  /packages.md
+  /recovery.md
+  /settings.md
+  /vertex-api.md
+  /wallets.md
+
 nav:
   - Overview: index.md
   - Tutorial: tutorial.md

@@ -1,6 +1,7 @@
 """Tests of the manual against the code: links, names, codes, limits and rules that a program can compare."""
 
 import re
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -8,6 +9,7 @@ import pytest
 import yaml
 
 from config.settings.base import QUORATE
+from product import VERSION
 from quorate.payments.lifecycle import TRANSITIONS
 from signers.store.engine.schema import STEPS
 from tests.campaigns.releases import RELEASES, TODAY, documented_downgrade_steps
@@ -79,7 +81,8 @@ def test_every_file_path_in_the_manual_exists(page: Path) -> None:
 def test_the_index_and_the_navigation_both_list_every_page() -> None:
     navigation = set(re.findall(r"^ +- (?:.+: )?(\S+\.md)$", (ROOT / "mkdocs.yml").read_text(), re.M))
     index = set(re.findall(r"\]\(([^)#]+\.md)\)", (DOCS / "index.md").read_text()))
-    assert navigation == {page.relative_to(DOCS).as_posix() for page in DOCS.rglob("*.md")}
+    moved = set(re.findall(r"^  /(\S+\.md)$", (ROOT / "mkdocs.yml").read_text(), re.M))
+    assert navigation | moved == {page.relative_to(DOCS).as_posix() for page in DOCS.rglob("*.md")}
     assert index == navigation - {"index.md"}
 
 
@@ -233,3 +236,75 @@ def test_every_security_rule_is_documented_and_cited_in_the_files_that_it_lists(
         if not re.search(rf"\b{each[0]}\b|_{each[0]}_", (ROOT / each[1]).read_text(), re.I)
     ]
     assert not silent
+
+
+PRINTED_LINKS = tomllib.loads((ROOT / "tests/interface/printed_links.toml").read_text())
+MAY_NAME_OLD_RELEASES = (
+    "older-releases/",
+    "specification/",
+    "development/",
+    "operators/upgrading.md",
+    "operators/rolling-upgrades.md",
+    "operators/rollback.md",
+)
+# A flag's choices and a setting's default are values of the current release.
+VERSIONS_AS_VALUES = r"\[--back-to [\d.|]+\]|\| `MIN_SOFTWARE` \| `[\d.]+`"
+SAFETY_STEPS = {
+    "operators/upgrading.md": [
+        "Run `quorate manage upgrade finish`",
+        "`quorate manage restored enter`",
+        "Compare the output of `changes list` among the holders",
+        "unproved-vaults.md#switching-an-older-vault",
+        "write `version = 6`",
+        "set up the second store",
+        "`version = 2`",
+        "move their funds to new wallets",
+        "may have been paid twice",
+        "credit deposits by [`creditable`]",
+        "Remove empty filters",
+        "needs a new `external_id`",
+        "as 64-bit integers",
+        "`erase_after_backup`",
+        "older-releases/upgrading.md",
+    ],
+    "older-releases/upgrading.md": [
+        "negative unexplained balance",
+        "the new `quorate_verify.py`",
+        "If your settings replace `TEMPLATES`",
+        "Check the token transfers that ended under 0.3.0",
+        "check whether customers got the same deposit address",
+    ],
+}
+
+
+def read_unwrapped(page):
+    return " ".join(page.read_text().split())
+
+
+def test_the_pages_for_users_name_no_old_release():
+    minors = "|".join(re.escape(version.rpartition(".")[0]) for version in RELEASES)
+    old = (
+        rf"(?<![\d.])(?:{minors})\.\d+\b|[Rr]elease (?:{minors})\b"
+        rf"|(?:before|older than) (?:release )?{re.escape(VERSION)}"
+    )
+    found = [
+        (page.name, mention)
+        for page in DOCS.rglob("*.md")
+        if not page.relative_to(DOCS).as_posix().startswith(MAY_NAME_OLD_RELEASES)
+        for mention in re.findall(old, re.sub(VERSIONS_AS_VALUES, "", read_unwrapped(page)))
+    ]
+    assert not found, "move these facts to docs/older-releases/ or to the upgrade guide"
+
+
+@pytest.mark.parametrize("version", RELEASES)
+def test_the_links_that_a_release_prints_still_lead_somewhere(version):
+    for link in PRINTED_LINKS[version]:
+        name, _, anchor = link.partition("#")
+        assert (ROOT / name).is_file(), link
+        assert not anchor or anchor in anchors((ROOT / name).read_text()), link
+
+
+@pytest.mark.parametrize("page", SAFETY_STEPS)
+def test_the_upgrade_guide_has_every_safety_step(page):
+    text = read_unwrapped(DOCS / page)
+    assert [step for step in SAFETY_STEPS[page] if step not in text] == []
