@@ -4,15 +4,23 @@ import os
 import secrets
 import time
 from datetime import timedelta
+from importlib import import_module
+from importlib.util import find_spec
 from typing import Any
 
 # This is the root key of BIP 32's first test vector.
-_ROOT = (
+ROOT_KEY = (
     "xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2gZ29ESFjqJoCu1Rupje8YtGqsefD265TMg7usUDFdp6W1E"
     "GMcet8"
 )
 # Celery beat wakes the workers this often.
 _BEAT_S = 2
+
+
+def _load(app: str, name: str) -> Any:
+    """Import a module that has been in the package `evm` since 0.6.0."""
+    package = f"quorate.{app}.evm"
+    return import_module(f"{package if find_spec(package) else f'quorate.{app}'}.{name}")
 
 
 def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int) -> list[str]:
@@ -31,14 +39,13 @@ def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int
     from django.db import connection
     from django.utils import timezone
 
-    from quorate.deposits.evm import worker
     from quorate.deposits.models import VaultScan
-    from quorate.payments.evm import addresses
     from quorate.payments.models import WatchedAddress
     from vaults import services as vaults
     from vaults.actors import Actor
     from vaults.models import Curve
 
+    worker, addresses = _load("deposits", "worker"), _load("payments", "addresses")
     call_command("migrate", verbosity=0)
     actor = Actor.system("benchmark")
     organisation = vaults.create_organisation(actor=actor, name="benchmark")
@@ -50,7 +57,7 @@ def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int
         for each in tokens
     ]
     vaults.set_first_policy(actor=actor, vault=vault, changes={"book": {"tokens": entries}})
-    vault.root_keys.create(curve=Curve.SECP256K1, root_extended_public_key=_ROOT)
+    vault.root_keys.create(curve=Curve.SECP256K1, root_extended_public_key=ROOT_KEY)
     addresses.state_first_free_index(actor=actor, vault=vault, index=size)
     while addresses.watch_next_addresses():
         pass
@@ -62,8 +69,8 @@ def set_up(services: dict[str, str], chain_id: int, tokens: list[str], size: int
 
 def follow(seconds: float) -> list[tuple[int, float]]:
     """Follow the chain. Return the first new block and the end of each series of passes that had no pause."""
-    from quorate.deposits.evm import worker
 
+    worker = _load("deposits", "worker")
     ends, series = time.monotonic() + seconds, []
     while time.monotonic() < ends:
         for cursor in worker.due_cursors():
@@ -84,12 +91,11 @@ def make_pass(has_round: bool) -> int:
     """Make passes until the next pause, and return the number of addresses that the round has compared."""
     from django.utils import timezone
 
-    from quorate.deposits.evm import worker
     from quorate.deposits.models import ChainCursor, VaultScan
 
     if has_round:
         VaultScan.objects.update(check_at=timezone.now())
     ChainCursor.objects.update(look_at=timezone.now())
-    while worker.follow_chain(ChainCursor.objects.get().chain_id):
+    while _load("deposits", "worker").follow_chain(ChainCursor.objects.get().chain_id):
         pass
     return VaultScan.objects.get().check_index

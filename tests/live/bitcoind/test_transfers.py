@@ -1,0 +1,83 @@
+"""Real signer nodes verify a backend's Bitcoin transfers, and a real Bitcoin node accepts them."""
+
+from decimal import Decimal
+
+import pytest
+
+from quorate.bitcoin.models import Coin
+from tests.bitcoin_nodes import Btcd, Knots, start_node
+from tests.live.bitcoind.watch_only import read_wallet_balance
+from tests.quorate.bitcoin.conftest import BTC, Bitcoin
+from tests.quorate.payments.restore.conftest import site  # noqa: F401
+
+RULES = """
+version = 6
+[[rule]]
+types = ["Sign"]
+vaults = ["*"]
+requesters = ["{key}"]
+per_day = {{ "test BTC" = "10" }}
+action = "auto"
+"""
+
+
+@pytest.fixture(
+    params=[pytest.param(Btcd, marks=pytest.mark.story), pytest.param(Knots, marks=pytest.mark.campaign)]
+)
+def bitcoin(request, site, monkeypatch):  # noqa: F811
+    for name in site.nodes:
+        (site.holders.folder / name / "policy.toml").write_text(
+            RULES.format(key=site.pipeline.api.public_key)
+        )
+    with start_node(request.param) as node:
+        yield Bitcoin(site.pipeline, node, monkeypatch, site.sign)
+
+
+@pytest.mark.timeout(900)
+def test_deposits_payments_replacements_and_reorgs(bitcoin):
+    node, group = bitcoin.node, str(bitcoin.vault.groups.get().pk)
+
+    def replace_last_block():
+        node.reorg(1)
+        node.mine_only()
+        node.mine_only()
+        bitcoin.follow()
+
+    ann, bob = (bitcoin.allocate(name).json["address"] for name in ("ann", "bob"))
+    deposit = node.rpc("getrawtransaction", node.pay({ann: BTC // 2 + 300, bob: 2 * BTC}))
+    bitcoin.mine(1)
+    replace_last_block()
+    assert (bitcoin.total("balance"), len(bitcoin.read("deposits", "state=Reorged"))) == ("0", 2)
+    node.mine_only(deposit)
+    bitcoin.mine(2)
+    assert {each["external_id"] for each in bitcoin.read("deposits", "state=Confirmed")} == {"ann", "bob"}
+
+    # This payment has no change, so its speed-up needs another coin.
+    bumped = bitcoin.send(target_group_id=group)
+    assert bitcoin.state(bumped) == "Broadcast", bumped.state_reason
+    bump = bitcoin.replace(bumped, "speed_up", fee_rate="10")
+    assert (len(bump.inputs), node.rpc("getrawmempool")) == (2, [bump.transaction_hash])
+    bitcoin.mine(1)
+    assert bitcoin.state(bumped) == "Mined"
+    replace_last_block()
+    assert (bitcoin.state(bumped), bumped.attempts.last().refusal) == ("Broadcast", "")
+    bitcoin.mine()
+
+    too_late, in_time = (bitcoin.send(amount=each, target_group_id=group) for each in ("0.1", "0.2"))
+    cancellations = {bitcoin.replace(each, "cancel").transaction_hash for each in (too_late, in_time)}
+    assert set(node.rpc("getrawmempool")) == cancellations
+    node.mine_only(too_late.attempts.first().signed, in_time.attempts.last().signed)
+    bitcoin.mine(2)
+    transfers = bumped, too_late, in_time
+    assert (list(map(bitcoin.state, transfers)), bitcoin.paid()) == (
+        ["Confirmed", "Confirmed", "Cancelled"],
+        [0.5, 0.1],
+    )
+
+    balance = Decimal("1.900003") - Decimal(sum(each.fee_paid for each in transfers)) / BTC
+    unspent = (
+        node.rpc("gettxout", each.outpoint[:64], each.position) for each in Coin.objects.filter(spent_by=None)
+    )
+    assert Decimal(bitcoin.total("available")) == sum(each["value"] for each in unspent) == balance
+    if isinstance(node, Knots):
+        assert read_wallet_balance(node, bitcoin.vault) == balance

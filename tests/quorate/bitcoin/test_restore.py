@@ -1,0 +1,90 @@
+"""After a restore of the database, real nodes and the chain bring the Bitcoin transfers back."""
+
+import pytest
+
+from quorate.bitcoin.models import BitcoinTransfer
+from quorate.payments.restore import state
+from tests.quorate.bitcoin.conftest import BTC, PAYEE, Bitcoin
+from tests.quorate.bitcoin.simulated_node import SimulatedNode
+from tests.quorate.payments.restore.conftest import site  # noqa: F401
+
+
+@pytest.fixture
+def bitcoin(site, monkeypatch):  # noqa: F811
+    made = Bitcoin(site.pipeline, SimulatedNode(), monkeypatch, site.sign)
+    made.site = site
+    return made
+
+
+def answer(bitcoin, *names):
+    bitcoin.follow()
+    bitcoin.site.answer(*names)
+    bitcoin.follow()
+
+
+def test_lost_transfers_come_back_with_their_ids_and_pay_once(bitcoin):
+    bitcoin.fund("1", "2")
+    cancelled, unsigned = bitcoin.create(amount="0.1"), bitcoin.create(amount="0.2")
+    bitcoin.site.back_up()
+    for each in (cancelled, unsigned):
+        bitcoin.change(each, "cancel")
+    bitcoin.node.pay({bitcoin.allocate("lost").json["address"]: 5 * BTC})
+    bitcoin.mine()
+    mined = bitcoin.send(amount="4")
+    bitcoin.mine(1)
+    dropped = bitcoin.send(external_id="dropped")
+    bitcoin.node.mempool.clear()
+    bitcoin.site.restore(keeps_mark=False)
+    assert [bitcoin.post(external_id="dropped").status, bitcoin.change(unsigned, "cancel").status] == [
+        503,
+        503,
+    ]
+    assert bitcoin.allocate("new").json["error_code"] == 2029
+    bitcoin.site.answer()
+    assert "has not caught up" in state.select_open().get().waits_for
+    answer(bitcoin)
+    bitcoin.mine()
+    assert list(map(bitcoin.state, (cancelled, unsigned, mined, dropped))) == [
+        "Cancelled",
+        "held",
+        "Confirmed",
+        "held",
+    ]
+    assert bitcoin.total("reserved") == "3"
+    assert bitcoin.send(external_id="dropped") == dropped
+    assert bitcoin.change(unsigned, "cancel").json["state"] == "Cancelled"
+    bitcoin.mine()
+    assert (bitcoin.state(dropped), bitcoin.paid()) == ("Confirmed", [4, 0.5])
+
+
+def test_a_block_reveals_a_forgotten_restore_and_an_unknown_spend_needs_an_administrator(bitcoin):
+    _, other = bitcoin.fund("1", "2")
+    transfer = bitcoin.create()
+    bitcoin.site.back_up()
+    bitcoin.sign()
+    txid = bitcoin.spend_elsewhere([other], [(PAYEE, 1.9)])
+    bitcoin.mine()
+    bitcoin.site.restore(command=False, keeps_mark=False)
+    bitcoin.follow()
+    assert (bitcoin.site.is_restored, bitcoin.state(transfer)) == (True, "AwaitingApproval")
+    answer(bitcoin)
+    assert state.select_open().get().waits_for.endswith(f"transaction {txid}.")
+    bitcoin.site.end_by_hand()
+    bitcoin.follow()
+    assert bitcoin.state(transfer) == "Confirmed"
+
+
+def test_a_late_report_moves_a_repeated_id_back_to_its_anchor(bitcoin):
+    bitcoin.fund("1", "2")
+    bitcoin.site.back_up()
+    original = bitcoin.send(external_id="a")
+    bitcoin.mine()
+    bitcoin.site.restore()
+    bitcoin.follow()
+    bitcoin.site.end_by_hand()
+    repeated = bitcoin.create(external_id="a")
+    assert repeated.anchor != original.anchor
+    answer(bitcoin)
+    bitcoin.mine()
+    assert (bitcoin.state(repeated), repeated.anchor, bitcoin.paid()) == ("Confirmed", original.anchor, [0.5])
+    assert BitcoinTransfer.objects.get(is_duplicate=True).state == "Cancelled"
