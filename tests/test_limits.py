@@ -40,7 +40,7 @@ from vaults.errors import ServiceError
 from vaults.models import Node, Vault
 from vaults.services import groups
 from wire.codec.fields import WireError
-from wire.intents.sign_batch import BatchItem, SignBatch
+from wire.intents.sign_batch import BatchItem, SignBatch, SignPayload
 from wire.node_api.node_request_signature import sign_request, verify_request
 from wire.policy import address_book
 from wire.policy.address_book import AddressBook, NamedContract
@@ -151,6 +151,11 @@ LIMITS = [
     (
         "Size of all messages",
         "wire.intents.sign_batch:MAX_MESSAGE_BYTES",
+        "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
+    ),
+    (
+        "Size of all PSBTs",
+        "wire.intents.sign_batch:MAX_PSBT_BYTES",
         "test_lists_in_signed_objects_are_accepted_at_their_limit_and_refused_above_it",
     ),
     (
@@ -388,6 +393,11 @@ def batch_of(*sizes):
     return SignBatch.from_json(SignBatch("ed25519", "none", items).to_json())
 
 
+def psbt_beside(kind, size):
+    payloads = SignPayload(kind, b"x"), SignPayload("psbt", bytes(size - 1))
+    return SignBatch.from_json(SignBatch("ecdsa", "none", (BatchItem(bytes(32)),), payloads).to_json())
+
+
 def chain_of(count):
     return SignedRequestChain.parse(SignedRequestChain((SignedHttpRequest(b"x", b"y"),) * count).encode())
 
@@ -404,6 +414,8 @@ def chain_of(count):
         pytest.param(policy_with_tiers, 16, id="spending tiers"),
         pytest.param(lambda count: batch_of(*[1] * count), 64, id="messages"),
         pytest.param(lambda size: batch_of(1, size - 1), 96 * 1024, id="size of the messages"),
+        pytest.param(lambda size: psbt_beside("psbt", size), 224 * 1024, id="size of the PSBTs"),
+        pytest.param(lambda size: psbt_beside("raw", size), 96 * 1024, id="size of mixed payloads"),
         pytest.param(chain_of, 32, id="signed API requests"),
     ],
 )

@@ -11,10 +11,11 @@ from chains.decoders.solana_message import Instruction, SolanaMessageFormat
 from chains.decoders.tron import TronTransaction
 from chains.solana_token_account import TOKEN_2022_PROGRAM, TOKEN_PROGRAM
 from mpc.base58 import b58encode
+from signers.checks.rules.rule_advice import list_file_warnings
 from tests.chains.library_transactions import library_batch
 from tests.chains.psbt_builders import PAYEE, Coin
 from tests.signers.checks.bitcoin_transfers import psbt_batch, root_key, transfer_psbt
-from tests.signers.checks.local_rules import ASK, verdict
+from tests.signers.checks.local_rules import ASK, rules, verdict
 from tests.signers.node_records import description_after_sync
 from tests.signers.sign_requests import sign
 from tests.wire.builders import EXPECTED, NOW, intent, policy
@@ -130,6 +131,12 @@ def test_r35_rules_tiers_and_the_verifier_count_as_their_release_does(name):
         )
         assert vote.needed == 3 - for_verifier
     check_verifier_agrees(asked)
+
+
+def test_an_older_file_with_a_bitcoin_limit_is_told_what_it_does_not_count():
+    for version, coin, is_told in ((5, "BTC", True), (5, "ETH", False), (6, "BTC", False)):
+        file = rules({"requesters": ["*"], "per_day": {coin: "1"}}, version=version)
+        assert any("receiving addresses" in each for each in list_file_warnings(file)) == is_told
 
 
 def test_holders_see_the_solana_amounts_once():
