@@ -90,7 +90,7 @@ def _measure(chain: Chain) -> None:
     from django.core.management import call_command
     from django.db import connection
 
-    from quorate.bitcoin import addresses
+    from quorate.bitcoin import accounts, addresses
     from quorate.bitcoin.models import BitcoinAddress, BitcoinDeposit
     from quorate.bitcoin.scanning.rescans import start_rescan
     from vaults import services
@@ -109,8 +109,9 @@ def _measure(chain: Chain) -> None:
     _follow()
     medians = []
     for size in SIZES:
-        addresses.state_first_free_index(actor=actor, vault=vault, network=NETWORK, index=1000 + size)
-        _follow()
+        rows = addresses.derive_addresses(accounts.get_account(vault, NETWORK), range(1000, 1000 + size))
+        BitcoinAddress.objects.bulk_create(rows, batch_size=2000, ignore_conflicts=True)
+        del rows
         connection.cursor().execute("ANALYZE")
         scripts, samples = (
             [bytes.fromhex(each.script) for each in BitcoinAddress.objects.order_by("?")[:_DEPOSITS]],
@@ -121,7 +122,8 @@ def _measure(chain: Chain) -> None:
             samples.append(_follow())
         medians.append(statistics.median(samples))
         print(
-            f"{BitcoinAddress.objects.count()} addresses: a full block takes {medians[-1]:.3f} s ({min(samples):.3f} to {max(samples):.3f})."
+            f"{BitcoinAddress.objects.count()} addresses: a full block takes {medians[-1]:.3f} s"
+            f" ({min(samples):.3f} to {max(samples):.3f})."
         )
     print(f"The ratio is {medians[1] / medians[0]:.2f}.")
     for _ in range(max(RESCANS)):
@@ -132,7 +134,7 @@ def _measure(chain: Chain) -> None:
         tracemalloc.start()
         _follow()
         print(
-            f"A rescan of {length} small blocks allocates at most {tracemalloc.get_traced_memory()[1] / 1e6:.2f} MB."
+            f"A rescan of {length} small blocks peaks at {tracemalloc.get_traced_memory()[1] / 1e6:.2f} MB."
         )
         tracemalloc.stop()
     if BitcoinDeposit.objects.count() != len(SIZES) * _SAMPLES * _DEPOSITS + max(RESCANS):

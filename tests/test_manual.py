@@ -177,8 +177,10 @@ def test_the_settings_page_has_every_option_of_setup():
 
 # The newest migration of each app in each release, where it is not 0001.
 RELEASED_MIGRATIONS = {
-    "0.1.0": {"tss": "0002", "rpc": "zero", "cobo": "zero", "deposits": "zero", "payments": "zero"},
+    "0.1.0": {"tss": "0002", "rpc": "zero", "cobo": "zero", "deposits": "zero", "payments": "zero"}
+    | {"bitcoin": "zero"},
     "0.2.0": {"tss": "0014", "audit": "0003", "cobo": "zero", "deposits": "zero", "payments": "zero"}
+    | {"bitcoin": "zero"}
     | dict.fromkeys(("accounts", "relay", "rpc", "vaults", "waas", "webhooks"), "0002"),
 }
 

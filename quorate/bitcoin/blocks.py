@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+from chains.bitcoin.script import p2wpkh
 from chains.bitcoin.serialization import BitcoinReader
 from chains.bitcoin.transaction import TxOutput, read_witness
 from chains.decoders.effects import DecodeError
@@ -53,6 +54,10 @@ class Header:
         return hash_message("sha256d", self.raw)[::-1].hex()
 
     @property
+    def parent_hash(self) -> str:
+        return self.raw[4:36][::-1].hex()
+
+    @property
     def time(self) -> datetime:
         return datetime.fromtimestamp(int.from_bytes(self.raw[68:72], "little"), UTC)
 
@@ -63,7 +68,7 @@ class Header:
     def check(self, rules: Consensus, number: int, parent: "Header | None") -> None:
         """Raise `InvalidBlock` unless the header has its proof of work and follows `parent`."""
         easiest = _expand_target(rules.easiest_bits)
-        if parent and self.raw[4:36][::-1].hex() != parent.hash:
+        if parent and self.parent_hash != parent.hash:
             raise InvalidBlock("does not follow the block before it")
         if parent and rules.keeps_target:
             easiest = min(easiest, parent.target * (1 if number % _RETARGET_INTERVAL else _MAX_RETARGET))
@@ -79,6 +84,11 @@ class BlockTransaction(NamedTuple):
     outputs: list[TxOutput]
     raw: bytes
     stripped: bytes
+    witnesses: list[tuple[bytes, ...]]
+
+    def list_senders(self) -> set[bytes]:
+        """Return the scripts of the P2WPKH inputs, according to witnesses that no Merkle root covers."""
+        return {p2wpkh(each[1]) for each in self.witnesses if len(each) == 2}
 
 
 class Block(NamedTuple):
@@ -127,11 +137,14 @@ def _read_transaction(reader: BitcoinReader, data: bytes) -> BlockTransaction:
         reader.take(reader.read_compact_size() + 4)
     outputs = [TxOutput.read(reader) for _ in range(reader.read_compact_size())]
     body = data[start + len(prefix) : len(data) - reader.remaining]
-    for _ in range(len(inputs) if has_witnesses else 0):
-        read_witness(reader)
+    witnesses = [read_witness(reader) for _ in inputs if has_witnesses]
+    if has_witnesses and not any(witnesses):
+        raise DecodeError("the witnesses are missing")
     stripped = prefix[:4] + body + reader.take(4)
     raw = data[start : len(data) - reader.remaining]
-    return BlockTransaction(hash_message("sha256d", stripped)[::-1].hex(), inputs, outputs, raw, stripped)
+    return BlockTransaction(
+        hash_message("sha256d", stripped)[::-1].hex(), inputs, outputs, raw, stripped, witnesses
+    )
 
 
 def _expand_target(bits: int) -> int:

@@ -10,6 +10,7 @@ from django.db.models import Case, Model, Q, QuerySet, Sum, Value, When
 
 from chains.bitcoin.key_finder import P2WPKH
 from chains.bitcoin.spend import BitcoinSpend
+from chains.bitcoin.transfers import NETWORKS
 from quorate.bitcoin import accounts
 from quorate.bitcoin.blocks import format_outpoint
 from quorate.bitcoin.models import (
@@ -96,24 +97,6 @@ def list_outpoints(spend: BitcoinSpend) -> list[str]:
     return [format_outpoint(each.txid, each.index) for each in spend.psbt.transaction.inputs]
 
 
-def reserve_uploaded(request: TssRequest, **_: Any) -> None:
-    """Receive `tss.signals.psbt_uploaded`. Raises ServiceError 2029 for the coin of an open transfer."""
-    rows = BitcoinAccount.objects.filter(vault=request.vault_id).select_for_update(no_key=True).order_by("pk")
-    spends = (
-        each for each in parse_intent(request.intent).decoded_payloads if isinstance(each, BitcoinSpend)
-    )
-    outpoints = [outpoint for each in spends for outpoint in list_outpoints(each)] if rows else []
-    for reserved in map(_load_transfers_coins, rows):
-        if taken := next((each for each in outpoints if each in reserved), None):
-            raise wrong_state(
-                f"The coin {taken} is reserved for {reserved[taken]}. Spend other coins,"
-                " or cancel that transfer."
-            )
-    PsbtInput.objects.bulk_create(
-        PsbtInput(vault_id=request.vault_id, request_id=request.pk, outpoint=each) for each in outpoints
-    )
-
-
 def load_balance(account: BitcoinAccount, pool: str = "", source: str = "") -> Balance:
     """Return the balance of `select_unspent`. Raises `ProviderUnavailable` before the first scan."""
     reserved, unspent = load_reservations(account), select_unspent(account, pool, source)
@@ -130,3 +113,26 @@ def load_balance(account: BitcoinAccount, pool: str = "", source: str = "") -> B
     for change in dict(unmined.values_list("transfer__anchor", "change")).values():
         sums["pending_change"] += sum(amount for _, amount in change)
     return Balance(**sums)
+
+
+def reserve_uploaded(request: TssRequest, **_: Any) -> None:
+    """Receive `tss.signals.psbt_uploaded`. Raises ServiceError 2029 for the coin of an open transfer."""
+    rows = BitcoinAccount.objects.filter(vault=request.vault_id).select_for_update(no_key=True).order_by("pk")
+    spends = [
+        each for each in parse_intent(request.intent).decoded_payloads if isinstance(each, BitcoinSpend)
+    ]
+    outpoints = [outpoint for each in spends for outpoint in list_outpoints(each)] if rows else []
+    for account in rows:
+        reserved = _load_transfers_coins(account)
+        if taken := next((each for each in outpoints if each in reserved), None):
+            raise wrong_state(f"The coin {taken} is reserved for {reserved[taken]}. Spend other coins.")
+        # Nodes accept change on more addresses of the other types than are always watched.
+        for key in {key for each in spends for key in each.change if key}:
+            if key.path[:-2] == (key.kind.purpose, NETWORKS[account.network].coin, 0):
+                place = {"purpose": key.kind.purpose, "branch": key.path[-2], "index": key.path[-1]}
+                account.addresses.get_or_create(
+                    defaults={"script": key.kind.script(key.public).hex()}, **place
+                )
+    PsbtInput.objects.bulk_create(
+        PsbtInput(vault_id=request.vault_id, request_id=request.pk, outpoint=each) for each in outpoints
+    )

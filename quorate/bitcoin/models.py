@@ -39,7 +39,8 @@ class ScannedBlock(models.Model):
     network = models.CharField(max_length=20)
     number = models.BigIntegerField()
     header = models.CharField(max_length=160)
-    scanned_at = models.DateTimeField(default=timezone.now)
+    # This is null for the headers before the first scan, which a rescan has fetched.
+    scanned_at = models.DateTimeField(default=timezone.now, null=True, blank=True)
 
     class Meta:
         constraints: ClassVar = [
@@ -62,9 +63,8 @@ class BitcoinAccount(BaseCounter):
     # own addresses, both are null.
     first_block = models.BigIntegerField(null=True, blank=True)
     complete_from = models.DateTimeField(null=True, blank=True)
-    # A rescan reads `rescan_next`, which must follow the header `rescan_parent`, and ends at the cursor.
+    # A rescan reads this block next, and ends at the cursor.
     rescan_next = models.BigIntegerField(null=True, blank=True)
-    rescan_parent = models.CharField(max_length=160, blank=True)
     rescan_error = models.CharField(max_length=500, blank=True)
 
     def __str__(self) -> str:

@@ -1,4 +1,4 @@
-"""A client for the five methods of Bitcoin Core's RPC that the coordinator needs. None uses a wallet."""
+"""A client for the six methods of Bitcoin Core's RPC that the coordinator needs. None uses a wallet."""
 
 import json
 import math
@@ -69,6 +69,16 @@ class BitcoinProvider(FailoverClient):
             return block
 
         return self._ask(self._ranked(), "getblock", request)
+
+    def header(self, block_hash: str) -> Header:
+        def request(url: str) -> Header:
+            if (
+                header := Header(_read(url, bytes.fromhex, "getblockheader", block_hash, False))
+            ).hash != block_hash:
+                raise BadResponse("a header has another hash than was asked for")
+            return header
+
+        return self._ask(self._ranked(), "getblockheader", request)
 
     def estimate_rate(self) -> int | None:
         """Return the fee rate for the next few blocks, or None if no URL has an estimate."""

@@ -131,7 +131,8 @@ class BlockRecorder:
         for coin in spent:
             coin.spent_by, self._coins[coin.pk] = row, coin
             contributed[coin.address_id] += coin.amount
-        pools = {each.pool for each in spent}
+        # The witnesses also show the addresses of coins that are older than the records.
+        pools, senders = {each.pool for each in spent}, transaction.list_senders()
         for position, address in paid:
             coin = self._add_coin(row, transaction, position, address)
             # On a receiving address, only what the same address has contributed is change.
@@ -142,7 +143,8 @@ class BlockRecorder:
             if coin.is_change:
                 contributed[address.pk] -= coin.amount
             else:
-                self._add_deposit(row, coin, address, pays_itself=contributed[address.pk] > 0)
+                pays_itself = contributed[address.pk] > 0 or bytes.fromhex(address.script) in senders
+                self._add_deposit(row, coin, address, pays_itself=pays_itself)
 
     def _add_coin(
         self, row: MinedTransaction, transaction: BlockTransaction, position: int, address: BitcoinAddress
@@ -196,6 +198,8 @@ class BlockRecorder:
             if deposit.state in ("", DepositState.REORGED):
                 changes.set_state(deposit, DepositState.MINED)
         changes.save()
+        for row in (each for each in self._transactions if self._is_rescan and each.spent):
+            BitcoinDeposit.objects.filter(pk__in=row.coins.values("pk"), internal=False).update(internal=True)
         _set_states(
             changes,
             self._cursor,

@@ -10,7 +10,7 @@ from quorate.bitcoin.blocks import Block
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor, ScannedBlock
 from quorate.bitcoin.provider import BitcoinProvider
 from quorate.bitcoin.scanning import recording
-from quorate.bitcoin.scanning.rescans import load_header
+from quorate.bitcoin.scanning.rescans import load_header, rescan_since
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.restore import state
 from vaults.models import Curve, Vault
@@ -81,9 +81,11 @@ def _watch_new_vaults(lease: Lease[NetworkCursor]) -> None:
         lease.renew()
         addresses.watch_own_addresses(account := accounts.open_account(vault.pk, cursor.network))
         tip = load_header(cursor.network, cursor.tip_number)
-        BitcoinAccount.objects.filter(pk=account.pk).update(
-            first_block=cursor.tip_number + 1, complete_from=tip and tip.time
-        )
+        with accounts.locked(account):
+            account.first_block, account.complete_from = cursor.tip_number + 1, tip.time if tip else None
+            account.save()
+            if account.unwatched:
+                rescan_since(account, None)
 
 
 @transaction.atomic
@@ -118,6 +120,6 @@ def _undo_replaced_blocks(lease: Lease[NetworkCursor], provider: BitcoinProvider
         cursor.save(update_fields=["tip_number"])
         ScannedBlock.objects.filter(network=cursor.network, number__gt=number).delete()
         BitcoinAccount.objects.filter(network=cursor.network, rescan_next__gt=number).update(
-            rescan_next=number, rescan_parent=""
+            rescan_next=number
         )
         recording.undo_later_blocks(cursor)

@@ -46,7 +46,7 @@ def explain_unknown_spends(restore: VaultRestore) -> str:
         network__in=configured_networks(), first_block__isnull=False
     ):
         # A rescan of blocks from before the backup may take days, and is not waited for.
-        last_known = rescans.find_last_scanned(account.network, restore.complete_until) or 0
+        last_known = rescans.find_last_scanned(account.network, restore.complete_until)
         current = NetworkCursor.objects.filter(pk=account.network, caught_up_at__gte=restore.entered_at)
         if not current.exists() or (account.rescan_next is not None and account.rescan_next >= last_known):
             sentences.append(f"The scan of {account.network} has not caught up.")
@@ -132,9 +132,7 @@ def _watch_inputs(account: BitcoinAccount, spend: BitcoinSpend, request: TssRequ
                 addresses.derive_addresses(account, lost), ignore_conflicts=True
             )
             restores = account.vault.restores.filter(entered_at__gte=request.created_at)
-            rescans.rescan_since(
-                account, min((each.complete_until for each in restores), default=account.counted_at)
-            )
+            rescans.rescan_since(account, min((each.complete_until for each in restores), default=None))
 
 
 def _find_transfer(reported: BitcoinTransfer) -> BitcoinTransfer | None:

@@ -125,7 +125,8 @@ def _record_spender(transfer: BitcoinTransfer, spender: MinedTransaction, own: B
 
 def _pays(transfer: BitcoinTransfer, spender: MinedTransaction, *, is_own: bool) -> bool:
     """Return whether the transaction has the transfer's payments, in outputs that pay no other transfer."""
-    others = transfer.account.transfers.exclude(pk=transfer.pk)
+    # Another vault may have the same key, and so build the same transaction.
+    others = BitcoinTransfer.objects.exclude(pk=transfer.pk)
     owners = set(others.filter(included_hash=spender.transaction_hash, outcome=TransferState.CONFIRMED))
     if not is_own:
         signers = BitcoinAttempt.objects.filter(

@@ -221,8 +221,22 @@ groups:
         annotations:
           summary: A balance changed, and no deposit or payment was found. See the vault's Receive tab.
           runbook_url: docs/operators/alerts.md#quoratebalanceunattributed
+      - alert: QuorateBitcoinHalted
+        expr: quorate_bitcoin_halted > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A reorganisation has removed a final Bitcoin block. Deposits and transfers have stopped.
+          runbook_url: docs/operators/alerts.md#quoratebitcoinhalted
+      - alert: QuorateBitcoinScanBehind
+        expr: quorate_bitcoin_scan_delay_seconds > 600 or quorate_bitcoin_block_age_seconds > 10800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The Bitcoin scan or its RPC provider is behind, so deposits are reported late.
+          runbook_url: docs/operators/alerts.md#quoratebitcoinscanbehind
       - alert: QuorateAllocationStopped
-        expr: quorate_vaults_allocation_stopped > 0
+        expr: quorate_vaults_allocation_stopped > 0 or quorate_bitcoin_allocation_stopped > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -236,14 +250,14 @@ groups:
           summary: Transfers wait for the nodes after a restore. See `quorate manage restored status`.
           runbook_url: docs/operators/alerts.md#quoratevaultrestored
       - alert: QuorateTransferHeld
-        expr: quorate_transfers_held > 0
+        expr: quorate_transfers_held > 0 or quorate_bitcoin_transfers_held > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Transfers must be resumed or cancelled after a restore. See the vault's Overview tab.
           runbook_url: docs/operators/alerts.md#quoratetransferheld
       - alert: QuorateTransferStuck
-        expr: quorate_transfers_stuck > 0
+        expr: quorate_transfers_stuck > 0 or quorate_bitcoin_transfers_stuck > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -8,7 +8,7 @@ import pytest
 from django.conf import settings
 from django.utils import timezone
 from embit.networks import NETWORKS
-from embit.script import Script, address_to_scriptpubkey
+from embit.script import Script, Witness, address_to_scriptpubkey
 from embit.transaction import Transaction, TransactionInput, TransactionOutput
 
 from chains.bitcoin.key_finder import P2WPKH
@@ -151,9 +151,12 @@ class Bitcoin:
             each.value / BTC for each in outputs if each.script_pubkey == address_to_scriptpubkey(address)
         ]
 
-    def spend_elsewhere(self, coins, payments):
+    def spend_elsewhere(self, coins, payments, witness=()):
         """Mine a transaction of another wallet that has the vault's key, and return its id."""
-        inputs = [TransactionInput(bytes.fromhex(each[:64]), int(each[65:])) for each in coins]
+        inputs = [
+            TransactionInput(bytes.fromhex(each[:64]), int(each[65:]), witness=Witness(list(witness)))
+            for each in coins
+        ]
         outputs = [
             TransactionOutput(round(amount * BTC), address_to_scriptpubkey(to)) for to, amount in payments
         ]

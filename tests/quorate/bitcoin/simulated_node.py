@@ -71,8 +71,10 @@ class SimulatedNode(RegtestNode):
     def _getbestblockhash(self):
         return self.blocks[-1].hash
 
-    def _getblockheader(self, block_hash):
+    def _getblockheader(self, block_hash, verbose=True):
         height = self._height(block_hash)
+        if not verbose:
+            return self.blocks[height].raw[:80].hex()
         return {
             "hash": block_hash,
             "height": height,

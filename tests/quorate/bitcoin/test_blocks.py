@@ -42,6 +42,7 @@ def test_a_block_must_have_exactly_the_transactions_of_its_header():
         ([first, second], "malformed"),
         ([reward, first, second[:-1]], "malformed"),
         ([reward, first, second + b"\0"], "malformed"),
+        ([reward, first, second[:-7] + b"\0" + second[-4:]], "malformed"),
         ([], "malformed"),
     ):
         with pytest.raises(InvalidBlock, match=problem):

@@ -95,6 +95,10 @@ def test_change_is_no_deposit_and_no_customer_is_credited_twice_for_one_coin(bit
     assert found == {("2", None), ("3", "unknown_transfer"), ("1", "own_address")}
     assert not bitcoin.read("deposits", f"to={bitcoin.address(0, 1)}")[0]["creditable"]
     assert bitcoin.total("balance") == "10.9"
+    # Ann's coin is older than the records.
+    key = accounts.load_root(bitcoin.vault).derive((84, 1, 0, 0, 1000)).key
+    txid = bitcoin.spend_elsewhere([f"{'11' * 32}:0"], [(ann, 7)], witness=(bytes(72), key))
+    assert not bitcoin.read("deposits", f"transaction_hash={txid}")[0]["creditable"]
 
 
 def test_no_index_is_given_out_twice_and_skipped_addresses_are_rescanned(bitcoin, monkeypatch):
@@ -116,13 +120,16 @@ def test_no_index_is_given_out_twice_and_skipped_addresses_are_rescanned(bitcoin
     assert bitcoin.allocate("bob").json["index"] == 1001
     restore_guard.raise_mark(bitcoin.account.pk, 1040)
     assert bitcoin.allocate("eve").json["error_code"] == 2029
-    bitcoin.node.pay({bitcoin.address(1039): BTC})
+    bitcoin.node.pay({bitcoin.address(1039): BTC, bitcoin.address(1049): BTC})
     bitcoin.mine()
     with pytest.raises(CommandError, match="from 1040"):
         manage("start-allocation", "--vault", bitcoin.vault.pk, "--index", 1039)
     manage("start-allocation", "--vault", bitcoin.vault.pk, "--index", 1040)
     bitcoin.follow()
     assert (bitcoin.allocate("eve").json["index"], bitcoin.total("available")) == (1040, "1")
+    manage("start-allocation", "--vault", bitcoin.vault.pk, "--index", 1050)
+    bitcoin.follow()
+    assert bitcoin.total("available") == "2"
     BitcoinAccount.objects.update(next_index=1_000_000)
     assert "no unused address" in bitcoin.allocate("joe").json["error_message"]
 
@@ -139,6 +146,11 @@ def test_a_rescan_shows_progress_and_offers_no_coin_that_a_later_block_has_spent
         400,
         201,
     ]
+    node.overrides = {"getblockheader": lambda *_: node.blocks[2].raw[:80].hex()}
+    bitcoin.follow()
+    assert "another hash" in bitcoin.total("rescan")["error"]
+    node.overrides = {}
+    rescan(bitcoin, 1)
     worker.follow_network(NETWORK)
     assert bitcoin.total("balance", "rescan") == (
         "0.4",
@@ -151,6 +163,7 @@ def test_a_rescan_shows_progress_and_offers_no_coin_that_a_later_block_has_spent
         assert [kind for kind, _ in bitcoin.events("deposit")] == ["mined", *["confirmed"] * 3]
         rescan(bitcoin, 1)
     bitcoin.follow()
+    assert [each["amount"] for each in bitcoin.read("deposits", "internal=true")] == ["0.4"]
     monkeypatch.setattr(scanner, "MAX_FINAL_REORG", 2)
     bitcoin.mine(1)
     assert [each.transaction_hash for each in MinedTransaction.objects.filter(raw=b"")] == [spent]
@@ -184,7 +197,8 @@ def test_an_error_or_a_false_block_stops_the_scan_and_is_never_a_zero_balance(pi
     ):
         node.overrides = {method: answer}
         bitcoin.follow()
-        assert problem in bitcoin.total("error") and bitcoin.total("balance") == "1"
+        assert problem in bitcoin.total("error")
+        assert bitcoin.total("balance") == "1"
     NetworkCursor.objects.update(
         caught_up_at=NetworkCursor.objects.get().caught_up_at - accounts.MAX_SCAN_DELAY
     )
@@ -205,16 +219,22 @@ def test_a_reorg_of_a_final_block_stops_the_network_until_the_operator_accepts_i
             next(each for each in metrics.collect() if each.name == "quorate_bitcoin_halted").samples[0].value
         )
 
+    bitcoin.fund("2")
+    transfer = bitcoin.send()
     bitcoin.fund("1")
     with pytest.raises(CommandError, match="not stopped"):
-        manage("accept-reorg", "--block", 8)
+        manage("accept-reorg", "--block", 11)
     bitcoin.node.reorg(3)
     bitcoin.mine(4)
-    (deposit,) = bitcoin.read("deposits", "state=Confirmed")
+    deposit, _ = bitcoin.read("deposits", "state=Confirmed")
     assert (halted(), bitcoin.post().status) == (1, 503)
-    assert manage("accept-reorg", "--block", 8) == {"deposits": [deposit["deposit_id"]], "transfers": []}
+    assert manage("accept-reorg", "--block", 11) == {
+        "deposits": [deposit["deposit_id"]],
+        "transfers": [str(transfer.pk)],
+    }
     bitcoin.follow()
-    assert (halted(), bitcoin.total("balance"), bitcoin.events("deposit")[-1][0]) == (0, "0", "reorged")
+    assert (halted(), bitcoin.total("balance"), bitcoin.events("deposit")[-1][0]) == (0, "2", "reorged")
+    assert (bitcoin.state(transfer), list(bitcoin.node.mempool)) == ("Broadcast", [transfer.transaction_hash])
 
 
 def test_only_clients_that_ask_see_bitcoin_and_no_filter_is_ignored(bitcoin):

@@ -138,7 +138,8 @@ def test_no_answer_to_a_broadcast_ends_a_transfer(bitcoin):
     bitcoin.node.overrides = {"sendrawtransaction": refuse}
     transfer = bitcoin.send()
     bitcoin.mine()
-    assert bitcoin.state(transfer) == "Signed" and "missingorspent" in transfer.state_reason
+    assert bitcoin.state(transfer) == "Signed"
+    assert "missingorspent" in transfer.state_reason
     bitcoin.node.overrides = {}
     bitcoin.follow()
     assert (bitcoin.state(transfer), transfer.state_reason) == ("Broadcast", "")
@@ -152,7 +153,8 @@ def test_a_coin_that_is_spent_elsewhere_is_shown_at_once_and_never_replaced_sile
     anchor, second, third = bitcoin.fund("0.4", "0.3", "0.2")
     transfer = bitcoin.create()
     bitcoin.spend_elsewhere([second], [(outside_address(2), 0.2)])
-    assert bitcoin.state(transfer) == "AwaitingApproval" and second in transfer.state_reason
+    assert bitcoin.state(transfer) == "AwaitingApproval"
+    assert second in transfer.state_reason
     bitcoin.sign()
     bitcoin.mine()
     assert (bitcoin.state(transfer), transfer.attempts.count()) == ("Signed", 1)
@@ -217,7 +219,9 @@ def test_uploaded_psbts_and_transfers_respect_each_others_coins(bitcoin):
     with pytest.raises(ServiceError, match=f"reserved for transfer {transfer.pk}"):
         create_request(upload)
     bitcoin.change(transfer, "cancel")
+    (change := bitcoin.account.addresses.filter(branch=1, index=3)).delete()
     request = create_request(upload)
+    assert change.exists()
     assert f"request {request.pk}" in message(bitcoin.post())
     cancel_request(actor=SYSTEM, request=request)
     bitcoin.create()

@@ -318,3 +318,27 @@ tests:
             exp_annotations:
               summary: A wallet signer has no working second store, so one lost disk could lose wallets.
               runbook_url: docs/operators/alerts.md#quoratewalletsecondstore
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_bitcoin_halted{network="btc"}', values: "1x10"}
+      - {series: 'quorate_bitcoin_halted{network="btc-signet"}', values: "0x10"}
+    alert_rule_test:
+      - alertname: QuorateBitcoinHalted
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {network: btc, severity: critical}
+            exp_annotations:
+              summary: A reorganisation has removed a final Bitcoin block. Deposits and transfers have stopped.
+              runbook_url: docs/operators/alerts.md#quoratebitcoinhalted
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_bitcoin_scan_delay_seconds{network="btc"}', values: "700x10"}
+      - {series: 'quorate_bitcoin_scan_delay_seconds{network="btc-signet"}', values: "0x10"}
+    alert_rule_test:
+      - alertname: QuorateBitcoinScanBehind
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {network: btc, severity: warning}
+            exp_annotations:
+              summary: The Bitcoin scan or its RPC provider is behind, so deposits are reported late.
+              runbook_url: docs/operators/alerts.md#quoratebitcoinscanbehind

@@ -10,7 +10,7 @@ from quorate.bitcoin import addresses
 from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer, NetworkCursor, ScannedBlock
 from quorate.bitcoin.scanning.scanner import MAX_FINAL_REORG
 from quorate.deposits.models import DepositState
-from quorate.payments.models import OPEN_STATES
+from quorate.payments.models import OPEN_STATES, TransferState
 from vaults.management.command_helpers import (
     as_command_errors,
     find_by_id,
@@ -73,3 +73,8 @@ class Command(BaseCommand):
             state__in=OPEN_STATES
         )
         print_json(self.stdout, deposits=list(map(str, deposits)), transfers=list(map(str, transfers)))
+        # Their signatures are valid again, so they need their coins and the tracker, which announces the
+        # reorg.
+        transfers.filter(state=TransferState.CONFIRMED).update(state=TransferState.MINED)
+        transfers.filter(transaction_hash="").update(state=TransferState.AWAITING_APPROVAL)
+        transfers.update(state=TransferState.BROADCAST)
