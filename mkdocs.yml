@@ -70,6 +70,7 @@ nav:
       - operators/network.md
       - operators/high-availability.md
       - operators/deposit-scan.md
+      - operators/bitcoin.md
       - operators/monitoring.md
       - operators/retention.md
       - operators/wallet-signer.md
@@ -120,6 +121,7 @@ nav:
       - api/deposits-guide.md
       - api/transfers.md
       - api/deposits.md
+      - api/bitcoin-transfers.md
       - api/sweeps.md
       - api/statements.md
       - api/moving-from-cobo.md
@@ -178,5 +180,6 @@ nav:
       - development/architecture.md
       - development/payments.md
       - development/deposits.md
+      - development/bitcoin.md
       - development/database-access.md
       - development/testing.md
