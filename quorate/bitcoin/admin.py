@@ -62,3 +62,9 @@ class BitcoinTransferAdmin(ReadOnlyAdmin):
 class BitcoinAttemptAdmin(ReadOnlyAdmin):
     organisation_path = "transfer__organisation"
     list_display = ("created_at", "transfer", "state", "transaction_hash")
+
+
+@admin.register(models.BitcoinDayTotals)
+class BitcoinDayTotalsAdmin(ReadOnlyAdmin):
+    organisation_path = "account__vault__organisation"
+    list_display = ("account", "through")

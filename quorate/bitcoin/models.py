@@ -11,6 +11,7 @@ from chains.addresses import bitcoin_script_address
 from chains.bitcoin.transaction import BitcoinTransaction, TxOutput
 from chains.bitcoin.transfers import NETWORKS
 from foundation.runtime.models import Leased
+from foundation.runtime.trigram_index import TrigramIndex
 from quorate.deposits.models import BaseDeposit
 from quorate.payments.models import OPEN_STATES, BaseAttempt, BaseCounter, BaseTransfer
 from tss.models import TssRequest
@@ -100,6 +101,8 @@ class BitcoinAddress(models.Model):
         ]
         indexes: ClassVar = [
             models.Index(fields=["script"], name="btc_address_by_script"),
+            models.Index(fields=["pool", "id"], name="btc_address_by_pool"),
+            TrigramIndex(fields=["label"], name="btc_address_by_label"),
             models.Index(
                 fields=["account", "-created_at", "-id"],
                 condition=~Q(external_id=""),
@@ -186,6 +189,23 @@ class Coin(models.Model):
         return self.outpoint
 
 
+class BitcoinDayTotals(models.Model):
+    """A cache for statements, like `quorate.deposits.models.DayTotals`."""
+
+    account = models.ForeignKey(BitcoinAccount, on_delete=models.PROTECT, related_name="+", db_index=False)
+    through = models.DateTimeField()
+    sums = models.JSONField()
+
+    class Meta:
+        verbose_name_plural = "bitcoin day totals"
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["account", "through"], name="btc_one_total_per_time")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.account_id} on {self.through:%Y-%m-%d}"
+
+
 class PsbtInput(models.Model):
     """A coin in an uploaded PSBT. Transfers leave it alone, because they would replace that payment."""
 
@@ -216,6 +236,7 @@ class BitcoinDeposit(BaseDeposit):
             models.Index(fields=["vault", "-created_at", "-id"], name="btc_deposit_by_vault"),
             models.Index(fields=["vault", "-mined_at", "-id"], name="btc_deposit_by_block_time"),
             models.Index(fields=["transaction_hash"], name="btc_deposit_by_hash"),
+            models.Index(fields=["amount"], name="btc_deposit_by_amount"),
             models.Index(fields=["network", "state", "block_number"], name="btc_deposit_by_state"),
         ]
 

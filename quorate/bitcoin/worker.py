@@ -8,7 +8,7 @@ from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.keyed_pool import KeyedPool
 from foundation.runtime.leases import Lease, LeaseLost, unleased
-from quorate.bitcoin import addresses
+from quorate.bitcoin import addresses, statement
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor
 from quorate.bitcoin.provider import REGTEST, configured_networks
 from quorate.bitcoin.scanning import rescans, scanner
@@ -75,4 +75,5 @@ def _run_steps(lease: Lease[NetworkCursor]) -> bool:
         if account.unwatched:
             addresses.watch_skipped_addresses(account)
         has_more |= bool(account.unwatched) or rescans.continue_rescan(lease, account)
+    statement.extend_totals(lease)
     return has_more

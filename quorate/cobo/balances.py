@@ -7,15 +7,19 @@ from typing import Any
 from django.db.models import QuerySet
 from django.db.models.functions import Lower
 
+from quorate.bitcoin.accounts import get_account
+from quorate.bitcoin.coins import load_balance
+from quorate.bitcoin.representation import format_btc
 from quorate.cobo.models import WalletAddress
 from quorate.cobo.responses import CoboTokenBalance
 from quorate.deposits.evm.selectors import IS_HELD, followed_chains
 from quorate.deposits.models import AddressBalance, Deposit, DepositState
 from quorate.payments.evm import queue
+from quorate.waas.models import Wallet
 from vaults import policies
 from vaults.models import Vault
 from wire.policy.address_book import NamedToken
-from wire.signing.cobo_ids import token_name
+from wire.signing.cobo_ids import BITCOIN_NAMES, token_name
 from wire.signing.transfer_request import format_amount, list_assets
 
 
@@ -42,6 +46,14 @@ def load_balances(vault: Vault, addresses: "QuerySet[WalletAddress]") -> dict[st
         shown = {part: format_amount(amount, asset.decimals) for part, amount in amounts.items()}
         balances[name] = {"token_id": name, "balance": shown}
     return balances
+
+
+def load_bitcoin_balance(wallet: Wallet, network: str, script: str = "") -> CoboTokenBalance:
+    """Return the balance of the wallet, or of one of its addresses. Raises `ProviderUnavailable`."""
+    held = load_balance(get_account(wallet.vault, network), str(wallet.pk), script)
+    amounts = {"total": held.total, "pending": held.reserved, "locked": held.reserved, "frozen": 0}
+    shown = {part: format_btc(amount) for part, amount in amounts.items()}
+    return {"token_id": BITCOIN_NAMES[network], "balance": shown | {"available": format_btc(held.available)}}
 
 
 def _add_up(rows: "QuerySet[Any]", column: str) -> Counter[tuple[int, str]]:

@@ -12,6 +12,8 @@ _FIELDS = {
     "external_id": "request_id",
     "target_group_id": "source.mpc_used_key_share_holder_group",
     "type": "fee.fee_type",
+    "fee_rate": "fee.fee_rate",
+    "max_fee": "fee.max_fee_amount",
     "gas": "fee.gas_limit",
     "max_fee_per_gas": "fee",
     "max_priority_fee_per_gas": "fee.max_priority_fee_per_gas",

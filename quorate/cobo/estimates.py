@@ -4,9 +4,15 @@ import secrets
 from dataclasses import dataclass, replace
 from typing import Annotated
 
+from chains.bitcoin.script import p2wpkh
+from chains.bitcoin.transfers import DUST
 from chains.decoders.ethereum import DYNAMIC_FEE, LEGACY
+from quorate.bitcoin.models import BitcoinTransfer
+from quorate.bitcoin.naming import format_script
+from quorate.bitcoin.representation import format_btc, format_rate
+from quorate.bitcoin.transfers import replacement
 from quorate.cobo import orders, selectors
-from quorate.cobo.drafts import order_transfer
+from quorate.cobo.drafts import order_bitcoin, order_transfer
 from quorate.cobo.models import Wallet
 from quorate.cobo.representation import describe_prices, fee_type
 from quorate.cobo.responses import CoboFeeEstimate
@@ -15,13 +21,15 @@ from quorate.payments.attempts import find_newest
 from quorate.payments.evm import fees
 from quorate.payments.evm.preparation import prepare_transfers
 from quorate.payments.evm.replacement import prepare_replacement
+from quorate.payments.models import Transfer
 from vaults import policies
 from vaults.errors import invalid, wrong_state
 from vaults.models import Organisation
 from wire.codec.record import Id, text
 from wire.signing import cobo_ids
 from wire.signing import cobo_request as bodies
-from wire.signing.fee_bump import DEFAULT_RISE, raise_fees
+from wire.signing.cobo_bitcoin import CoboBitcoinTransfer, UtxoDestination, UtxoOutput, UtxoSource
+from wire.signing.fee_bump import DEFAULT_RISE, fee_increase, raise_fees
 from wire.signing.transfer_request import format_amount
 
 _TYPES = {bodies.EIP_1559: DYNAMIC_FEE, bodies.LEGACY_FEE: LEGACY}
@@ -67,6 +75,47 @@ class CoboCallEstimate(_Estimate):
         )
 
 
+@dataclass(frozen=True, kw_only=True)
+class CoboBitcoinEstimate(_Estimate):
+    request_type: Annotated[str, bodies.only("Transfer")]
+    token_id: Annotated[str, bodies.only(*selectors.BITCOIN_NETWORKS)]
+    source: UtxoSource
+    fee_type: Annotated[str, bodies.only("UTXO")] = ""
+    destination: UtxoDestination | None = None
+
+    def complete(self) -> CoboBitcoinTransfer:
+        """Return a transfer, by default of the smallest amount to an address that the vault does not have."""
+        unused = format_script(selectors.BITCOIN_NETWORKS[self.token_id], p2wpkh(b""))
+        to = self.destination or UtxoDestination("Address", (UtxoOutput(unused, format_btc(DUST)),))
+        return CoboBitcoinTransfer(request_id="", source=self.source, token_id=self.token_id, destination=to)
+
+
+def estimate_bitcoin_fee(organisation: Organisation, body: CoboBitcoinEstimate) -> CoboFeeEstimate:
+    """Ask the RPC provider, outside any transaction. Raises ServiceError or WireError."""
+    wallet = selectors.get_wallet(organisation, body.source.wallet_id)
+    order = order_bitcoin(wallet, body.complete())
+    if body.replaced_transaction_id:
+        transfer = orders.get_transfer(
+            entry := selectors.get_entry(organisation, body.replaced_transaction_id)
+        )
+        if (
+            not isinstance(transfer, BitcoinTransfer)
+            or (entry.wallet_id, entry.token_id) != (wallet.pk, body.token_id)
+            or order.terms.source.hex() not in ("", transfer.source)
+            or (body.destination and order.terms.payments != transfer.payments)
+        ):
+            raise invalid("replaced_transaction_id", "has another source, destination or token_id")
+        funding = replacement.fund_replacement(replacement.prepare_replacement(transfer, cancels=False))
+        rate = -(-funding.fee * 1000 // funding.virtual_size)
+    else:
+        funding = order.preview(rate := order.choose_rate())
+    usual, fast = (
+        {"fee_rate": format_rate(each), "fee_amount": format_btc(-(-funding.fee * each // rate))}
+        for each in (rate, rate + fee_increase(rate, DEFAULT_RISE))
+    )
+    return {"fee_type": "UTXO", "token_id": body.token_id, "slow": usual, "recommended": usual, "fast": fast}
+
+
 def estimate_fee(
     organisation: Organisation, body: CoboTransferEstimate | CoboCallEstimate
 ) -> CoboFeeEstimate:
@@ -76,7 +125,8 @@ def estimate_fee(
     coin = cobo_ids.chain_name(ordered.chain_id)
     if body.replaced_transaction_id:
         entry = selectors.get_entry(organisation, body.replaced_transaction_id)
-        transfer = orders.get_transfer(entry)
+        if not isinstance(transfer := orders.get_transfer(entry), Transfer):
+            raise invalid("replaced_transaction_id", "has another chain")
         old = find_newest(list(transfer.attempts.all())).transaction
         if (entry.wallet_id, entry.chain_id, fee_type(old)) != (
             wallet.pk,

@@ -9,6 +9,7 @@ from django.db.models import Q
 from django.utils import timezone
 
 from foundation.runtime.models import Leased
+from quorate.bitcoin.models import BitcoinAddress, BitcoinDeposit, BitcoinTransfer
 from quorate.deposits.models import Deposit
 from quorate.payments.models import Transfer, WatchedAddress
 from tss.models import TssRequest
@@ -16,7 +17,7 @@ from vaults.models import ApiKey, Organisation, Vault
 
 
 class Wallet(models.Model):
-    """A named set of a vault's EVM addresses."""
+    """A named set of a vault's addresses. Its Bitcoin addresses and coins have its id as their `pool`."""
 
     id = models.UUIDField(primary_key=True, editable=False)  # See `cobo_ids.derive_wallet_id`.
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+")
@@ -25,6 +26,10 @@ class Wallet(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+    @property
+    def bitcoin_addresses(self) -> "models.QuerySet[BitcoinAddress]":
+        return BitcoinAddress.objects.filter(pool=str(self.pk)).select_related("account")
 
 
 class WalletAddress(models.Model):
@@ -61,6 +66,12 @@ class Entry(models.Model):
     transfer = models.ForeignKey(Transfer, on_delete=models.PROTECT, null=True, related_name="+")
     request = models.OneToOneField(TssRequest, on_delete=models.PROTECT, null=True, related_name="+")
 
+    bitcoin_deposit = models.ForeignKey(
+        BitcoinDeposit, on_delete=models.PROTECT, null=True, related_name="+", db_index=False
+    )
+    bitcoin_transfer = models.ForeignKey(
+        BitcoinTransfer, on_delete=models.PROTECT, null=True, related_name="+", db_index=False
+    )
     # These are in Cobo's format, and are fields of `responses.CoboTransaction`, as is all of `details`.
     type = models.CharField(max_length=16)
     chain_id = models.CharField(max_length=32)
@@ -88,7 +99,11 @@ class Entry(models.Model):
 
     @property
     def is_drop(self) -> bool:
-        return self.transfer_id not in (None, self.pk)
+        return (self.transfer_id or self.bitcoin_transfer_id) not in (None, self.pk)
+
+    @property
+    def any_transfer(self) -> Transfer | BitcoinTransfer | None:
+        return self.transfer or self.bitcoin_transfer
 
 
 def drop_id(transfer_id: uuid.UUID) -> uuid.UUID:

@@ -3,6 +3,7 @@
 Programs may rely on the other values of release 0.5.0, so those stay the default.
 """
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from uuid import UUID
@@ -93,7 +94,9 @@ def translate_errors(organisation_id: UUID, action: str = "") -> Iterator[None]:
         if isinstance(error, MissingGas):
             error.code = ErrorCode.INSUFFICIENT_GAS
         elif error.code == ErrorCode.INVALID:
-            error.code = _INVALID_FIELDS.get(error.field, error.code)
+            error.code = _INVALID_FIELDS.get(
+                re.sub(r"utxo_outputs\[\d+\]", "account_output", error.field), error.code
+            )
         elif error.code == ErrorCode.WRONG_STATE:
             error.code = _REFUSED_ACTIONS.get(action, error.code)
         raise

@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Callable
-from contextlib import nullcontext
 from dataclasses import asdict
 from hashlib import sha256
 from typing import Any
@@ -13,14 +12,19 @@ from django.db.models import F
 
 from chains.decoders.ethereum import DYNAMIC_FEE
 from foundation.runtime import db_clock, task_queue
+from quorate.bitcoin.models import BitcoinTransfer
+from quorate.bitcoin.provider import BitcoinProvider
+from quorate.bitcoin.representation import format_btc
+from quorate.bitcoin.transfers import replacement as bitcoin_replacement
 from quorate.cobo import callbacks, statuses
 from quorate.cobo.drafts import GAS_CATEGORY, Draft, describe_labels
 from quorate.cobo.models import Callback, Entry, Order, drop_id
 from quorate.cobo.publishing import publish, publish_transfer
-from quorate.cobo.representation import describe_output
+from quorate.cobo.representation import describe_output, describe_outputs
 from quorate.payments import restore_guard
 from quorate.payments.attempts import cancel_if_unsigned
-from quorate.payments.evm import fees, replacement, services
+from quorate.payments.drivers import get_driver, list_drivers
+from quorate.payments.evm import fees, replacement
 from quorate.payments.models import AttemptState, Transfer
 from quorate.payments.restore.detection import count_on_commit
 from quorate.payments.restore.state import require_not_restored
@@ -29,6 +33,8 @@ from tss.services import cancel_request
 from vaults.actors import Actor
 from vaults.errors import ServiceError, duplicate, invalid, wrong_state
 from vaults.models import ApiKey
+from wire.signing.bitcoin_request import BitcoinTransferRequest
+from wire.signing.cobo_bitcoin import CoboBitcoinReplacement
 from wire.signing.cobo_request import CoboBody, CoboReplacement
 from wire.signing.fee_bump import is_empty_transaction
 from wire.signing.signed_request import SignedHttpRequest
@@ -43,11 +49,14 @@ SCOPES = {
 # A retry may have estimated its fee again, so only these fields of a new transaction must be the same.
 _TERMS = ("source", "destination", "chain_id", "token_id")
 _MAX_FEE_FACTOR = 3
+_UNCHECKED = "because the callback does not check a replacement. To offer more, use the web console"
+AnyReplacement = CoboReplacement | CoboBitcoinReplacement
+_Prepared = replacement.PreparedReplacement | bitcoin_replacement.PreparedReplacement
 
 
 def build_order(api_key: ApiKey, action: str, body: CoboBody) -> Order:
     terms = [action, *map(asdict(body).get, _TERMS)]
-    if isinstance(body, CoboReplacement):
+    if isinstance(body, AnyReplacement):
         terms.append(asdict(body.fee))
     if GAS_CATEGORY in body.category_names:
         terms.append(GAS_CATEGORY)
@@ -77,9 +86,11 @@ def place_once(order: Order, place: Callable[[], UUID]) -> UUID:
 
 
 def _save(order: Order, entry: Entry) -> None:
-    others = Transfer.objects.filter(organisation=order.organisation, external_id=order.request_id)
-    if other := others.first():
-        raise duplicate("request_id", f"is the external_id of transfer {other.pk}")
+    for driver in list_drivers():
+        if other := driver.transfers.filter(
+            organisation=order.organisation, external_id=order.request_id
+        ).first():
+            raise duplicate("request_id", f"is the external_id of transfer {other.pk}")
     requests = TssRequest.objects.filter(organisation=order.organisation, external_id=order.request_id)
     # The exclusion lets SQLite use the partial index.
     if found := requests.exclude(external_id="").values_list("pk", flat=True)[:1]:
@@ -92,21 +103,16 @@ def submit(order: Order, draft: Draft) -> UUID:
     """Carry out a new order, or store it until the organisation's callback has approved it."""
     entry, actor = draft.entry, Actor.of_api_key(order.api_key)
     order.callback_url = callbacks.find_url(order.api_key)
-    ordered = draft.payment[0] if draft.payment else None
     # Under this lock, a native transfer with the same id either is visible here or will see the order.
-    with (
-        services.locked_account(ordered.vault, ordered.chain_id, ordered.sender) if ordered else nullcontext()
-    ):
-        if ordered and (
-            same := services.find_existing(ordered.vault, ordered.chain_id, ordered.sender, ordered.orders)
-        ):
-            if not Entry.objects.filter(pk=same[0].pk).exists():
-                with replacement.locked_transfer(same[0]):
-                    publish_transfer(same[0])
-            return same[0].pk
+    with draft.lock_account() as same:
+        if same:
+            if not Entry.objects.filter(pk=same.pk).exists():
+                with get_driver(same).lock(same):
+                    publish_transfer(same)
+            return same.pk
         order.signed_call = draft.signed_call.to_json() if order.callback_url else None
         order.database_identity = restore_guard.database_identity() if order.callback_url else ""
-        order.look_at = db_clock.now() if order.callback_url or not ordered else None
+        order.look_at = db_clock.now() if order.callback_url or not draft.payment else None
         entry.save(force_insert=True)
         _save(order, entry)
         with transaction.atomic():
@@ -151,35 +157,57 @@ def cancel(actor: Actor, entry: Entry) -> None:
         raise wrong_state("Signing has begun, so the transaction cannot be cancelled. Drop it instead.")
 
 
-def get_transfer(entry: Entry) -> Transfer:
-    if entry.is_drop:
-        raise wrong_state(f"This is a drop. To raise its fee, drop transaction {entry.transfer_id} again.")
-    if entry.transfer is None:
+def get_transfer(entry: Entry) -> Transfer | BitcoinTransfer:
+    if (transfer := entry.any_transfer) is None:
         raise wrong_state(f"This is not possible for a {entry.type} with the status {entry.status}.")
-    return entry.transfer
+    if entry.is_drop:
+        raise wrong_state(f"This is a drop. To raise its fee, drop transaction {transfer.pk} again.")
+    return transfer
 
 
-def prepare_replacement(
-    entry: Entry, body: CoboReplacement, *, drops: bool
-) -> replacement.PreparedReplacement:
+def prepare_replacement(entry: Entry, body: AnyReplacement, *, drops: bool) -> _Prepared:
     """Ask the RPC provider, outside any transaction. Raises ServiceError or WireError."""
     transfer = get_transfer(entry)
     signed = transfer.attempts.filter(state__in=(AttemptState.SIGNED, AttemptState.LOST)).last()
     if signed is None:
         raise wrong_state("The transaction is not signed, so it can only be cancelled.")
+    if (source := body.source) and not (
+        source.wallet_id.lower() == str(entry.wallet_id)
+        and (
+            isinstance(transfer, BitcoinTransfer)
+            or source.address.hex() in ("", transfer.account.address[2:].lower())
+        )
+        and source.group_id in ("", str(signed.request.target_group_id))
+    ):
+        raise invalid("source", "must be that of the replaced transaction")
+    prepare: Callable[..., _Prepared] = _prepare_evm if entry.transfer else _prepare_bitcoin
+    return prepare(
+        transfer, body, drops, Callback.objects.filter(organisation=entry.organisation_id).exists()
+    )
+
+
+def _prepare_bitcoin(
+    transfer: BitcoinTransfer, body: CoboBitcoinReplacement, drops: bool, is_limited: bool
+) -> _Prepared:
+    network, first = transfer.account.network, transfer.attempts.earliest("id")
+    named = body.resolve(BitcoinTransferRequest(network, (), "", source=bytes.fromhex(transfer.source)))
+    prepared = bitcoin_replacement.prepare_replacement(transfer, cancels=drops, fees=named)
+    if is_limited:
+        market = (BitcoinProvider(network).estimate_rate() or 0) * first.virtual_size // 1000
+        limit = _MAX_FEE_FACTOR * max(first.fee, market)
+        if bitcoin_replacement.fund_replacement(prepared).fee > limit:
+            raise invalid("fee", f"must come to at most {format_btc(limit)} BTC, {_UNCHECKED}")
+    return prepared
+
+
+def _prepare_evm(transfer: Transfer, body: CoboReplacement, drops: bool, is_limited: bool) -> _Prepared:
     if drops and is_empty_transaction(
         transfer.attempts.all()[0].transaction, bytes.fromhex(transfer.account.address[2:])
     ):
         raise wrong_state("The transaction does nothing, so there is nothing to drop. Speed it up instead.")
-    if (source := body.source) and not (
-        source.wallet_id.lower() == str(entry.wallet_id)
-        and source.address.hex() in ("", transfer.account.address[2:].lower())
-        and source.group_id in ("", str(signed.request.target_group_id))
-    ):
-        raise invalid("source", "must be that of the replaced transaction")
     named = body.fee.resolve(transfer.account.chain_id)
     prepared = replacement.prepare_replacement(transfer, cancels=drops, named=named)
-    if Callback.objects.filter(organisation=entry.organisation_id).exists():
+    if is_limited:
         _limit_fee(prepared, named)
     return prepared
 
@@ -199,19 +227,14 @@ def _limit_fee(prepared: replacement.PreparedReplacement, named: FeeChoice) -> N
         ("gas_limit", named.gas, max(first.gas, prepared.estimate or 0, fees.OFFLINE_GAS)),
     ):
         if (value or 0) > (limit := _MAX_FEE_FACTOR * usual):
-            raise invalid(
-                f"fee.{name}",
-                f"must be at most {limit}, because the callback does not check a replacement. To offer more,"
-                " use the web console",
-            )
+            raise invalid(f"fee.{name}", f"must be at most {limit}, {_UNCHECKED}")
 
 
-def replace(
-    order: Order, body: CoboReplacement, prepared: replacement.PreparedReplacement, call: SignedHttpRequest
-) -> UUID:
+def replace(order: Order, body: AnyReplacement, prepared: _Prepared, call: SignedHttpRequest) -> UUID:
     """Request a speed-up, which stays the same transaction, or a drop, which is a second one."""
     actor, labels = Actor.of_api_key(order.api_key), describe_labels(body)
-    replacement.replace_transfer(prepared, actor=actor, description=body.description, signed_call=call)
+    pipeline = replacement if isinstance(body, CoboReplacement) else bitcoin_replacement
+    pipeline.replace_transfer(prepared, actor=actor, description=body.description, signed_call=call)
     entry = Entry.objects.get(pk=prepared.transfer.pk)
     if prepared.cancels:
         entry = _find_or_create_drop(entry, labels)
@@ -227,13 +250,16 @@ def _find_or_create_drop(dropped: Entry, labels: dict[str, Any]) -> Entry:
         pk=drop_id(dropped.pk),
         organisation_id=dropped.organisation_id,
         wallet_id=dropped.wallet_id,
-        transfer_id=dropped.pk,
+        transfer_id=dropped.transfer_id,
+        bitcoin_transfer_id=dropped.bitcoin_transfer_id,
         defaults={"type": "Withdrawal", "chain_id": dropped.chain_id, "token_id": dropped.chain_id},
     )
     if is_new:
         drop.details = labels | {
             "source": source,
-            "destination": describe_output(source["address"], "0"),
+            "destination": describe_output(source["address"], "0")
+            if dropped.transfer_id
+            else describe_outputs([]),
             "replacement": {"replaced_type": "Drop", "replaced_transaction_id": str(dropped.pk)},
         }
         publish(drop, statuses.AWAITING_HOLDERS)

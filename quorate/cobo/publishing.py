@@ -6,25 +6,29 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef
+from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from foundation.events import outbox
+from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer, NetworkCursor
+from quorate.bitcoin.naming import format_script
+from quorate.bitcoin.representation import format_btc, serialize_transfer
 from quorate.cobo import opt_in, statuses
-from quorate.cobo.models import Entry, Order, Wallet, WalletAddress
-from quorate.cobo.representation import describe_output, describe_source, serialize_entry
+from quorate.cobo.models import Entry, Order, Wallet, WalletAddress, drop_id
+from quorate.cobo.representation import describe_output, describe_outputs, describe_source, serialize_entry
 from quorate.cobo.selectors import select_address
 from quorate.cobo.wallets import SUBTYPE, TYPE
 from quorate.deposits.models import ChainCursor, Deposit
 from quorate.deposits.representation import find_transfer
-from quorate.payments.models import Transfer
+from quorate.payments.models import BaseTransfer, Transfer
 from tss.documents import parse_intent
 from tss.requests.writes import batched_request_writes
 from vaults.errors import duplicate
-from wire.signing.cobo_ids import chain_name, token_name
+from wire.signing.cobo_ids import BITCOIN_NAMES, chain_name, token_name
 from wire.signing.transfer_request import format_amount
 
 _BATCH = 200
+_KIND = {"wallet_type": TYPE, "wallet_subtype": SUBTYPE}
 
 
 def publish(entry: Entry, status: statuses.Status) -> None:
@@ -53,23 +57,45 @@ def publish(entry: Entry, status: statuses.Status) -> None:
         )
 
 
-def publish_transfer(transfer: Transfer, **_: Any) -> None:
+def publish_transfer(transfer: Transfer | BitcoinTransfer, **_: Any) -> None:
     """Receive `transfer_changed`. Raises ServiceError 2040 for a new transfer with an order's id."""
     if transfer.external_id and not transfer.version:
         orders = Order.objects.filter(organisation=transfer.organisation_id, request_id=transfer.external_id)
         if order := orders.exclude(entry=transfer.pk).first():
             raise duplicate("external_id", f"is the request_id of transaction {order.entry_id}")
+    # The caller may have prefetched attempts that have changed since, so the entry has a fresh copy.
+    entry = _link_evm(transfer) if isinstance(transfer, Transfer) else _link_bitcoin(transfer)
+    if entry and (fresh := entry.any_transfer):
+        publish(entry, statuses.of_transfer(fresh))
+        if "replacement" in entry.details:
+            publish(Entry.objects.get(pk=drop_id(entry.pk)), statuses.of_drop(fresh))
+
+
+def _link_evm(transfer: Transfer) -> Entry | None:
     owner = select_address(transfer.account.address).filter(watched__vault=transfer.vault_id).first()
     if owner is None:
-        return
-    # The caller may have prefetched attempts that have changed since.
+        return None
     transfer = Transfer.objects.select_related("account").prefetch_related("attempts").get(pk=transfer.pk)
     entry = Entry.objects.filter(pk=transfer.pk).first() or _describe_native(transfer, owner.wallet_id)
     entry.transfer = transfer
-    publish(entry, statuses.of_transfer(transfer))
-    if "replacement" in entry.details:
-        drop = Entry.objects.exclude(pk=entry.pk).get(transfer=transfer)
-        publish(drop, statuses.of_drop(transfer))
+    return entry
+
+
+def _link_bitcoin(transfer: BitcoinTransfer) -> Entry | None:
+    """Return the entry. A native transfer is listed in the wallet with its largest coin, if there is one."""
+    if (entry := Entry.objects.filter(pk=transfer.pk).first()) is None:
+        inputs = {each for listed in transfer.attempts.values_list("inputs", flat=True) for each in listed}
+        coins = transfer.account.coins.filter(outpoint__in=inputs).exclude(pool="").order_by("amount")
+        pool = transfer.pool or coins.values_list("pool", flat=True).last()
+        # A restore may have lost the wallet, or the payments of a cancelled transfer.
+        if not (pool and transfer.outputs and Wallet.objects.filter(pk=pool).exists()):
+            return None
+        network = transfer.account.network
+        entry = _start_entry(transfer, UUID(pool), format_script(network, bytes.fromhex(transfer.source)))
+        entry.chain_id = entry.token_id = BITCOIN_NAMES[network]
+        entry.details["destination"] = describe_outputs(serialize_transfer(transfer)["outputs"])
+    entry.bitcoin_transfer = BitcoinTransfer.objects.prefetch_related("attempts").get(pk=transfer.pk)
+    return entry
 
 
 def _describe_native(transfer: Transfer, wallet_id: UUID) -> Entry:
@@ -82,21 +108,29 @@ def _describe_native(transfer: Transfer, wallet_id: UUID) -> Entry:
         "value": amount,
         "calldata": f"0x{transfer.data}",
     }
+    entry = _start_entry(transfer, wallet_id, transfer.account.address)
+    entry.type = "ContractCall" if is_call else "Withdrawal"
+    entry.chain_id, entry.token_id = (
+        chain_name(chain_id),
+        token_name(chain_id, transfer.token, transfer.asset),
+    )
+    entry.details["destination"] = call if is_call else describe_output(to, amount)
+    entry.details["cobo_category"] = _categorize(transfer)
+    return entry
+
+
+def _start_entry(transfer: BaseTransfer, wallet_id: UUID, sender: str) -> Entry:
     requester = parse_intent(transfer.attempts.all()[0].request.intent).requester
     return Entry(
         pk=transfer.pk,
         organisation_id=transfer.organisation_id,
         wallet_id=wallet_id,
-        type="ContractCall" if is_call else "Withdrawal",
-        chain_id=chain_name(chain_id),
-        token_id=token_name(chain_id, transfer.token, transfer.asset),
+        type="Withdrawal",
         details={
             "request_id": transfer.external_id,
             "description": transfer.description,
             "initiator_type": "Web" if requester.kind == "member" and not requester.api_key else "API",
-            "source": describe_source(wallet_id, transfer.account.address),
-            "destination": call if is_call else describe_output(to, amount),
-            "cobo_category": _categorize(transfer),
+            "source": describe_source(wallet_id, sender),
         },
     )
 
@@ -126,36 +160,60 @@ def publish_deposits(ids: Sequence[UUID], **_: Any) -> None:
             publish(entry, statuses.of_deposit(deposit))
 
 
-def publish_missed_deposits(wallet: Wallet, first: int, last: int, since: datetime) -> int:
+def publish_bitcoin_deposits(ids: Sequence[UUID], **_: Any) -> None:
+    """Receive `deposits_changed`."""
+    deposits = BitcoinDeposit.objects.filter(pk__in=ids).exclude(address__pool="")
+    entries = Entry.objects.in_bulk(ids)
+    with batched_request_writes():
+        for deposit in deposits.select_related("address__account").order_by("block_number", "position"):
+            entry = entries.get(deposit.pk) or Entry(pk=deposit.pk, organisation_id=deposit.organisation_id)
+            entry.wallet_id, entry.bitcoin_deposit, entry.type = (
+                UUID(deposit.address.pool),
+                deposit,
+                "Deposit",
+            )
+            entry.chain_id = entry.token_id = BITCOIN_NAMES[deposit.network]
+            entry.details = _describe_receipt(
+                entry.wallet_id, deposit.address.address, format_btc(deposit.amount)
+            )
+            entry.details["destination"]["tx_info"] = {"vout_n": deposit.position}
+            entry.details["source"] |= _KIND if deposit.internal else {}
+            publish(entry, statuses.of_deposit(deposit))
+
+
+def publish_missed_deposits(wallet: Wallet, first: int, last: int, since: datetime, network: str = "") -> int:
     """Publish the unlisted deposits to the wallet's addresses with these indexes, and return their number."""
-    watched = wallet.addresses.filter(watched__index__range=(first, last)).values("watched")
-    deposits = Deposit.objects.filter(address__in=watched, mined_at__gte=since)
+    deposits: QuerySet[Any] = (
+        BitcoinDeposit.objects.filter(address__pool=str(wallet.pk), network=network)
+        if network
+        else Deposit.objects.filter(address__in=wallet.addresses.values("watched"))
+    )
+    deposits = deposits.filter(address__index__range=(first, last), mined_at__gte=since)
     missed, count = deposits.exclude(Exists(Entry.objects.filter(pk=OuterRef("pk")))).order_by("mined_at"), 0
     while oldest := missed.first():
+        chain = Q(network=network) if network else Q(chain_id=oldest.chain_id)
         with transaction.atomic():
             # The chain's worker takes this lock for each change of a deposit.
-            ChainCursor.objects.select_for_update().filter(chain_id=oldest.chain_id).first()
-            ids = list(missed.filter(chain_id=oldest.chain_id).values_list("pk", flat=True)[:_BATCH])
-            publish_deposits(ids)
+            (NetworkCursor if network else ChainCursor).objects.select_for_update().filter(chain).first()
+            ids = list(missed.filter(chain).values_list("pk", flat=True)[:_BATCH])
+            (publish_bitcoin_deposits if network else publish_deposits)(ids)
         count += len(ids)
     return count
 
 
 def _describe_deposit(deposit: Deposit, wallet_id: UUID) -> dict[str, Any]:
-    kind = {"wallet_type": TYPE, "wallet_subtype": SUBTYPE}
-    source = {"source_type": "DepositFromAddress", "addresses": [deposit.sender]}
+    amount = format_amount(deposit.amount, deposit.decimals)
+    details = _describe_receipt(wallet_id, deposit.address.checksummed, amount, deposit.sender)
     if deposit.internal:
         sender = select_address(deposit.sender).filter(watched__vault=deposit.vault_id).first()
-        source |= kind | ({"wallet_id": str(sender.wallet_id)} if sender else {})
+        details["source"] |= _KIND | ({"wallet_id": str(sender.wallet_id)} if sender else {})
+    return details | {"cobo_category": _categorize(find_transfer(deposit))}
+
+
+def _describe_receipt(wallet_id: UUID, address: str, amount: str, *senders: str) -> dict[str, Any]:
+    destination = {"wallet_id": str(wallet_id), **_KIND, "address": address, "amount": amount}
     return {
         "initiator_type": "External",
-        "source": source,
-        "destination": {
-            "destination_type": "DepositToAddress",
-            "wallet_id": str(wallet_id),
-            **kind,
-            "address": deposit.address.checksummed,
-            "amount": format_amount(deposit.amount, deposit.decimals),
-        },
-        "cobo_category": _categorize(find_transfer(deposit)),
+        "source": {"source_type": "DepositFromAddress", "addresses": list(senders)},
+        "destination": {"destination_type": "DepositToAddress", **destination},
     }

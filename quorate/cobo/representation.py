@@ -1,19 +1,24 @@
 """Serialization of transactions, for API responses, webhook events and callbacks."""
 
+from collections.abc import Iterable
 from typing import Any, cast
 from uuid import UUID
 
+from chains.bitcoin.transfers import DECIMALS
 from chains.decoders.ethereum import DYNAMIC_FEE, EvmTransaction
+from quorate.bitcoin.models import BitcoinTransfer
+from quorate.bitcoin.representation import format_btc, format_rate
+from quorate.bitcoin.responses import BitcoinOutput
 from quorate.cobo.models import Entry
 from quorate.cobo.opt_in import show_status
 from quorate.cobo.responses import CoboTransaction
 from quorate.cobo.statuses import FINAL_EVENTS, RESTORED
 from quorate.cobo.wallets import SUBTYPE
-from quorate.deposits.models import Deposit, DepositState
+from quorate.deposits.models import BaseDeposit, Deposit, DepositState
 from quorate.deposits.representation import serialize_deposit
 from quorate.payments.attempts import find_newest
 from quorate.payments.evm.representation import find_delay
-from quorate.payments.models import AttemptState, Transfer, TransferState
+from quorate.payments.models import AttemptState, BaseTransfer, Transfer, TransferState
 from tss.ceremonies import signatures
 from tss.models import OPEN_STATES, Refusal
 from tss.representation import milliseconds
@@ -30,7 +35,7 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
         "status": show_status(entry),
         "sub_status": entry.sub_status,
         "state_reason": entry.reason,
-        "held": entry.transfer.held if entry.transfer else entry.reason == RESTORED.reason,
+        "held": entry.any_transfer.held if entry.any_transfer else entry.reason == RESTORED.reason,
         "failed_reason": FINAL_EVENTS.get(entry.status) == "failed" and entry.reason,
         "chain_id": entry.chain_id,
         "token_id": entry.token_id,
@@ -39,16 +44,17 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
     }
     if entry.status not in FINAL_EVENTS:
         fields |= _explain_wait(entry)
-    if deposit := entry.deposit:
+    if deposit := entry.deposit or entry.bitcoin_deposit:
         block = deposit.state != DepositState.REORGED and _describe_block(deposit)
         fields |= {"transaction_hash": deposit.transaction_hash, "block_info": block}
-        native = serialize_deposit(deposit)
-        fields |= {
-            "creditable": native["creditable"],
-            "not_creditable_reason": native["not_creditable_reason"],
-        }
-    elif entry.transfer:
-        fields |= _describe_progress(entry, entry.transfer)
+        reason = (
+            serialize_deposit(deposit)["not_creditable_reason"]
+            if isinstance(deposit, Deposit)
+            else deposit.not_creditable_reason
+        )
+        fields |= {"creditable": not reason, "not_creditable_reason": reason}
+    elif entry.any_transfer:
+        fields |= _describe_progress(entry, entry.any_transfer)
     elif with_signature and (request := entry.request) and entry.status == "Completed":
         (output,) = signatures.assemble_signed_payloads(request, signatures.serialize_signatures(request))
         (signature,) = output.values()
@@ -61,9 +67,10 @@ def serialize_entry(entry: Entry, *, with_signature: bool = True) -> CoboTransac
 def _explain_wait(entry: Entry) -> dict[str, Any]:
     """Return the reasons for an open status, including those that change without an event."""
     reasons, requests, delay = [entry.reason], [entry.request_id] if entry.request_id else [], None
-    if transfer := entry.transfer:
-        own = (each for each in transfer.attempts.all() if each.cancels == entry.is_drop)
+    if entry.any_transfer:
+        own = _list_attempts(entry, entry.any_transfer)
         requests = [each.request_id for each in own if each.state == AttemptState.PENDING]
+    if transfer := entry.transfer:
         if delay := find_delay(transfer):
             reasons.append(f"The transaction waits for nonce {delay['nonce']}. {delay['reason']}")
         reasons.append(transfer.account.provider_error)
@@ -72,26 +79,39 @@ def _explain_wait(entry: Entry) -> dict[str, Any]:
     return {"state_reason": " ".join(filter(None, dict.fromkeys(reasons))), "waits_for": delay}
 
 
-def _describe_block(row: Deposit | Transfer) -> dict[str, Any]:
+def _list_attempts(entry: Entry, transfer: BaseTransfer) -> list[Any]:
+    return [each for each in transfer.attempts.all() if each.cancels == entry.is_drop]
+
+
+def _describe_block(row: BaseDeposit | BaseTransfer) -> dict[str, Any]:
     time = milliseconds(row.mined_at) if row.mined_at else 0
     return {"block_number": row.block_number, "block_hash": row.block_hash, "block_timestamp": time}
 
 
-def _describe_progress(entry: Entry, transfer: Transfer) -> dict[str, Any]:
+def _describe_progress(entry: Entry, transfer: Transfer | BitcoinTransfer) -> dict[str, Any]:
     """Return the hash, the fee and the block of the payment, or of its cancellation for a drop."""
-    own = [each for each in transfer.attempts.all() if each.cancels == entry.is_drop]
+    own = _list_attempts(entry, transfer)
     is_cancelled = transfer.outcome == TransferState.CANCELLED
     is_mined = transfer.outcome not in ("", TransferState.REPLACED) and is_cancelled == entry.is_drop
     shown = find_newest(own).transaction_hash if entry.is_drop else transfer.transaction_hash
     shown = transfer.included_hash if is_mined else shown
-    unsigned = find_newest([each for each in own if each.transaction_hash == shown] or own).transaction
-    fee = {"fee_type": fee_type(unsigned), "token_id": entry.chain_id, **describe_prices(unsigned)}
-    fields = {"transaction_hash": shown, "fee": fee, "raw_tx_info": {"used_nonce": transfer.nonce}}
+    attempt = find_newest([each for each in own if each.transaction_hash == shown] or own)
+    fee = {"token_id": entry.chain_id}
+    fields: dict[str, Any] = {"transaction_hash": shown, "fee": fee}
+    if isinstance(transfer, Transfer):
+        fee |= {"fee_type": fee_type(attempt.transaction), **describe_prices(attempt.transaction)}
+        fields["raw_tx_info"] = {"used_nonce": transfer.nonce}
+    else:
+        fee |= {
+            "fee_type": "UTXO",
+            "fee_rate": format_rate(attempt.fee_rate),
+            "estimated_fee_used": format_btc(attempt.fee),
+        }
     if is_mined:
         fields["block_info"] = _describe_block(transfer)
         if transfer.fee_paid is not None:
-            fee["fee_used"] = format_amount(transfer.fee_paid, COIN_DECIMALS)
-        if transfer.gas_used:
+            fee["fee_used"] = format_amount(transfer.fee_paid, COIN_DECIMALS if entry.transfer else DECIMALS)
+        if isinstance(transfer, Transfer) and transfer.gas_used:
             fee["gas_used"] = str(transfer.gas_used)
     elif transfer.outcome and not entry.is_drop:
         drop = entry.details.get("replacement", {}) if is_cancelled else {}
@@ -111,8 +131,13 @@ def describe_prices(unsigned: EvmTransaction) -> dict[str, str]:
 
 
 def describe_source(wallet_id: UUID, address: str) -> dict[str, str]:
-    return {"source_type": SUBTYPE, "wallet_id": str(wallet_id), "address": address}
+    return {"source_type": SUBTYPE, "wallet_id": str(wallet_id)} | ({"address": address} if address else {})
 
 
 def describe_output(address: str, amount: str) -> dict[str, Any]:
     return {"destination_type": "Address", "account_output": {"address": address, "amount": amount}}
+
+
+def describe_outputs(outputs: Iterable[BitcoinOutput]) -> dict[str, Any]:
+    listed = [{"address": each["to"], "amount": each["amount"]} for each in outputs]
+    return {"destination_type": "Address", "utxo_outputs": listed}

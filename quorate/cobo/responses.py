@@ -26,6 +26,7 @@ class CoboAddress(TypedDict):
     address: str
     chain_id: str
     path: str
+    encoding: NotRequired[str]
 
 
 class CoboAddressValidity(TypedDict):

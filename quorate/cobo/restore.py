@@ -13,14 +13,16 @@ from quorate.cobo import callbacks, statuses
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.publishing import publish
 from quorate.payments import restore_guard
+from quorate.payments.drivers import list_drivers
 from quorate.payments.errors import VaultRestored
-from quorate.payments.models import Transfer, VaultRestore
+from quorate.payments.models import VaultRestore
 from quorate.payments.restore.held import release_repeated
 from quorate.payments.restore.state import require_not_restored
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Organisation
 from wire.codec.fields import WireError
+from wire.signing.cobo_bitcoin import CoboBitcoinTransfer
 from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id
 from wire.signing.cobo_request import CoboOrder
 from wire.signing.signed_request import SignedHttpRequest
@@ -41,7 +43,9 @@ def hold_orders(restore: VaultRestore, **_: Any) -> None:
 
 
 @contextmanager
-def order_refusals_postponed(organisation: Organisation, body: CoboOrder) -> Iterator[None]:
+def order_refusals_postponed(
+    organisation: Organisation, body: CoboOrder | CoboBitcoinTransfer
+) -> Iterator[None]:
     """Raise `VaultRestored` in place of the refusal of an order that may have been paid before a restore."""
     try:
         yield
@@ -52,8 +56,9 @@ def order_refusals_postponed(organisation: Organisation, body: CoboOrder) -> Ite
             if derive_wallet_id(str(vault_id), wallet_id[:8]) == wallet_id:
                 require_not_restored(vault_id)
                 # The operator has yet to restore the wallet or the address of this rebuilt transfer.
-                paid = Transfer.objects.filter(pk=derive_transaction_id(str(vault_id), body.request_id))
-                if getattr(error, "code", None) != ErrorCode.DUPLICATE and paid.exists():
+                key = derive_transaction_id(str(vault_id), body.request_id)
+                is_known = any(each.transfers.filter(pk=key).exists() for each in list_drivers())
+                if getattr(error, "code", None) != ErrorCode.DUPLICATE and is_known:
                     raise VaultRestored from None
         raise
 
@@ -64,8 +69,8 @@ def release(repeated: Order, description: str, signed_call: SignedHttpRequest, e
     if not repeated._state.adding:
         return  # The order was stored, so it is the first one.
     entry = Entry.objects.get(pk=entry_id)
-    if entry.transfer:
-        release_repeated([entry.transfer], Actor.of_api_key(repeated.api_key), description, signed_call)
+    if entry.any_transfer:
+        release_repeated([entry.any_transfer], Actor.of_api_key(repeated.api_key), description, signed_call)
     elif entry.status == statuses.AWAITING_CALLBACK.name and entry.type != "MessageSign":
         require_not_restored(entry.wallet.vault_id)
         order = Order.objects.select_for_update().get(entry=entry)

@@ -2,6 +2,7 @@
 
 from django.db.models import QuerySet
 
+from quorate.bitcoin.provider import configured_networks
 from quorate.cobo.models import Entry, Wallet, WalletAddress
 from quorate.deposits.evm.selectors import followed_chains
 from quorate.payments.evm.accounts import Sender, as_sender
@@ -9,6 +10,8 @@ from vaults.errors import as_api_errors, invalid, missing, not_found
 from vaults.models import Organisation
 from vaults.selectors import parse_id
 from wire.signing import cobo_ids
+
+BITCOIN_NETWORKS = {name: network for network, name in cobo_ids.BITCOIN_NAMES.items()}
 
 
 def select_wallets(organisation: Organisation) -> "QuerySet[Wallet]":
@@ -42,8 +45,16 @@ def get_chain(name: str, field: str = "chain_id") -> int:
     return chain_id
 
 
+def find_network(name: str, field: str = "chain_id") -> str:
+    """Return the Bitcoin network with this id, or "". Raises ServiceError 2006 if it is not connected."""
+    if (network := BITCOIN_NETWORKS.get(name, "")) and network not in configured_networks():
+        raise invalid(field, f"{name} is not enabled, because BITCOIN_NODES has no provider for {network}")
+    return network
+
+
 def select_entries(organisation: Organisation) -> "QuerySet[Entry]":
     rows = Entry.objects.filter(organisation=organisation).select_related("deposit", "transfer")
+    rows = rows.prefetch_related("bitcoin_deposit", "bitcoin_transfer__attempts")
     return rows.prefetch_related("deposit__address", "transfer__account", "transfer__attempts", "request")
 
 

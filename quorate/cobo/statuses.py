@@ -2,8 +2,8 @@
 
 from typing import NamedTuple
 
-from quorate.deposits.models import Deposit, DepositState, HoldReason
-from quorate.payments.models import Transfer, TransferState
+from quorate.deposits.models import BaseDeposit, Deposit, DepositState, HoldReason
+from quorate.payments.models import BaseTransfer, TransferState
 from tss.models import State, TssRequest
 
 FINAL_EVENTS = {"Completed": "succeeded", "Failed": "failed", "Rejected": "failed"}
@@ -57,8 +57,8 @@ _OF_REQUEST: dict[str, Status] = {
 }
 
 
-def of_deposit(deposit: Deposit) -> Status:
-    if deposit.hold_reason:
+def of_deposit(deposit: BaseDeposit) -> Status:
+    if isinstance(deposit, Deposit) and deposit.hold_reason:
         return Status("Confirming", reason=str(HoldReason(deposit.hold_reason).label))
     return _OF_DEPOSIT[deposit.state]
 
@@ -75,13 +75,13 @@ def of_ended_message(request: TssRequest) -> Status:
     return of_ended_request(request)
 
 
-def of_transfer(transfer: Transfer) -> Status:
+def of_transfer(transfer: BaseTransfer) -> Status:
     if transfer.state == TransferState.CANCELLED and not transfer.outcome:
         return of_ended_request(transfer.attempts.latest("id").request)
     return _OF_TRANSFER[transfer.state]._replace(reason=transfer.state_reason)
 
 
-def of_drop(transfer: Transfer) -> Status:
+def of_drop(transfer: BaseTransfer) -> Status:
     """Return the status of a transfer's cancellation, which is `Completed` only if nothing was paid."""
     if transfer.outcome == TransferState.CANCELLED:
         return _CONFIRMING if transfer.is_open else _COMPLETED

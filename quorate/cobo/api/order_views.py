@@ -10,17 +10,20 @@ from django.http import HttpRequest
 
 from quorate.cobo import estimates, orders, restore, selectors
 from quorate.cobo.api.transaction_views import TAG
-from quorate.cobo.drafts import BODIES, Draft
+from quorate.cobo.drafts import Draft, parse_order
 from quorate.cobo.models import Entry, Order
 from quorate.cobo.opt_in import show_status, translate_errors
 from quorate.cobo.responses import CoboFeeEstimate, CoboSubmission
 from vaults.api.base import ApiRequest, ApiView, PreparingApiView
 from vaults.api.operations import ApiOperation, ref
 from wire.codec.client_fields import ClientFields
+from wire.signing.cobo_bitcoin import CoboBitcoinReplacement, is_bitcoin_order
 from wire.signing.cobo_request import CoboReplacement
 
 _operation = partial(ApiOperation, tag=TAG, references_objects=True, uses_provider=True)
-_ESTIMATES = {"anyOf": [ref("CoboTransferEstimate"), ref("CoboCallEstimate")]}
+_ESTIMATES = {"anyOf": [ref("CoboTransferEstimate"), ref("CoboCallEstimate"), ref("CoboBitcoinEstimate")]}
+_TRANSFERS = {"anyOf": [ref("CoboTransfer"), ref("CoboBitcoinTransfer")]}
+_REPLACEMENTS = {"anyOf": [ref("CoboReplacement"), ref("CoboBitcoinReplacement")]}
 # This is an order, and the function that places it and returns the id of its entry.
 _Placement = tuple[Order, Callable[[], UUID]]
 
@@ -52,12 +55,12 @@ class _CreationView(_OrderView):
         """Return the address whose lock the order will need. The request is not authenticated yet."""
         try:
             source = json.loads(request.body)["source"]
-            return str(source["wallet_id"]), str(source["address"]).lower()
+            return str(source["wallet_id"]), str(source.get("address")).lower()
         except (LookupError, RecursionError, TypeError, ValueError):
             return None
 
     def prepare(self, request: ApiRequest, **ids: str) -> _Placement:
-        body = BODIES[self.type].from_json(request.body().fields())
+        body = parse_order(self.type, request.body().fields())
         order = orders.build_order(request.credential.api_key, self.type, body)
         self._release = partial(restore.release, order, body.description, request.credential.signed_request)
         if earlier := orders.find_earlier(order):
@@ -73,7 +76,7 @@ class _CreationView(_OrderView):
 class TransferView(_CreationView):
     type = "Withdrawal"
 
-    @_operation(orders.SCOPES[type], "Transfer a coin or a token", body=ref("CoboTransfer"))
+    @_operation(orders.SCOPES[type], "Transfer a coin or a token", body=_TRANSFERS)
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
         return self.place(request)
 
@@ -97,14 +100,15 @@ class MessageSignView(_CreationView):
 class ReplacementView(_OrderView):
     def prepare(self, request: ApiRequest, **ids: str) -> _Placement:
         entry = selectors.get_entry(request.organisation, ids["transaction_id"])
-        body = CoboReplacement.from_json(request.body().fields())
+        record = CoboBitcoinReplacement if entry.chain_id in selectors.BITCOIN_NETWORKS else CoboReplacement
+        body = record.from_json(request.body().fields())
         order = orders.build_order(request.credential.api_key, f"{self.action} {entry.pk}", body)
         if earlier := orders.find_earlier(order):
             return order, lambda: earlier
         prepared = orders.prepare_replacement(entry, body, drops=self.action == "drop")
         return order, partial(orders.replace, order, body, prepared, request.credential.signed_request)
 
-    @_operation("transaction.manage", "Replace a signed transaction", body=ref("CoboReplacement"))
+    @_operation("transaction.manage", "Replace a signed transaction", body=_REPLACEMENTS)
     def handle_post(self, request: ApiRequest, **ids: str) -> CoboSubmission:
         return self.place(request)
 
@@ -122,6 +126,9 @@ class CancelView(ApiView):
 class EstimateView(PreparingApiView[CoboFeeEstimate]):
     def prepare(self, request: ApiRequest, **ids: str) -> CoboFeeEstimate:
         fields = request.body().fields()
+        if is_bitcoin_order(fields):
+            body = estimates.CoboBitcoinEstimate.from_json(fields)
+            return estimates.estimate_bitcoin_fee(request.organisation, body)
         is_call = fields.get("request_type") == "ContractCall"
         record = estimates.CoboCallEstimate if is_call else estimates.CoboTransferEstimate
         return estimates.estimate_fee(request.organisation, record.from_json(fields))

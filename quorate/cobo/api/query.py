@@ -1,9 +1,13 @@
 """Cobo's query parameters, most of which are comma-separated lists. All parsers raise error 2006."""
 
-from collections.abc import Collection, Mapping
-from typing import TypeVar
+import re
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any, TypeVar
 from uuid import UUID
 
+from django.db.models import Q, QuerySet
+
+from quorate.cobo.selectors import BITCOIN_NETWORKS
 from quorate.cobo.wallets import SUBTYPE, TYPE
 from quorate.payments.api.query import parse_texts
 from vaults.api.base import ApiRequest
@@ -45,9 +49,12 @@ def parse_ids(request: ApiRequest, name: str) -> list[UUID]:
     return list(filter(None, ids))
 
 
-def parse_chains(request: ApiRequest) -> list[int]:
+def parse_chains(request: ApiRequest) -> list[str]:
     with as_api_errors():
-        return [cobo_ids.find_chain(name, "chain_ids") for name in parse_list(request, "chain_ids")]
+        for name in (names := parse_list(request, "chain_ids")):
+            if name not in BITCOIN_NETWORKS:
+                cobo_ids.find_chain(name, "chain_ids")
+    return names
 
 
 def check_kind(request: ApiRequest) -> None:
@@ -64,3 +71,23 @@ def paginate_by_key(request: ApiRequest, items: Mapping[str, T]) -> Page[T]:
     before, after = (page[end] if page and page[end] != keys[end] else "" for end in (0, -1))
     data = [items[key] for key in page]
     return {"data": data, "pagination": {"before": before, "after": after, "total_count": len(keys)}}
+
+
+def paginate_two(
+    request: ApiRequest, tables: Sequence["QuerySet[Any]"], shape: Callable[[Any], T]
+) -> Page[T]:
+    """Return a page of one table's rows followed by another's. A cursor has a table's number and an id."""
+    limit, after, before = parse_page_parameters(request)
+    if not (cursor := re.fullmatch("([01])-([0-9]{1,18})", after or before or "0-0")):
+        raise invalid("after" if after else "before", "is not a valid cursor for this list")
+    (start, key), found = map(int, cursor.groups()), []
+    for number in range(start, -1, -1) if before else range(start, 2):
+        rows = tables[number].filter(Q() if number != start else Q(pk__lt=key) if before else Q(pk__gt=key))
+        found += [
+            (f"{number}-{row.pk}", row) for row in rows.order_by("-pk" if before else "pk")[: limit + 1]
+        ]
+    page, has_more = found[:limit][:: -1 if before else 1], len(found) > limit
+    first = page[0][0] if page and (has_more if before else after) else ""
+    last = page[-1][0] if page and (before or has_more) else ""
+    data, total = [shape(row) for _, row in page], sum(each.count() for each in tables)
+    return {"data": data, "pagination": {"before": first, "after": last, "total_count": total}}

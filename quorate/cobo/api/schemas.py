@@ -4,13 +4,17 @@ from dataclasses import dataclass, fields
 from types import UnionType
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
+from chains.bitcoin.transfers import MAX_PAYMENTS
 from quorate.cobo.drafts import BODIES
-from quorate.cobo.estimates import CoboCallEstimate, CoboTransferEstimate
+from quorate.cobo.estimates import CoboBitcoinEstimate, CoboCallEstimate, CoboTransferEstimate
 from quorate.cobo.wallets import SUBTYPE, TYPE
 from vaults.api.operations import BOOLEAN, TEXT, Schema, array, strict_object
 from wire.codec.fields import FieldReader
 from wire.codec.record import Id, integer, text
+from wire.signing.cobo_bitcoin import CoboBitcoinReplacement, CoboBitcoinTransfer, UtxoOutput
 from wire.signing.cobo_request import CoboRecord, CoboReplacement, only
+
+P2WPKH = "ENCODING_BECH32"
 
 
 @dataclass(frozen=True)
@@ -26,7 +30,7 @@ class CoboNewWallet(CoboRecord):
 class CoboNewAddresses(CoboRecord):
     chain_id: Id
     count: Annotated[int, integer(low=1, high=50)] = 1
-    encoding: Annotated[str, only("ENCODING_DEFAULT")] = ""
+    encoding: Annotated[str, only("ENCODING_DEFAULT", P2WPKH)] = ""
 
 
 def _derive_schema(hint: Any) -> Schema:
@@ -40,6 +44,8 @@ def _derive_schema(hint: Any) -> Schema:
         schemas = {each.name: _derive_schema(hints[each.name]) for each in fields(hint)}
         optional = {name: schemas.pop(name) for name in list(schemas) if hasattr(hint, name)}
         return strict_object(schemas, optional)
+    if get_args(hint)[0] == tuple[UtxoOutput, ...]:
+        return array(_derive_schema(UtxoOutput), maxItems=MAX_PAYMENTS)
     read = get_args(hint)[1].read
     rules = getattr(read, "keywords", {})
     match getattr(read, "func", read):
@@ -55,4 +61,7 @@ def _derive_schema(hint: Any) -> Schema:
 
 
 _RECORDS = CoboNewWallet, CoboNewAddresses, CoboReplacement, CoboTransferEstimate, CoboCallEstimate
-REQUEST_BODIES = {record.__name__: _derive_schema(record) for record in (*_RECORDS, *BODIES.values())}
+_BITCOIN = CoboBitcoinTransfer, CoboBitcoinReplacement, CoboBitcoinEstimate
+REQUEST_BODIES = {
+    record.__name__: _derive_schema(record) for record in (*_RECORDS, *_BITCOIN, *BODIES.values())
+}

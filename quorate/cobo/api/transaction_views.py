@@ -1,7 +1,10 @@
 """API views that read transactions and callback messages."""
 
-from django.db.models import QuerySet
+from uuid import UUID
 
+from django.db.models import Q, QuerySet
+
+from quorate.bitcoin.models import BitcoinDeposit
 from quorate.cobo import callbacks, opt_in, selectors, statuses
 from quorate.cobo.api import query
 from quorate.cobo.models import Entry, Order, drop_id
@@ -9,14 +12,13 @@ from quorate.cobo.representation import serialize_entry
 from quorate.cobo.responses import CALLBACK_STATUSES, TYPES, CoboCallbackMessage, CoboTransaction
 from quorate.deposits.models import Deposit
 from quorate.payments.api.query import parse_texts, parse_times
-from quorate.payments.models import Attempt, Transfer
+from quorate.payments.drivers import list_drivers
 from tss.api.filters import DIRECTIONS
 from tss.representation import milliseconds
 from vaults.api.base import ApiRequest, ApiView
 from vaults.api.operations import TEXT, TIME, ApiOperation, QueryParameter, choice
 from vaults.api.pagination import PageOrder, paginate
 from vaults.responses import Page
-from wire.signing.cobo_ids import chain_name
 
 TAG = "Cobo transactions"
 _TIMES = ("min_created_timestamp", "max_created_timestamp")
@@ -48,7 +50,7 @@ def _filter_entries(request: ApiRequest) -> "QuerySet[Entry]":
     for column, values in (
         *((column, query.parse_ids(request, name)) for name, column in _ENTRY_IDS.items()),
         ("type", query.parse_list(request, "types", TYPES)),
-        ("chain_id", [chain_name(each) for each in query.parse_chains(request)]),
+        ("chain_id", query.parse_chains(request)),
         ("token_id", query.parse_list(request, "token_ids")),
     ):
         rows = rows.filter(**{f"{column}__in": values}) if values else rows
@@ -56,14 +58,16 @@ def _filter_entries(request: ApiRequest) -> "QuerySet[Entry]":
         rows = rows.filter(opt_in.select_statuses(names))
     if names := parse_texts(request, "request_id"):
         ordered = Order.objects.filter(organisation=request.organisation, request_id__in=names)
-        native = Transfer.objects.filter(external_id__in=names)
-        rows = rows.filter(pk__in=ordered.values("entry").union(native.values("pk")))
+        native = (each.transfers.filter(external_id__in=names).values("pk") for each in list_drivers())
+        rows = rows.filter(pk__in=ordered.values("entry").union(*native))
     if hashes := [each.lower() for each in query.parse_list(request, "transaction_hashes")]:
-        attempts = Attempt.objects.filter(transaction_hash__in=hashes).values_list("transfer", "cancels")
-        deposits = Deposit.objects.filter(transaction_hash__in=hashes).values_list("pk", flat=True)
-        rows = rows.filter(
-            pk__in=[*deposits, *(drop_id(key) if cancels else key for key, cancels in attempts)]
-        )
+        has_hash, keys = Q(transaction_hash__in=hashes), list[UUID]()
+        for driver in list_drivers():
+            attempts = driver.attempts.filter(has_hash).values_list("transfer", "cancels")
+            keys += (drop_id(key) if cancels else key for key, cancels in attempts)
+        for model in (Deposit, BitcoinDeposit):
+            keys += model.objects.filter(has_hash).values_list("pk", flat=True)
+        rows = rows.filter(pk__in=keys)
     return rows.filter(parse_times(request, *_TIMES))
 
 
@@ -85,7 +89,7 @@ class CallbackMessageListView(ApiView):
             ("callback_status", query.parse_list(request, "status", CALLBACK_STATUSES) or CALLBACK_STATUSES),
         ):
             rows = rows.filter(**{f"{column}__in": values}) if values else rows
-        rows = rows.prefetch_related("entry__transfer__attempts")
+        rows = rows.prefetch_related("entry__transfer__attempts", "entry__bitcoin_transfer__attempts")
         return paginate(rows, request, total=rows.count(), shape=_serialize_message)
 
 

@@ -11,6 +11,7 @@ from django.core.validators import MaxValueValidator, MinValueValidator
 from django.http import HttpResponse, QueryDict
 from django.utils import timezone
 
+from chains.evm_networks import evm_chain
 from quorate.dashboard.exports.csv_writer import csv_file_response, format_id
 from quorate.dashboard.forms.base import as_form_errors
 from quorate.dashboard.forms.date_range import StrictDateRangeForm
@@ -46,7 +47,7 @@ class StatementForm(StrictDateRangeForm):
     since = forms.DateField(label="From", validators=_DAY_LIMITS, widget=forms.DateInput({"type": "date"}))
     until = forms.DateField(label="To", validators=_DAY_LIMITS, widget=forms.DateInput({"type": "date"}))
     time_zone = forms.ChoiceField(choices=lambda: [(each, each) for each in list_time_zones()])
-    chain_id = forms.TypedChoiceField(label="Network", required=False, coerce=int)
+    chain_id = forms.ChoiceField(label="Network", required=False)
     currency = forms.CharField(required=False, max_length=3, widget=forms.TextInput({"size": 5}))
 
     def __init__(self, query: QueryDict, vault: Vault) -> None:
@@ -55,7 +56,10 @@ class StatementForm(StrictDateRangeForm):
             filled.setdefault(name, str(value))
         super().__init__(filled)
         field: Any = self.fields["chain_id"]
-        field.choices = [("", "All"), *((each.chain_id, each.name) for each in list_sources(vault))]
+        field.choices = [
+            ("", "All"),
+            *((each.chain_id or each.network, each.name) for each in list_sources(vault)),
+        ]
 
     def build_report(self, vault: Vault) -> Report | None:
         """Return the chosen statement, or None if the form has an error."""
@@ -65,7 +69,8 @@ class StatementForm(StrictDateRangeForm):
             end = start_of_day(values["until"] + timedelta(days=1), zone)
             with as_form_errors(self), as_api_errors():
                 currency = values["currency"] and parse_currency(values["currency"])
-                return Report(vault, start, end, zone, currency, values["chain_id"] or 0)
+                network = evm_chain(choice) if (choice := values["chain_id"]).isdecimal() else choice
+                return Report(vault, start, end, zone, currency, network=network)
         return None
 
 

@@ -48,6 +48,7 @@ STATEMENT_PARAMETERS = (
     QueryParameter("time_zone", TEXT, "The IANA time zone of the days and their rates. The default is UTC"),
     QueryParameter("currency", TEXT, "Add values in this currency, such as USD, from your daily rates"),
     _CHAIN,
+    QueryParameter("network", TEXT, "Instead of `chain_id`: only this network, such as `btc`"),
 )
 MOVEMENT_PARAMETERS = (
     *STATEMENT_PARAMETERS,

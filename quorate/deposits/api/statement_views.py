@@ -94,4 +94,4 @@ def _parse_report(request: ApiRequest, vault_id: str) -> Report:
             "last_day" if request.query_value("last_day") else "end_timestamp",
             "must end the period after its start",
         )
-    return Report(vault, start, end, zone, currency, parse_chain_id(request))
+    return Report(vault, start, end, zone, currency, parse_chain_id(request), request.query_value("network"))

@@ -3,13 +3,13 @@
 import heapq
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from datetime import UTC, date, datetime, timedelta
+from datetime import datetime, timedelta
 from functools import cached_property
 from itertools import groupby, islice
 from operator import attrgetter
 from typing import Any
 
-from django.db.models import BigIntegerField, Case, F, OuterRef, Q, QuerySet, Subquery, When
+from django.db.models import BigIntegerField, Case, F, OuterRef, Q, Subquery, When
 
 from chains.addresses import evm_checksum_address
 from chains.evm_networks import NETWORKS, evm_chain
@@ -27,24 +27,22 @@ from quorate.deposits.models import (
     TraceGap,
     VaultScan,
 )
-from quorate.deposits.statements.source import Asset, Coverage, Entry, Kind, Sums
+from quorate.deposits.statements.cached_source import EARLIEST, ROWS_PER_QUERY, CachedSource, read_by_time
+from quorate.deposits.statements.source import Asset, Coverage, Entry, Kind, name_transfers
 from quorate.payments.evm import addresses
 from quorate.payments.evm.balances import list_balance_assets
 from quorate.payments.models import Transfer
 from vaults import policies, upgrades
 
-_EARLIEST, LATEST = datetime(1970, 1, 1, tzinfo=UTC), datetime(9999, 1, 1, tzinfo=UTC)
-_ROWS_PER_QUERY = 500
 
-
-class EvmSource:
+class EvmSource(CachedSource):
     """The `Source` of one EVM chain."""
 
     def __init__(self, scan: VaultScan) -> None:
         self._scan, self.chain_id, self.network = scan, scan.chain_id, evm_chain(scan.chain_id)
         self.name = NETWORKS[self.network].name if self.network in NETWORKS else self.network
         self._own = Q(vault_id=scan.vault_id, chain_id=scan.chain_id)
-        self._totals = DayTotals.objects.filter(self._own).order_by("through")
+        super().__init__(DayTotals.objects, vault_id=scan.vault_id, chain_id=scan.chain_id)
         self._readings = BalanceReading.objects.filter(self._own).exclude(unrecorded=0)
 
     def find_obstacle(self) -> str:
@@ -72,7 +70,7 @@ class EvmSource:
         complete_from = max(
             cursor.starts_at,
             scan.extended_at or scan.vault.created_at,
-            (found or _EARLIEST) + timedelta(seconds=1),
+            (found or EARLIEST) + timedelta(seconds=1),
         )
         before = self._own & Q(mined_at__lt=end)
         recent = before & Q(block_number__gt=cursor.final_number or 0)
@@ -116,38 +114,15 @@ class EvmSource:
     def get_asset(self, token: str) -> Asset:
         return self._listed.get(token) or self._removed[token]
 
-    def load_cached_sums(self, end: datetime) -> tuple[Sums, datetime]:
-        """Return the last cached sums before `end`, and the first time that they do not cover."""
-        row = self._totals.filter(through__lt=end).last()
-        return (_parse_sums(row), row.through + timedelta.resolution) if row else (Sums(), _EARLIEST)
-
-    def sum_before(self, end: datetime) -> Sums:
-        sums, start = self.load_cached_sums(end)
-        for entry in self.read_ledger(start, end):
-            sums[entry.token, entry.kind] += entry.amount
-        return sums
-
-    def sum_days(self, start: datetime) -> dict[date, Sums]:
-        days = {row.through.date(): _parse_sums(row) for row in self._totals.filter(through__gte=start)}
-        sums, first = self.load_cached_sums(LATEST)
-        for day, entries in groupby(self.read_ledger(first, LATEST), lambda each: each.time.date()):
-            for entry in entries:
-                sums[entry.token, entry.kind] += entry.amount
-            days[day] = sums.copy()
-        return days
-
     def list_entries(self, start: datetime, end: datetime) -> Iterator[Entry]:
         entries = self.read_ledger(start, end)
-        while chunk := list(islice(entries, _ROWS_PER_QUERY)):
+        while chunk := list(islice(entries, ROWS_PER_QUERY)):
             sent = [each for each in chunk if each.transaction_hash and each.kind != Kind.RECEIPT]
             # A transfer without a fee has lost its nonce to the transaction with this hash.
             rows = Transfer.objects.filter(
                 vault=self._scan.vault_id, included_hash__in={each.transaction_hash for each in sent}
             ).exclude(fee_paid=None)
-            transfers = {each.included_hash: each for each in rows.defer("data")}
-            for entry in sent:
-                if transfer := transfers.get(entry.transaction_hash):
-                    entry.external_id, entry.note = transfer.external_id, entry.note or transfer.description
+            name_transfers(sent, rows.defer("data"))
             yield from chunk
 
     def read_ledger(self, start: datetime, end: datetime) -> Iterator[Entry]:
@@ -164,25 +139,11 @@ class EvmSource:
             Outflow.objects.filter(self._own),
         )
         merged = heapq.merge(
-            *(_read_by_time(rows, start, end) for rows in tables), key=attrgetter("mined_at")
+            *(read_by_time(rows.prefetch_related("address"), start, end) for rows in tables),
+            key=attrgetter("mined_at"),
         )
         for _, rows in groupby(merged, attrgetter("mined_at")):
             yield from _convert(sorted(rows, key=attrgetter("block_number")))
-
-
-def _parse_sums(row: DayTotals) -> Sums:
-    return Sums({(token, Kind(kind)): int(amount) for token, kind, amount in row.sums})
-
-
-def _read_by_time(rows: "QuerySet[Any]", start: datetime, end: datetime) -> Iterator[Any]:
-    rows = rows.filter(mined_at__lt=end).order_by("mined_at", "pk").prefetch_related("address")
-    rest = Q(mined_at__gte=start)
-    while True:
-        yield from (page := list(rows.filter(rest)[:_ROWS_PER_QUERY]))
-        if len(page) < _ROWS_PER_QUERY:
-            return
-        time = page[-1].mined_at
-        rest = Q(mined_at__gte=time) & (Q(mined_at__gt=time) | Q(pk__gt=page[-1].pk))
 
 
 def _convert(rows: Sequence[Any]) -> Iterator[Entry]:

@@ -2,7 +2,7 @@
 
 import heapq
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, date, datetime, time, timedelta
 from fractions import Fraction
@@ -23,14 +23,16 @@ from vaults.models import Vault
 
 # A value has this many decimals, because the fees of a rollup are fractions of a cent.
 _VALUE_DECIMALS = 6
+# Another kind of network adds its function here when its application is ready.
+other_sources: list[Callable[[Vault], Iterable[Source]]] = []
 
 
 def list_sources(vault: Vault) -> list[Source]:
-    """Return the vault's records on each network. Another kind of network joins statements here."""
+    """Return the vault's records on each network."""
     scans = list(VaultScan.objects.filter(vault=vault).order_by("chain_id"))
     for scan in scans:
         scan.vault = vault
-    return [EvmSource(scan) for scan in scans]
+    return [*map(EvmSource, scans), *(each for find in other_sources for each in find(vault))]
 
 
 @contextmanager
@@ -65,12 +67,20 @@ class Report:
         zone: str = "UTC",
         currency: str = "",
         chain_id: int = 0,
+        network: str = "",
     ) -> None:
         self._vault, self.start, self.end, self._currency = vault, start, end, currency
         self.zone = UTC if zone == "UTC" else ZoneInfo(zone)
-        self._sources = [each for each in list_sources(vault) if chain_id in (0, each.chain_id)]
-        if chain_id and not self._sources:
-            raise invalid("chain_id", "must be a chain on which the vault was scanned for deposits")
+        self._sources = [
+            each
+            for each in list_sources(vault)
+            if chain_id in (0, each.chain_id) and network in ("", each.network)
+        ]
+        if (chain_id or network) and not self._sources:
+            raise invalid(
+                "network" if network else "chain_id",
+                "must be a chain on which the vault was scanned for deposits",
+            )
         for source in self._sources:
             if obstacle := source.find_obstacle():
                 raise wrong_state(obstacle)

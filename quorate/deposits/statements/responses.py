@@ -31,8 +31,8 @@ class StatementAsset(TypedDict):
 
 
 class StatementNetwork(TypedDict):
-    network: Annotated[str, doc("The network as address books spell it")]
-    chain_id: Annotated[int | None, doc("Null is reserved for networks that are not EVM chains")]
+    network: Annotated[str, doc("Such as `chain 1` or `btc`")]
+    chain_id: Annotated[int | None, doc("Null for Bitcoin")]
     name: str
     complete_from_timestamp: Annotated[Timestamp, doc("Earlier balances and movements may be missing")]
     scanned_timestamp: Annotated[Timestamp | None, doc("The block time up to which the network is scanned")]

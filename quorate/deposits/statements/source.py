@@ -1,11 +1,13 @@
 """What a statement needs from a network's records. Each kind of network implements `Source`."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import date, datetime
 from enum import StrEnum
 from typing import NamedTuple, Protocol
+
+from quorate.payments.models import BaseTransfer
 
 
 class Kind(StrEnum):
@@ -59,7 +61,7 @@ class Coverage(NamedTuple):
 class Source(Protocol):
     """One vault's records on one network. Periods include `start` and exclude `end`."""
 
-    # `network` is spelled as in address books.
+    # `network` is "chain 1" for an EVM chain, and "btc" for Bitcoin.
     network: str
     name: str
 
@@ -85,3 +87,11 @@ class Source(Protocol):
 
 def get_balance(sums: Sums, token: str) -> int:
     return sum(sums[token, kind] for kind in Kind)
+
+
+def name_transfers(entries: Iterable[Entry], transfers: Iterable[BaseTransfer]) -> None:
+    """Give each entry the id and the note of its transaction's transfer."""
+    by_hash = {each.included_hash: each for each in transfers}
+    for entry in entries:
+        if transfer := by_hash.get(entry.transaction_hash):
+            entry.external_id, entry.note = transfer.external_id, entry.note or transfer.description

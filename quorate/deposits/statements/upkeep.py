@@ -5,8 +5,6 @@ from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from itertools import groupby
-from operator import attrgetter
 from time import monotonic
 from typing import Any, TypeVar
 
@@ -21,7 +19,7 @@ from quorate.deposits.evm.matching import Matcher
 from quorate.deposits.evm.reading.blocks import BlockContents, read_transactions
 from quorate.deposits.evm.reading.logs import LogReader
 from quorate.deposits.models import BalanceReading, ChainCursor, DayTotals, Outflow, VaultScan
-from quorate.deposits.statements.evm import LATEST, EvmSource
+from quorate.deposits.statements.evm import EvmSource
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.evm.queue import COIN
 from quorate.payments.models import Transfer
@@ -31,7 +29,7 @@ from wire.software_version import parse_version
 logger = logging.getLogger("quorate.deposits")
 
 # These limit one pass, so that new blocks do not wait.
-_STEP_ROWS, _STEP_VAULTS, _STEP_ENTRIES = 64, 10, 2000
+_STEP_ROWS, _STEP_VAULTS = 64, 10
 _FINALITY_WAIT = timedelta(minutes=1)
 # A provider may never give an old block, so each process pauses its requests for the chain after a failure.
 _RETRY_S = 60
@@ -67,22 +65,8 @@ def sum_days(scan: VaultScan, final_block: int) -> bool:
     if source.find_obstacle():
         row.update(sum_at=now + _FINALITY_WAIT)
         return False
-    (sums, start), days, count, sum_at = source.load_cached_sums(LATEST), {}, 0, None
-    for time, group in groupby(source.read_ledger(start, LATEST), attrgetter("time")):
-        entries = list(group)
-        if count >= _STEP_ENTRIES or entries[-1].block_number > final_block:
-            sum_at = now if count >= _STEP_ENTRIES else now + _FINALITY_WAIT
-            break
-        count += len(entries)
-        for entry in entries:
-            sums[entry.token, entry.kind] += entry.amount
-        listed = [[*key, str(amount)] for key, amount in sums.items()]
-        days[time.date()] = DayTotals(
-            vault_id=scan.vault_id, chain_id=scan.chain_id, through=time, sums=listed
-        )
-    if (previous := start - timedelta.resolution).date() in days:
-        drop_day_totals(scan.vault_id, scan.chain_id, previous)
-    DayTotals.objects.bulk_create(days.values())
+    block = source.extend_totals(final_block)
+    sum_at = None if block is None else now if block <= final_block else now + _FINALITY_WAIT
     row.update(sum_at=sum_at)
     return sum_at == now
 

@@ -10,8 +10,9 @@ from django.core.management import call_command
 from quorate.deposits.evm import differences, settlement
 from quorate.deposits.evm.rescans import note_extension
 from quorate.deposits.models import AddressBalance, BalanceReading, DayTotals, Deposit, Outflow, VaultScan
-from quorate.deposits.statements import daily, evm, upkeep
-from quorate.deposits.statements.evm import LATEST, EvmSource
+from quorate.deposits.statements import cached_source, daily, evm, upkeep
+from quorate.deposits.statements.cached_source import LATEST
+from quorate.deposits.statements.evm import EvmSource
 from quorate.deposits.statements.report import Report
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.models import Account, Transfer, WatchedAddress
@@ -42,7 +43,8 @@ def administrator(rows):
 
 
 def test_fees_include_the_l1_fee_and_a_new_contracts_money_is_a_payment(books, monkeypatch):
-    monkeypatch.setattr(evm, "_ROWS_PER_QUERY", 1)
+    for module in (evm, cached_source):
+        monkeypatch.setattr(module, "ROWS_PER_QUERY", 1)
     monkeypatch.setattr(daily, "timezone", SimpleNamespace(now=lambda: at("01-12")))
     # These blocks have the same time, as on a fast chain.
     books.pay("01-11", OWN, "", 100, fee=3, data_fee=4)

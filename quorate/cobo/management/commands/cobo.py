@@ -101,18 +101,26 @@ def _callback(organisation: Organisation, options: dict[str, Any]) -> dict[str, 
 
 
 def _adopt(organisation: Organisation, options: dict[str, Any]) -> dict[str, Any]:
-    wallet, chain_id = (
+    wallet, network = (
         selectors.get_wallet(organisation, options["wallet"]),
-        selectors.get_chain(options["chain"]),
+        selectors.find_network(options["chain"]),
     )
-    wallets.adopt_addresses(
-        actor=helpers.shell_actor(),
-        wallet=wallet,
-        chain_id=chain_id,
-        first=options["first"],
-        last=options["last"],
-    )
+    adopted = {
+        "actor": helpers.shell_actor(),
+        "wallet": wallet,
+        "first": options["first"],
+        "last": options["last"],
+    }
+    if network:
+        wallets.adopt_bitcoin_addresses(network=network, **adopted)
+    else:
+        wallets.adopt_addresses(chain_id=selectors.get_chain(options["chain"]), **adopted)
     reported = 0
     if since := options["deposits_since"]:
-        reported = publishing.publish_missed_deposits(wallet, options["first"], options["last"], since)
-    return {"addresses": wallet.addresses.count(), "reported_deposits": reported}
+        reported = publishing.publish_missed_deposits(
+            wallet, options["first"], options["last"], since, network
+        )
+    return {
+        "addresses": wallet.addresses.count() + wallet.bitcoin_addresses.count(),
+        "reported_deposits": reported,
+    }
