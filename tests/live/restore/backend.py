@@ -62,7 +62,9 @@ class Backend:
         return [each for each in self.payments.values() if not self.outcome(each)]
 
     def add_customer(self):
-        for made in self._post(self.cobo, f"/wallets/{self.wallet_id}/addresses", chain_id="ETH", count=1):
+        for made in self._post(
+            self.cobo, f"/wallets/{self.wallet_id}/addresses", chain_id=self._chain.cobo_name, count=1
+        ):
             assert made["address"].lower() not in self.customers, "Two customers got the same address."
             self.customers[made["address"].lower()] = int(made["path"].rpartition("/")[2])
 
@@ -122,7 +124,11 @@ class Backend:
     def list_all(self, kind):
         after = ""
         while True:
-            page = succeeded(self.native.get(f"{self.path}/{kind}", f"limit=50{after and '&after='}{after}"))
+            page = succeeded(
+                self.native.get(
+                    f"{self.path}/{kind}", f"{self._chain.query}&limit=50{after and '&after='}{after}"
+                )
+            )
             yield from page["data"]
             if not (after := page["pagination"]["after"]):
                 return

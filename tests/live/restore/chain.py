@@ -4,6 +4,7 @@ from decimal import Decimal
 from typing import NamedTuple
 
 import urllib3
+from django.conf import settings
 
 from tests.chains.evm_builders import abi_call
 from tests.live.differential.anvil import deploy_six_decimal_token
@@ -25,6 +26,7 @@ class EvmChain:
     """An anvil with one token, which mines only on demand. `outsider` makes all deposits."""
 
     id, coin, assets = 1, "ETH", tuple(_DECIMALS)
+    cobo_name, query, limits = "ETH", "chain_id=1", 'ETH = "1000", USDC = "1000000"'
     payee = "0x52908400098527886e0f7030069857d2e4169ee7"
 
     def __init__(self, anvil):
@@ -34,6 +36,11 @@ class EvmChain:
         anvil.run(token, "mint(address,uint256)", int(self.outsider, 16), 10**18)
         self._token = f"0x{token.hex()}"
         self._ask("evm_setAutomine", False)
+
+    def connect(self, patch, scan_mode):
+        patch.setitem(settings.QUORATE, "ETHEREUM_NODES", {self.id: self.url})
+        patch.setitem(settings.QUORATE, "ETHEREUM_CONFIRMATIONS", {self.id: CONFIRMATIONS})
+        patch.setitem(settings.QUORATE, "DEPOSIT_SCAN_MODES", {self.id: scan_mode})
 
     @property
     def book(self):

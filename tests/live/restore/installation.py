@@ -18,6 +18,8 @@ from foundation.audit import throttle
 from foundation.events.models import OutboxEvent
 from foundation.runtime import task_queue
 from foundation.runtime.keyed_pool import KeyedPool
+from quorate.bitcoin.models import BitcoinAttempt, NetworkCursor
+from quorate.bitcoin.tasks import follow_networks
 from quorate.cobo.models import Order
 from quorate.cobo.tasks import advance_orders
 from quorate.deposits import tasks as deposit_tasks  # noqa: F401 (It adds the scan to `poll_due_chains`.)
@@ -28,7 +30,6 @@ from quorate.payments.models import Account, AddressCounter, Attempt, Sweep, Vau
 from quorate.payments.tasks import advance_sweeps, poll_due_chains
 from quorate.webhooks.representation import event_fields
 from signers.store.tables.requests import ASK
-from tests.live.restore.chain import CONFIRMATIONS
 from tests.services.databases import temporary_database
 from tests.services.migrated_database import run_client
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
@@ -45,8 +46,9 @@ OWN_ADDRESSES = 3
 _TIMEOUT_S = 3600
 _SILENT_SYNCS = 4
 _PAUSES = (
-    *((model, "look_at") for model in (Account, ChainCursor, Order, Sweep, VaultRestore)),
+    *((model, "look_at") for model in (Account, ChainCursor, NetworkCursor, Order, Sweep, VaultRestore)),
     (Attempt, "send_at"),
+    (BitcoinAttempt, "send_at"),
     (BalanceReading, "search_at"),
     (Deposit, "reread_at"),
     (Outflow, "prove_at"),
@@ -56,7 +58,7 @@ _RULE = """
 types = ["Sign"]
 vaults = ["*"]
 requesters = {requesters}
-per_day = {{ ETH = "1000", USDC = "1000000" }}
+per_day = {{ {limits} }}
 action = "auto"
 """
 _LAST_RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\naction = "ask"\n'
@@ -77,13 +79,13 @@ class Installation:
         AddressCounter.objects.update(unwatched=[[0, OWN_ADDRESSES]])
         self.run_workers()
 
-    def write_rules(self, requesters):
-        rule = _RULE.format(requesters=requesters or ["*"])
-        sweeps = 'collect_to = [0]\ngas_per_address = { ETH = "1" }\n'
+    def write_rules(self, requesters, limits):
+        rule = _RULE.format(requesters=requesters or ["*"], limits=limits)
+        sweeps = rule + 'collect_to = [0]\ngas_per_address = { ETH = "1" }\n' if "ETH" in limits else ""
         payments = "fill_gaps = true\n" + ("cobo_api = true\n" if requesters else "")
         for name in NAMES:
             (self._folder / name / "policy.toml").write_text(
-                f"version = 6\n{rule}{sweeps}{rule}{payments}{_LAST_RULE}"
+                f"version = 6\n{sweeps}{rule}{payments}{_LAST_RULE}"
             )
 
     def manage(self, *arguments):
@@ -132,6 +134,7 @@ class Installation:
         advance_orders()
         poll_due_chains()
         advance_sweeps()
+        follow_networks()
 
     def take_events(self):
         """Return the payloads of the webhooks that the database has not delivered yet."""
@@ -166,13 +169,9 @@ def running_installation(folder, chain, scan_mode):
         run_client("pg_restore", "--single-transaction", "--dbname", url, stdin=empty)
         _forget_process_state()
         patch.setitem(connection.settings_dict, "NAME", urlsplit(url).path[1:])
-        for name, value in {
-            "ETHEREUM_NODES": {chain.id: chain.url},
-            "ETHEREUM_CONFIRMATIONS": {chain.id: CONFIRMATIONS},
-            "DEPOSIT_SCAN_MODES": {chain.id: scan_mode},
-            **dict.fromkeys(("NODE_ONLINE_S", "ROUND_TIMEOUT_S", "JOB_LEASE_S"), _TIMEOUT_S),
-        }.items():
-            patch.setitem(settings.QUORATE, name, value)
+        chain.connect(patch, scan_mode)
+        for name in ("NODE_ONLINE_S", "ROUND_TIMEOUT_S", "JOB_LEASE_S"):
+            patch.setitem(settings.QUORATE, name, _TIMEOUT_S)
         patch.setattr(KeyedPool, "dispatch", _run_at_once)
         patch.setattr(task_queue, "enqueue", lambda *_: None)
         patch.setattr("quorate.payments.attempts.RETRY_DELAY", timedelta(0))

@@ -48,9 +48,9 @@ def find_statement_faults(backend, chain, rng):
     times, addresses = chain.block_times(), [*backend.own, *backend.customers]
     moments = sorted({time + offset for time in times for offset in (0, 1)})[1:]
     for period in [(moments[0], moments[-1]), *(sorted(rng.sample(moments, 2)) for _ in range(5))]:
-        query = "start_timestamp={}&end_timestamp={}".format(*period)
+        query = "{}&start_timestamp={}&end_timestamp={}".format(chain.query, *period)
         (network,) = succeeded(backend.native.get(f"{backend.path}/statement", query))["networks"]
-        rows = {row["asset"]: row for row in network["assets"]}
+        rows = {row["asset"].removeprefix("test "): row for row in network["assets"]}
         for asset in chain.assets:
             opening, closing = (
                 sum(chain.balance(address, asset, bisect_left(times, moment) - 1) for address in addresses)

@@ -49,16 +49,18 @@ class Conditions:
 
 
 class Scenario:
+    backend_class = Backend
+
     def __init__(self, seed, installation, chain, callback_url, log):
         self._rng, self._conditions = random.Random(seed), Conditions.of_seed(seed)
         self._installation, self._chain, self._log = installation, chain, log
-        self._backend = backend = Backend(installation, chain, log)
+        self._backend = backend = self.backend_class(installation, chain, log)
         self._serials = itertools.count(1)
         keys = [backend.native.public_key, backend.cobo.public_key]
-        installation.write_rules(keys if self._conditions.has_requesters else [])
+        installation.write_rules(keys if self._conditions.has_requesters else [], chain.limits)
         if self._conditions.has_callback:
             installation.manage("cobo", "callback", "--url", callback_url)
-        self._adopt_addresses(0, OWN_ADDRESSES - 1)
+        self._opened_at, self._first_block = timezone.now() - timedelta(minutes=1), chain.height
 
     def run(self):
         """Return the faults that the run has found."""
@@ -98,7 +100,7 @@ class Scenario:
 
     def _open_exchange(self):
         backend, chain = self._backend, self._chain
-        self._opened_at, self._first_block = timezone.now() - timedelta(minutes=1), chain.height
+        self._adopt_addresses(0, OWN_ADDRESSES - 1)
         for _ in range(2):
             backend.add_customer()
         # The second customer has no coins, so a sweep of the token must send gas.
@@ -144,7 +146,7 @@ class Scenario:
         succeeded(backend.native.post(f"{backend.path}/deposits/rescan", body))
 
     def _adopt_addresses(self, first, last, *more):
-        wallet = "--wallet", self._backend.wallet_id, "--chain", "ETH"
+        wallet = "--wallet", self._backend.wallet_id, "--chain", self._chain.cobo_name
         self._installation.manage("cobo", "adopt-addresses", *wallet, "--first", first, "--last", last, *more)
 
     def _put_to_sleep(self, count):
@@ -237,7 +239,9 @@ class Scenario:
     def _deliver_events(self):
         events = self._installation.take_events()
         for event in events:
-            if event["type"].startswith(("quorate.transfer.", "quorate.deposit.", "wallets.transaction.")):
+            if event["type"].startswith(
+                ("quorate.transfer.", "quorate.deposit.", "quorate.bitcoin_", "wallets.transaction.")
+            ):
                 self._log(event["type"], event["resource_version"], _summarize(event["data"]))
         # The order has its own generator, so that one more event does not change the rest of the plan.
         for event in random.Random(self._rng.random()).sample(events, len(events)):
@@ -268,6 +272,6 @@ class Scenario:
 def _summarize(data):
     names = """
         deposit_id transfer_id transaction_id external_id request_id state status from nonce amount asset held
-        creditable hold_reason state_reason waits_for
+        anchor creditable hold_reason state_reason waits_for
     """
     return " ".join(f"{name}={data[name]}" for name in names.split() if data.get(name) not in (None, ""))

@@ -8,7 +8,9 @@ from functools import partial
 import pytest
 
 from quickstart.processes import ROOT
+from tests.bitcoin_nodes import Knots, start_node
 from tests.live.differential.anvil import anvil
+from tests.live.restore.bitcoin import BitcoinChain, BitcoinScenario
 from tests.live.restore.chain import EvmChain
 from tests.live.restore.installation import running_installation
 from tests.live.restore.scenario import Conditions, Scenario
@@ -22,18 +24,23 @@ STORY_SEED = 11
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
-    "seed",
+    ("network", "seed"),
     [
-        pytest.param(each, marks=pytest.mark.story if each == STORY_SEED else pytest.mark.campaign)
+        pytest.param(
+            network,
+            each,
+            marks=pytest.mark.story if (network, each) == ("evm", STORY_SEED) else pytest.mark.campaign,
+        )
+        for network in ("evm", "bitcoin")
         for each in SEEDS
     ],
 )
-def test_the_books_equal_the_chain_after_a_restore(seed, tmp_path):
-    path = ROOT / "var" / "restore" / f"seed-{seed}.log"
+def test_the_books_equal_the_chain_after_a_restore(network, seed, tmp_path):
+    path = ROOT / "var" / "restore" / f"{network}-seed-{seed}.log"
     path.parent.mkdir(parents=True, exist_ok=True)
     try:
         with path.open("w", buffering=1) as file:
-            run(seed, tmp_path, partial(print, file=file))
+            run(network, seed, tmp_path, partial(print, file=file))
     except BaseException as error:
         # The next run of this seed must not overwrite the record of a failure.
         kept = path.rename(path.with_stem(f"failed-{path.stem}-{os.getpid()}"))
@@ -44,13 +51,16 @@ def test_the_books_equal_the_chain_after_a_restore(seed, tmp_path):
         raise
 
 
-def run(seed, folder, log):
+def run(network, seed, folder, log):
     log(f"Seed {seed}: {(conditions := Conditions.of_seed(seed))}")
-    with anvil(folder / "anvil.log") as process, closing(Receiver()) as callback:
-        chain = EvmChain(process)
+    server = anvil(folder / "anvil.log") if network == "evm" else start_node(Knots)
+    with server as process, closing(Receiver()) as callback:
+        chain, scenario = (
+            (EvmChain(process), Scenario) if network == "evm" else (BitcoinChain(process), BitcoinScenario)
+        )
         with running_installation(folder / "nodes", chain, conditions.scan_mode) as installation:
             try:
-                faults = Scenario(seed, installation, chain, callback.url, log).run()
+                faults = scenario(seed, installation, chain, callback.url, log).run()
             finally:
                 log(*installation.describe_nodes(), sep="\n")
     assert not faults, "\n".join(faults)
