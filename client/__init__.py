@@ -6,10 +6,11 @@ the repository and `quorate_client` when it is installed.
 """
 
 from ._aliases import add_deprecated_aliases
-from .asynchronous import AsyncQuorate, AsyncRequest, AsyncTransfer, AsyncVault
-from .blocking import Quorate, Request, Transfer, Vault
+from .asynchronous import AsyncBitcoinAccount, AsyncQuorate, AsyncRequest, AsyncTransfer, AsyncVault
+from .bitcoin_account import BitcoinBalance, BitcoinDeposit, BitcoinEstimate
+from .blocking import BitcoinAccount, Quorate, Request, Transfer, Vault
 from .deposits import AddressBalance, AllocatedAddress, Deposit, RecordedBalance, TotalBalances
-from .derivation import evm_address
+from .derivation import bitcoin_address, evm_address
 from .errors import (
     ApiError,
     Cancelled,
@@ -49,11 +50,16 @@ __all__ = [
     "AddressBalance",
     "AllocatedAddress",
     "ApiError",
+    "AsyncBitcoinAccount",
     "AsyncQuorate",
     "AsyncRequest",
     "AsyncTransfer",
     "AsyncVault",
     "Balance",
+    "BitcoinAccount",
+    "BitcoinBalance",
+    "BitcoinDeposit",
+    "BitcoinEstimate",
     "Cancelled",
     "Deposit",
     "Descriptors",
@@ -83,6 +89,7 @@ __all__ = [
     "Unreachable",
     "Unsatisfiable",
     "Vault",
+    "bitcoin_address",
     "evm_address",
     "verify_webhook",
 ]

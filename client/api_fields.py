@@ -16,7 +16,8 @@ _API_NAMES = {
     "note": "description",
     "group": "target_group_id",
 }
-_DECIMAL_FIELDS = ("amount", "min_amount", "max_gas", "max_fee_per_gas", "max_priority_fee_per_gas", "rate")
+_DECIMAL_FIELDS = {"amount", "min_amount", "max_gas", "max_fee_per_gas", "max_priority_fee_per_gas", "rate"}
+_DECIMAL_FIELDS |= {"fee_rate", "max_fee"}
 # The API sends amounts and prices as strings.
 _NUMBER_TYPES: Mapping[object, Any] = {Decimal: Decimal, Decimal | None: Decimal, int | None: int}
 
@@ -48,7 +49,7 @@ def from_api_fields(cls: type[T], body: ResponseBody, **values: Any) -> T:
 
 
 def fetch_matches(
-    path: str, filters: Mapping[str, Any], allowed: type, limit: int | None
+    path: str, filters: Mapping[str, Any], allowed: type, limit: int | None, network: str | None = None
 ) -> Steps[list[ResponseBody]]:
     """Fetch the entries of a list that match `filters`."""
     query = to_api_fields(filters, allowed)
@@ -57,7 +58,7 @@ def fetch_matches(
         raise ValueError(f"{empty} must not be empty; leave it out to match every entry")
     if [] in query.values():
         return []
-    return (yield from fetch_pages(path, query, limit))
+    return (yield from fetch_pages(path, query | without_none(network=network), limit))
 
 
 def _format_decimal(name: str, value: object) -> str:

@@ -8,6 +8,14 @@ from typing import Any, Self, TypeVar, Unpack
 import httpx2
 
 from . import steps, transfers
+from .bitcoin_account import (
+    BitcoinBalance,
+    BitcoinDeposit,
+    BitcoinEstimate,
+    BitcoinEstimateParams,
+    BitcoinSteps,
+    BitcoinTransferParams,
+)
 from .deposits import (
     AddressBalance,
     AddressFilters,
@@ -36,6 +44,7 @@ from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
 from .sweeps import NewSweepParams, Sweep, get_sweep, start_sweep
 from .transfers import (
     BatchParams,
+    BitcoinFees,
     EstimateParams,
     SweepParams,
     SweepResult,
@@ -128,6 +137,10 @@ class AsyncVault:
     async def address(self, chain: str, index: int = 0, *, type: str = "") -> Address:
         return await self._client.run(steps.address(self.id, chain, index, type, self._xpub))
 
+    def bitcoin(self, network: str = "btc") -> "AsyncBitcoinAccount":
+        operations = BitcoinSteps(self.id, network, self._xpub, self._client._transfers, self._groups)
+        return AsyncBitcoinAccount(self._client, operations)
+
     async def descriptors(self, chain: str = "btc", type: str = "p2wpkh") -> Descriptors:
         return await self._client.run(steps.descriptors(self.id, chain, type))
 
@@ -211,6 +224,46 @@ class AsyncVault:
         return await self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
 
+class AsyncBitcoinAccount:
+    """The asyncio version of `BitcoinAccount`."""
+
+    def __init__(self, client: AsyncQuorate, operations: "BitcoinSteps[AsyncTransfer]") -> None:
+        self._run, self._steps = client.run, operations
+
+    async def allocate_address(self, external_id: str, *, label: str | None = None) -> AllocatedAddress:
+        return await self._run(self._steps.allocation.allocate(external_id, label))
+
+    async def allocated_addresses(
+        self, *, limit: int | None = None, **filters: Unpack[AddressFilters]
+    ) -> list[AllocatedAddress]:
+        return await self._run(self._steps.allocation.addresses(filters, limit))
+
+    async def balance(self) -> BitcoinBalance:
+        return await self._run(self._steps.balance())
+
+    async def deposit(self, id: str) -> BitcoinDeposit:
+        return await self._run(self._steps.deposit(id))
+
+    async def deposits(
+        self, *, limit: int | None = None, **filters: Unpack[DepositFilters]
+    ) -> list[BitcoinDeposit]:
+        return await self._run(self._steps.deposits(filters, limit))
+
+    async def rescan(self, *, from_block: int) -> ResponseBody:
+        return await self._run(self._steps.rescan(from_block))
+
+    async def estimate(self, **params: Unpack[BitcoinEstimateParams]) -> BitcoinEstimate:
+        return await self._run(self._steps.estimate(params))
+
+    async def transfer(self, **params: Unpack[BitcoinTransferParams]) -> "AsyncTransfer":
+        return await self._run(self._steps.transfer(params))
+
+    async def transfers(
+        self, *, limit: int | None = None, **filters: Unpack[TransferFilters]
+    ) -> list["AsyncTransfer"]:
+        return await self._run(self._steps.transfers(filters, limit))
+
+
 class AsyncRequest(RequestData):
     """The asyncio version of `Request`."""
 
@@ -260,15 +313,15 @@ class AsyncTransfer(TransferData):
         return await self._client.run(self._client._transfers.wait(self.id, timeout, self.origin.external_id))
 
     async def speed_up(
-        self, *, rise: int | None = None, note: str = "", external_id: str = ""
+        self, *, rise: int | None = None, note: str = "", external_id: str = "", **fees: Unpack[BitcoinFees]
     ) -> "AsyncTransfer":
         return await self._client.run(
-            self._client._transfers.replace(self, "speed_up", rise, note, external_id)
+            self._client._transfers.replace(self, "speed_up", rise, note, external_id, **fees)
         )
 
     async def cancel(
-        self, *, rise: int | None = None, note: str = "", external_id: str = ""
+        self, *, rise: int | None = None, note: str = "", external_id: str = "", **fees: Unpack[BitcoinFees]
     ) -> "AsyncTransfer":
         return await self._client.run(
-            self._client._transfers.replace(self, "cancel", rise, note, external_id)
+            self._client._transfers.replace(self, "cancel", rise, note, external_id, **fees)
         )

@@ -8,6 +8,14 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar, Unpack
 import httpx2
 
 from . import steps, transfers
+from .bitcoin_account import (
+    BitcoinBalance,
+    BitcoinDeposit,
+    BitcoinEstimate,
+    BitcoinEstimateParams,
+    BitcoinSteps,
+    BitcoinTransferParams,
+)
 from .deposits import (
     AddressBalance,
     AddressFilters,
@@ -36,6 +44,7 @@ from .steps import HOUR_S, ExpectedGroups, RequestSteps, Steps
 from .sweeps import NewSweepParams, Sweep, get_sweep, start_sweep
 from .transfers import (
     BatchParams,
+    BitcoinFees,
     EstimateParams,
     SweepParams,
     SweepResult,
@@ -99,7 +108,7 @@ class Quorate:
         """Look up a vault by its name or id.
 
         `xpub` is the vault's secp256k1 key, as `quorate-signer keys` prints it on a node. With it, the
-        methods that return the vault's EVM addresses raise `NotVerified` for an address of any other key.
+        methods that return EVM or P2WPKH addresses raise `NotVerified` for an address of any other key.
         """
         return Vault(self, self.run(steps.vault(name)), xpub)
 
@@ -161,6 +170,11 @@ class Vault:
         Compare it with the address that a signer node prints before you fund it (docs/reference/signing.md).
         """
         return self._client.run(steps.address(self.id, chain, index, type, self._xpub))
+
+    def bitcoin(self, network: str = "btc") -> "BitcoinAccount":
+        """Return the vault's addresses, deposits, balance and transfers on a Bitcoin network."""
+        operations = BitcoinSteps(self.id, network, self._xpub, self._client._transfers, self._groups)
+        return BitcoinAccount(self._client, operations)
 
     def descriptors(self, chain: str = "btc", type: str = "p2wpkh") -> Descriptors:
         """Return the output descriptors with which a Bitcoin wallet can watch the vault."""
@@ -280,6 +294,44 @@ class Vault:
         return SolanaSigner(self, self.address("sol", index), timeout)
 
 
+class BitcoinAccount:
+    """A vault on one Bitcoin network. The methods work like those of `Vault` with the same names."""
+
+    def __init__(self, client: Quorate, operations: "BitcoinSteps[Transfer]") -> None:
+        self._run, self._steps = client.run, operations
+
+    def allocate_address(self, external_id: str, *, label: str | None = None) -> AllocatedAddress:
+        return self._run(self._steps.allocation.allocate(external_id, label))
+
+    def allocated_addresses(
+        self, *, limit: int | None = None, **filters: Unpack[AddressFilters]
+    ) -> list[AllocatedAddress]:
+        return self._run(self._steps.allocation.addresses(filters, limit))
+
+    def balance(self) -> BitcoinBalance:
+        return self._run(self._steps.balance())
+
+    def deposit(self, id: str) -> BitcoinDeposit:
+        return self._run(self._steps.deposit(id))
+
+    def deposits(
+        self, *, limit: int | None = None, **filters: Unpack[DepositFilters]
+    ) -> list[BitcoinDeposit]:
+        return self._run(self._steps.deposits(filters, limit))
+
+    def rescan(self, *, from_block: int) -> ResponseBody:
+        return self._run(self._steps.rescan(from_block))
+
+    def estimate(self, **params: Unpack[BitcoinEstimateParams]) -> BitcoinEstimate:
+        return self._run(self._steps.estimate(params))
+
+    def transfer(self, **params: Unpack[BitcoinTransferParams]) -> "Transfer":
+        return self._run(self._steps.transfer(params))
+
+    def transfers(self, *, limit: int | None = None, **filters: Unpack[TransferFilters]) -> list["Transfer"]:
+        return self._run(self._steps.transfers(filters, limit))
+
+
 class Request(RequestData):
     """A snapshot of a request, with methods to wait for it, cancel it, retry it or replace it."""
 
@@ -345,17 +397,25 @@ class Transfer(TransferData):
         """
         return self._client.run(self._client._transfers.wait(self.id, timeout, self.origin.external_id))
 
-    def speed_up(self, *, rise: int | None = None, note: str = "", external_id: str = "") -> "Transfer":
+    def speed_up(
+        self, *, rise: int | None = None, note: str = "", external_id: str = "", **fees: Unpack[BitcoinFees]
+    ) -> "Transfer":
         """Request the signed transaction again, with fees that are at least `rise` percent higher.
 
         For a transfer that was fetched by its id, rules with `requesters` need its `external_id`.
         """
-        return self._client.run(self._client._transfers.replace(self, "speed_up", rise, note, external_id))
+        return self._client.run(
+            self._client._transfers.replace(self, "speed_up", rise, note, external_id, **fees)
+        )
 
-    def cancel(self, *, rise: int | None = None, note: str = "", external_id: str = "") -> "Transfer":
+    def cancel(
+        self, *, rise: int | None = None, note: str = "", external_id: str = "", **fees: Unpack[BitcoinFees]
+    ) -> "Transfer":
         """Request the transfer's cancellation. Once signing has begun, the transfer may still be paid.
 
         `wait()` tells the outcome: it raises `TransferNotPaid` if the cancellation has worked. `external_id`
         is as in `speed_up`.
         """
-        return self._client.run(self._client._transfers.replace(self, "cancel", rise, note, external_id))
+        return self._client.run(
+            self._client._transfers.replace(self, "cancel", rise, note, external_id, **fees)
+        )

@@ -6,14 +6,14 @@ from typing import TypedDict
 
 from .api_fields import fetch_matches, from_api_fields, without_none
 from .derivation import check_address
-from .errors import NotVerified
+from .errors import NotVerified, QuorateError
 from .responses import Address, ResponseBody
 from .steps import Steps, request_json
 
 
 @dataclass(frozen=True)
 class AllocatedAddress(Address):
-    """An EVM address that was allocated for one `external_id`, such as a customer's id."""
+    """An address that was allocated for one `external_id`, such as a customer's id."""
 
     index: int
     label: str
@@ -132,7 +132,10 @@ class DepositFilters(TypedDict, total=False):
 
 
 def get_deposit(id: str) -> Steps[Deposit]:
-    return from_api_fields(Deposit, (yield from request_json("GET", f"/deposits/{id}")))
+    body = yield from request_json("GET", f"/deposits/{id}")
+    if "network" in body:
+        raise QuorateError(f"Deposit {id} is on {body['network']}.", "Use `vault.bitcoin(network).deposit`.")
+    return from_api_fields(Deposit, body)
 
 
 @dataclass(frozen=True)
@@ -141,9 +144,10 @@ class DepositSteps:
 
     path: str
     xpub: str | None
+    network: str | None = None
 
     def allocate(self, external_id: str, label: str | None) -> Steps[AllocatedAddress]:
-        body = without_none(external_id=external_id, label=label)
+        body = without_none(external_id=external_id, label=label, network=self.network)
         address = self._parse_address((yield from request_json("POST", f"{self.path}/addresses", body=body)))
         # A response's signature does not cover its request, so a proxy could replay another customer's.
         if address.external_id != external_id:
@@ -153,11 +157,16 @@ class DepositSteps:
         return address
 
     def addresses(self, filters: AddressFilters, limit: int | None) -> Steps[list[AllocatedAddress]]:
-        rows = yield from fetch_matches(f"{self.path}/addresses/allocated", filters, AddressFilters, limit)
+        rows = yield from fetch_matches(
+            f"{self.path}/addresses/allocated", filters, AddressFilters, limit, self.network
+        )
         return [self._parse_address(row) for row in rows]
 
     def _parse_address(self, row: ResponseBody) -> AllocatedAddress:
-        check_address(self.xpub, row["index"], row["address"], row["path"])
+        check_address(self.xpub, row["index"], row["address"], row["path"], self.network or "")
+        # Watch-only wallets give out the lower indexes, and the recovery script ends before the higher ones.
+        if self.network and row["index"] not in range(1000, 1_000_000):
+            raise NotVerified(f"The index of {row['address']} is not one for customers.", "Do not use it.")
         return from_api_fields(AllocatedAddress, row)
 
     def find(self, filters: DepositFilters, limit: int | None) -> Steps[list[Deposit]]:

@@ -1,10 +1,11 @@
-"""Derivation of a vault's EVM addresses from its root extended public key (BIP 32), without the coordinator.
+"""Derivation of a vault's addresses from its root extended public key (BIP 32), without the coordinator.
 
 All values here are public, so plain Python is safe, and the client needs no further compiled package.
 """
 
+import hashlib
 import hmac
-from functools import lru_cache
+from functools import lru_cache, partial
 from hashlib import sha256
 
 from .errors import NotVerified
@@ -12,6 +13,11 @@ from .errors import NotVerified
 _Point = tuple[int, int]
 
 _PARENT_PATH = (44, 60, 0, 0)
+_BITCOIN_PREFIXES = {"btc": "bc", "btc-regtest": "bcrt"} | dict.fromkeys(
+    ("btc-test", "btc-testnet4", "btc-signet"), "tb"
+)
+_BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
+_BECH32_GENERATOR = (0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3)
 _HARDENED = 2**31
 _BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
 # A root key has the version of "xpub", and zeros for its depth, parent and child number.
@@ -31,20 +37,40 @@ def evm_address(xpub: str, index: int) -> str:
 
     Raises `ValueError` for any other kind of key, and for an index that is out of range.
     """
-    if not _is_index(index):
-        raise ValueError(f"index must be a whole number from 0 to {_HARDENED - 1}, not {index!r}")
-    (x, y), _ = _derive_child(*_derive_parent(xpub), index)
+    x, y = _derive_point(xpub, _PARENT_PATH, index)
     digits = _keccak256(x.to_bytes(32) + y.to_bytes(32))[-20:].hex()
     checksum = _keccak256(digits.encode()).hex()  # EIP-55
     return "0x" + "".join(each.upper() if checksum[at] >= "8" else each for at, each in enumerate(digits))
 
 
-def check_address(xpub: str | None, index: int, address: str, path: str | None = None) -> None:
+def bitcoin_address(xpub: str, index: int, network: str = "btc") -> str:
+    """Return the P2WPKH address at m/84/0/0/0/`index`, or m/84/1/0/0/`index` on a test network.
+
+    Raises `ValueError` like `evm_address`, and for an unknown network.
+    """
+    if not (prefix := _BITCOIN_PREFIXES.get(network)):
+        raise ValueError(f"network must be one of {', '.join(_BITCOIN_PREFIXES)}, not {network!r}")
+    key = _compress(_derive_point(xpub, _bitcoin_path(network), index))
+    program = int.from_bytes(hashlib.new("ripemd160", sha256(key).digest()).digest())
+    # The first of these 33 groups of five bits is the witness version, 0 (BIP 173).
+    groups, checksum = [program >> shift & 31 for shift in range(160, -1, -5)], 1
+    for value in (*(ord(c) >> 5 for c in prefix), 0, *(ord(c) & 31 for c in prefix), *groups, *bytes(5), 1):
+        top, checksum = checksum >> 25, (checksum & 0x1FFFFFF) << 5 ^ value
+        for bit, term in enumerate(_BECH32_GENERATOR):
+            checksum ^= term * (top >> bit & 1)
+    groups += [checksum >> shift & 31 for shift in range(25, -1, -5)]
+    return f"{prefix}1{''.join(_BECH32[each] for each in groups)}"
+
+
+def check_address(
+    xpub: str | None, index: int, address: str, path: str | None = None, network: str = ""
+) -> None:
     """Raise `NotVerified` unless `xpub` has this address and path at `index`. None checks nothing (R3)."""
     if xpub is None:
         return
-    expected_path = "/".join(map(str, ("m", *_PARENT_PATH, index)))
-    if not _is_index(index) or address != evm_address(xpub, index) or path not in (None, expected_path):
+    expected_path = "/".join(map(str, ("m", *(_bitcoin_path(network) if network else _PARENT_PATH), index)))
+    derive = partial(bitcoin_address, network=network) if network else evm_address
+    if not _is_index(index) or address != derive(xpub, index) or path not in (None, expected_path):
         raise NotVerified(
             f"The coordinator's address {address} is not address {index} of your extended public key.",
             "Do not use it. Check that xpub belongs to this vault, and tell the coordinator's operator.",
@@ -55,10 +81,24 @@ def _is_index(value: object) -> bool:
     return type(value) is int and 0 <= value < _HARDENED
 
 
+def _bitcoin_path(network: str) -> tuple[int, ...]:
+    return 84, 0 if network == "btc" else 1, 0, 0
+
+
+def _derive_point(xpub: str, parent: tuple[int, ...], index: int) -> _Point:
+    if not _is_index(index):
+        raise ValueError(f"index must be a whole number from 0 to {_HARDENED - 1}, not {index!r}")
+    return _derive_child(*_derive_parent(xpub, parent), index)[0]
+
+
+def _compress(point: _Point) -> bytes:
+    return bytes([2 + point[1] % 2]) + point[0].to_bytes(32)
+
+
 @lru_cache(maxsize=64)
-def _derive_parent(xpub: str) -> tuple[_Point, bytes]:
+def _derive_parent(xpub: str, path: tuple[int, ...]) -> tuple[_Point, bytes]:
     key = _parse_root(xpub)
-    for step in _PARENT_PATH:
+    for step in path:
         key = _derive_child(*key, step)
     return key
 
@@ -80,8 +120,7 @@ def _parse_root(xpub: str) -> tuple[_Point, bytes]:
 
 def _derive_child(point: _Point, chain_code: bytes, index: int) -> tuple[_Point, bytes]:
     """Compute CKDpub. Its invalid cases have a probability below 2^-127, and are not handled."""
-    compressed = bytes([2 + point[1] % 2]) + point[0].to_bytes(32)
-    digest = hmac.digest(chain_code, compressed + index.to_bytes(4), "sha512")
+    digest = hmac.digest(chain_code, _compress(point) + index.to_bytes(4), "sha512")
     offset = _G
     for bit in f"{int.from_bytes(digest[:32]):b}"[1:]:
         offset = _add(offset, offset)

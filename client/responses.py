@@ -218,8 +218,13 @@ class TransferData:
     @property
     def reason(self) -> str:
         """Return why the transfer is in its state, and which earlier nonce it waits for."""
-        delay = self.answer["waits_for"]
+        delay = self.answer.get("waits_for")
         return f"{self.answer['state_reason']} {delay['reason'] if delay else ''}".strip()
+
+    @property
+    def network(self) -> str:
+        """Return the Bitcoin network, or "". A Bitcoin transfer has no `chain_id`, `sender` or `nonce`."""
+        return str(self.answer.get("network", ""))
 
     @property
     def chain_id(self) -> int:

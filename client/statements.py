@@ -20,6 +20,7 @@ class StatementParams(TypedDict, total=False):
     time_zone: str
     currency: str
     chain_id: int
+    network: str
 
 
 class DailyRate(TypedDict):

@@ -173,12 +173,14 @@ def vault(name: str) -> Steps[ResponseBody]:
 
 
 def address(vault_id: str, chain: str, index: int, type: str, xpub: str | None = None) -> Steps[Address]:
-    """Fetch the vault's address number `index` on `chain`. An EVM address is checked against `xpub`."""
+    """Fetch the vault's address number `index` on `chain`. `xpub` checks EVM and P2WPKH addresses."""
     query = {"chain": chain, "from": index, "count": 1} | ({"type": type} if type else {})
     body = yield from request_json("GET", f"/vaults/{vault_id}/addresses", query=query)
     found = Address(**body["addresses"][0])
     if chain.lower() == "eth":
         check_address(xpub, index, found.address, found.path)
+    elif chain.lower().startswith("btc") and type.lower() in ("", "p2wpkh"):
+        check_address(xpub, index, found.address, found.path, chain.lower())
     return found
 
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from decimal import Decimal
 from http import HTTPStatus
-from typing import Any, Generic, NotRequired, TypedDict, TypeVar
+from typing import Any, Generic, NotRequired, TypedDict, TypeVar, Unpack
 
 from . import steps
 from .api_fields import fetch_matches, from_api_fields, to_api_fields, without_none
@@ -94,6 +94,13 @@ class SweepParams(TypedDict):
     group: NotRequired[str]
 
 
+class BitcoinFees(TypedDict, total=False):
+    """`fee_rate` is in satoshis per virtual byte, and `max_fee` is in BTC."""
+
+    fee_rate: str | int | Decimal | None
+    max_fee: str | Decimal | None
+
+
 class TransferFilters(TypedDict, total=False):
     """The keyword arguments of `Vault.transfers`. A list matches any of its elements. Times are in Unix
     milliseconds.
@@ -147,13 +154,13 @@ class TransferSteps(Generic[T]):
         """Create a transfer. Every retry sends the same body, and so the same external id."""
         body, query = yield from _with_sender(vault_id, to_api_fields(params, TransferParams), xpub)
         if body.get("amount") != "all":
-            return (yield from self._post(vault_id, body, query, groups))
+            return (yield from self.post(vault_id, body, query, groups))
         result = yield from self._send_all(vault_id, body, query, groups)
         if result.transfer is None:
             raise ApiError(HTTPStatus.BAD_REQUEST, asdict(result.refusal) if result.refusal else {})
         return result.transfer
 
-    def _post(
+    def post(
         self, vault_id: str, body: dict[str, Any], query: dict[str, Any], groups: ExpectedGroups | None
     ) -> Steps[T]:
         external_id = body.get("external_id", "")
@@ -173,7 +180,7 @@ class TransferSteps(Generic[T]):
             # Fees that the caller named take precedence.
             concrete = numbers | {name: value for name, value in body.items() if name != "amount"}
             try:
-                return SweepResult(body["from"], (yield from self._post(vault_id, concrete, query, groups)))
+                return SweepResult(body["from"], (yield from self.post(vault_id, concrete, query, groups)))
             except ApiError as error:
                 if error.status != HTTPStatus.BAD_REQUEST:
                     raise
@@ -219,21 +226,32 @@ class TransferSteps(Generic[T]):
         """Fetch a transfer, waiting up to `wait_s` seconds for it to become final."""
         return self._wrap((yield from request_json("GET", f"/transfers/{id}", wait_s=wait_s)), external_id)
 
-    def find(self, vault_id: str, filters: TransferFilters, limit: int | None) -> Steps[list[T]]:
+    def find(
+        self, vault_id: str, filters: TransferFilters, limit: int | None, network: str | None = None
+    ) -> Steps[list[T]]:
         """Fetch the vault's matching transfers, newest first."""
-        rows = yield from fetch_matches(f"/vaults/{vault_id}/transfers", filters, TransferFilters, limit)
+        rows = yield from fetch_matches(
+            f"/vaults/{vault_id}/transfers", filters, TransferFilters, limit, network
+        )
         # With several ids in the filter, only the coordinator says which transfer has which.
         wanted = filters.get("external_id") or ""
         external_id, *others = [wanted] if isinstance(wanted, str) else wanted
         return [self._wrap(row, "" if others else external_id) for row in rows]
 
     def replace(
-        self, transfer: TransferData, action: str, rise: int | None, note: str, external_id: str = ""
+        self,
+        transfer: TransferData,
+        action: str,
+        rise: int | None,
+        note: str,
+        external_id: str = "",
+        **fees: Unpack[BitcoinFees],
     ) -> Steps[T]:
         """Apply `action`, which is "speed_up" or "cancel", to a transfer."""
         # Nodes with `requesters` in their rules recognise the payment by the external id in the signed body.
         external_id = external_id or transfer.origin.external_id
         body = {"rise": rise, "description": note, "external_id": external_id or None}
+        body |= to_api_fields(fees, BitcoinFees)
         response = yield from request_json("POST", f"/transfers/{path_id(transfer.id)}/{action}", body=body)
         return self._wrap(response, external_id)
 

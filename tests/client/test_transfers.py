@@ -15,7 +15,9 @@ import client
 from client import ApiError, TransferNotPaid, TransferPending, steps
 from client.responses import TransferData
 from config.middleware.response_signing import public_key
+from quorate.bitcoin.accounts import load_root
 from tests.client.conftest import ClientWorld
+from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, bitcoin
 from tests.quorate.payments.conftest import RECIPIENT, pipeline
 from tests.quorate.payments.fake_chain import TOKEN
 from tests.tss.simulation import SYSTEM
@@ -26,7 +28,7 @@ from vaults.scopes import ALL_SCOPES
 from wire.signing.signed_request import verify
 from wire.signing.transfer_request import EvmCall, decode_token_transfer
 
-__all__ = ["pipeline"]
+__all__ = ["bitcoin", "pipeline"]
 pytestmark = pytest.mark.paired
 
 PAYMENT = {"chain_id": 1, "to": RECIPIENT, "asset": "USDC", "amount": "12.5", "external_id": "inv-17"}
@@ -234,3 +236,34 @@ def test_a_transfer_names_its_group_outside_the_body_that_older_nodes_parse(worl
     pipeline.track()
     transfer.speed_up()
     assert verify_like_a_node(pipeline.newest_request()).is_complete
+
+
+def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
+    vault = world.client().vault("Treasury", xpub=load_root(bitcoin.vault).encode())
+    account = vault.bitcoin(NETWORK)
+    own = account.allocate_address("c1")
+    assert [own] == account.allocated_addresses(address=own.address)
+    assert vault.address(NETWORK, own.index).address == own.address
+    bitcoin.node.pay({own.address: BTC})
+    bitcoin.mine()
+    (deposit,) = account.deposits(external_id="c1")
+    assert (account.deposit(deposit.deposit_id), deposit.amount, deposit.creditable) == (deposit, 1, True)
+    for other in (vault.bitcoin(), world.client()):
+        with pytest.raises(client.QuorateError, match=deposit.deposit_id):
+            other.deposit(deposit.deposit_id)
+    with pytest.raises(TypeError, match="amount must be"):
+        account.transfer(outputs=[{"to": PAYEE, "amount": 0.1}], external_id="a")
+    assert "insufficient" in account.estimate(to=PAYEE, amount=2).refusal.error_message
+    account.transfer(outputs=[{"to": PAYEE, "amount": Decimal("5E-1")}], external_id="a", fee_rate=2)
+    bitcoin.sign()
+    transfer = account.transfers(external_id="a")[0].speed_up(fee_rate="7.5", max_fee="0.001")
+    assert verify_like_a_node(bitcoin.pipeline.newest_request()).is_bitcoin_transfer
+    bitcoin.sign()
+    bitcoin.mine()
+    paid = transfer.wait(0)
+    assert (paid.network, paid.to, paid.reason, vault.transfers()) == (NETWORK, PAYEE, "", [])
+    assert account.balance().available == 1 - paid.amount - paid.fee_paid
+    assert account.rescan(from_block=2)["next_block"] == 2
+    for name, method in inspect.getmembers(client.BitcoinAccount, inspect.isfunction)[1:]:
+        awaited = getattr(client.AsyncBitcoinAccount, name)
+        assert inspect.signature(method).parameters == inspect.signature(awaited).parameters

@@ -12,6 +12,7 @@ from client import (
     QuorateError,
     Request,
     Vault,
+    bitcoin_address,
     evm_address,
     signing,
     steps,
@@ -86,6 +87,20 @@ def test_r3_an_allocated_address_is_checked(case):
     assert found == (case["response"]["address"] if case["valid"] else "NotVerified")
 
 
+def test_bitcoin_addresses_are_derived():
+    for index, network, address in VECTORS["bitcoin_addresses"]:
+        assert bitcoin_address(XPUB, index, network) == address
+    with pytest.raises(ValueError, match="network must be"):
+        bitcoin_address(XPUB, 0, "eth")
+
+
+@pytest.mark.parametrize("case", VECTORS["bitcoin_allocations"])
+def test_r3_an_allocated_bitcoin_address_is_checked(case):
+    account = Vault(connect(lambda _: signed(case["response"])), VAULT, XPUB).bitcoin()
+    found = outcome(lambda: account.allocate_address("c1").address)
+    assert found == (case["response"]["address"] if case["valid"] else "NotVerified")
+
+
 def test_r3_listed_addresses_and_the_default_sender_are_checked():
     row = VECTORS["allocations"][1]["response"] | {"address_index": 100}
     first = {"path": "m/44/60/0/0/0", "address": row["address"]}
@@ -96,6 +111,8 @@ def test_r3_listed_addresses_and_the_default_sender_are_checked():
         vault.address_balances,
         vault.transfer,
         lambda: vault.address("eth"),
+        lambda: vault.address("btc"),
+        vault.bitcoin().allocated_addresses,
     ):
         with pytest.raises(NotVerified, match="extended public key"):
             method()

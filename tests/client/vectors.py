@@ -7,7 +7,8 @@ from datetime import UTC, datetime
 from coincurve import PrivateKey
 from nacl.signing import SigningKey
 
-from chains.addresses import ethereum_address
+from chains.addresses import ethereum_address, p2wpkh
+from chains.bitcoin.transfers import NETWORKS, key_path
 from client.payloads import sign_request
 from mpc.xpub import ExtendedPublicKey
 from quorate.webhooks.signing import EndpointSecrets, WebhookSigner
@@ -90,6 +91,20 @@ def _allocations():
     return [{"response": good | lie, "valid": not lie} for lie in ({}, *lies)]
 
 
+def _bitcoin_address(index, network="btc", root=_ROOTS[0]):
+    return p2wpkh(root.derive(key_path(network, 0, index)).key, NETWORKS[network])
+
+
+def _bitcoin_allocations():
+    def at(index):
+        return {"index": index, "path": f"m/84/0/0/0/{index}", "address": _bitcoin_address(index)}
+
+    good = at(1000) | {"network": "btc", "external_id": "c1", "label": "", "created_timestamp": NOW_MS}
+    lies = [{"address": _bitcoin_address(1000, root=_ROOTS[1])}, at(999), at(10**6), {"external_id": "c2"}]
+    lies += [{"network": "btc-signet", "address": _bitcoin_address(1000, "btc-signet")}, {"path": "m/0"}]
+    return [{"response": good | lie, "valid": not lie} for lie in ({}, *lies)]
+
+
 def _sweeps():
     """Return sweeps, each with the requests that a client must send and the coordinator's responses."""
     sender, thief = _address(100), _address(0, _ROOTS[1])
@@ -165,6 +180,8 @@ VECTORS = {
         ExtendedPublicKey("ed25519", bytes(API_KEY.verify_key), b"c" * 32).encode(),
     ],
     "allocations": _allocations(),
+    "bitcoin_addresses": [[n, each, _bitcoin_address(n, each)] for each in NETWORKS for n in (0, 999_999)],
+    "bitcoin_allocations": _bitcoin_allocations(),
     "sweeps": _sweeps(),
     # Other tests check the Python client's bodies against the coordinator.
     "payloads": [[each, sign_request(each)] for each in _PAYLOADS],

@@ -1,7 +1,7 @@
 /** The entry point of the client. */
 
 import { type ClientOptions, Connection, poll, type Query, type SendOptions } from "./connection.js";
-import { EvmAddresses } from "./derivation.js";
+import { Addresses } from "./derivation.js";
 import { NotVerified, QuorateError } from "./errors.js";
 import { TssRequest } from "./requests.js";
 import type * as api from "./schema.js";
@@ -36,13 +36,13 @@ export class Quorate {
    * Look up a vault by its name or id.
    *
    * `xpub` is the vault's secp256k1 key, as `quorate-signer keys` prints it on a node. With it, the methods that
-   * return the vault's EVM addresses throw `NotVerified` for an address of any other key.
+   * return EVM or P2WPKH addresses throw `NotVerified` for an address of any other key.
    */
   async vault(name: string, options: { xpub?: string } = {}): Promise<Vault> {
     const { xpub, ...rest } = options;
     refuseUnknown(rest);
     // An unset environment variable gives `xpub: undefined`, which must not turn the check off.
-    const addresses = "xpub" in options ? new EvmAddresses(xpub) : undefined;
+    const addresses = "xpub" in options ? new Addresses(xpub) : undefined;
     const data = await (UUID.test(name) ? this.#vaultById(name.toLowerCase()) : this.#vaultByName(name));
     return new Vault(this.#connection, data, addresses);
   }

@@ -22,7 +22,9 @@ type Filter<T> = [T] extends ["true" | "false"] ? boolean : [T] extends [string]
 
 /** The filters of a list. An array matches any of its elements. Without `limit`, all pages are fetched. */
 export type Filters<Path extends keyof api.Queries> = {
-  [Name in Exclude<keyof api.Queries[Path], "before" | "after">]?: Filter<NonNullable<api.Queries[Path][Name]>>;
+  [Name in Exclude<keyof api.Queries[Path], "before" | "after" | "network">]?: Filter<
+    NonNullable<api.Queries[Path][Name]>
+  >;
 };
 
 export interface ClientOptions {

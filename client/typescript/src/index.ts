@@ -1,8 +1,9 @@
 /** The TypeScript client for Quorate's API, for Node.js (docs/api/typescript-client.md). */
 
+export type { BitcoinAccount, BitcoinNetwork, BitcoinTransfer } from "./bitcoin.js";
 export { Quorate } from "./client.js";
 export type { ClientOptions, Filters } from "./connection.js";
-export { evmAddress } from "./derivation.js";
+export { bitcoinAddress, evmAddress } from "./derivation.js";
 export * from "./errors.js";
 export type { SignParams } from "./payloads.js";
 export { Ended, type Origin, StillWaiting, type TssRequest } from "./requests.js";

@@ -2,14 +2,15 @@
 
 import { randomUUID } from "node:crypto";
 
+import { BitcoinAccount, type BitcoinNetwork } from "./bitcoin.js";
 import { type Connection, deadlineAfter, type Filters, HOUR_MS, longPollSeconds, type Query } from "./connection.js";
-import type { EvmAddresses } from "./derivation.js";
-import { ApiError, NotVerified } from "./errors.js";
+import { type Addresses, requireOwner } from "./derivation.js";
+import { ApiError } from "./errors.js";
 import { ExpectedGroups } from "./groups.js";
 import { type SignParams, signRequest } from "./payloads.js";
 import { createRequest, type TssRequest } from "./requests.js";
 import type * as api from "./schema.js";
-import { getTransfer, Transfer } from "./transfers.js";
+import { getTransfer, listTransfers, Transfer } from "./transfers.js";
 import { pathId, refuseUnknown } from "./validation.js";
 
 interface Sender {
@@ -34,17 +35,18 @@ export type SweepResult =
   | { sender: string; transfer: Transfer; refusal?: undefined; missing_gas?: undefined }
   | { sender: string; transfer?: undefined; refusal: api.TransferRefusal; missing_gas: string | null };
 
+type EvmQuery<Path extends keyof api.Queries> = Omit<api.Queries[Path], "network">;
 type AddressQuery = api.Queries["/vaults/{vault_id}/addresses"];
 
 /** A vault. `data` is the API's response. */
 export class Vault {
   readonly #connection: Connection;
   readonly #groups: ExpectedGroups;
-  readonly #addresses: EvmAddresses | undefined;
+  readonly #addresses: Addresses | undefined;
   readonly #path: string;
   readonly id: string;
 
-  constructor(connection: Connection, readonly data: api.Vault, addresses?: EvmAddresses) {
+  constructor(connection: Connection, readonly data: api.Vault, addresses?: Addresses) {
     this.id = pathId(data.vault_id);
     this.#connection = connection;
     this.#groups = new ExpectedGroups(connection, data);
@@ -52,23 +54,26 @@ export class Vault {
     this.#path = `/vaults/${this.id}`;
   }
 
-  /** Return the address number `index` on `chain`. Only EVM addresses are checked against `xpub`. */
+  /** Return the address number `index` on `chain`. Only EVM and P2WPKH addresses are checked against `xpub`. */
   async address(chain: AddressQuery["chain"], index = 0, type?: AddressQuery["type"]): Promise<api.DerivedAddress> {
     const list = await this.#get<api.AddressList>("/addresses", { chain, from: index, count: 1, type });
     const found = list.addresses[0]!;
     if (chain.toLowerCase() === "eth") this.#addresses?.check(index, found);
+    const isP2wpkh = /^btc/i.test(chain) && /^(p2wpkh)?$/i.test(type ?? "");
+    if (isP2wpkh) this.#addresses?.on(chain.toLowerCase()).check(index, found);
     return found;
+  }
+
+  /** Return the vault's addresses, deposits, balance and transfers on a Bitcoin network. */
+  bitcoin(network: BitcoinNetwork = "btc"): BitcoinAccount {
+    return new BitcoinAccount(this.#connection, this.id, network, this.#groups, this.#addresses?.on(network));
   }
 
   /** Allocate the next unused EVM address. The same `external_id` returns the same address. */
   async allocateAddress({ ...body }: api.NewAddress): Promise<api.AllocatedAddress> {
     const found = await this.#post<api.AllocatedAddress>("/addresses", body);
     this.#addresses?.check(found.index, found);
-    // A response's signature does not cover its request, so a proxy could replay another customer's.
-    if (found.external_id !== body.external_id) {
-      throw new NotVerified(`The address ${found.address} belongs to another external_id.`, "Do not use it.");
-    }
-    return found;
+    return requireOwner(found, body.external_id);
   }
 
   async allocatedAddresses(
@@ -89,12 +94,12 @@ export class Vault {
   }
 
   /** Return an EVM address's balances. The defaults are all chains, and the vault's first address. */
-  async balances(query: api.Queries["/vaults/{vault_id}/balances"] = {}): Promise<api.AccountBalances[]> {
+  async balances(query: EvmQuery<"/vaults/{vault_id}/balances"> = {}): Promise<api.AccountBalances[]> {
     return (await this.#get<api.Balances>("/balances", query)).data;
   }
 
   /** Return the total of each asset over all watched addresses, with one entry for each chain. */
-  async totalBalances(query: api.Queries["/vaults/{vault_id}/balances/total"] = {}): Promise<api.ChainTotal[]> {
+  async totalBalances(query: EvmQuery<"/vaults/{vault_id}/balances/total"> = {}): Promise<api.ChainTotal[]> {
     return (await this.#get<api.Totals>("/balances/total", query)).data;
   }
 
@@ -185,10 +190,7 @@ export class Vault {
 
   /** Return the vault's transfers that match the filters, newest first. */
   async transfers(filters: Filters<"/vaults/{vault_id}/transfers"> = {}): Promise<Transfer[]> {
-    // With several ids in the filter, only the coordinator says which transfer has which.
-    const [externalId, ...others] = [filters.external_id].flat();
-    const rows = await this.#connection.list<api.Transfer>(`${this.#path}/transfers`, filters);
-    return rows.map((row) => new Transfer(this.#connection, row, others.length ? undefined : externalId));
+    return listTransfers(this.#connection, this.#path, filters);
   }
 
   async #createRequest(given: api.NewRequest, waitSeconds: number): Promise<TssRequest> {

@@ -11,6 +11,7 @@ const TOLERANCE_S = 300;
 type EventType = api.WebhookPayload["type"];
 type DepositType = Extract<EventType, `quorate.deposit.${string}`>;
 type TransferType = Extract<EventType, `quorate.transfer.${string}`>;
+type BitcoinType<Kind extends string> = Extract<EventType, `quorate.bitcoin_${Kind}.${string}`>;
 type EventOf<Type, Data> = Omit<api.WebhookPayload, "type" | "data"> & {
   type: Type;
   data: { data_type: string } & ({ test: true } | (Data & { test?: undefined }));
@@ -20,7 +21,9 @@ type EventOf<Type, Data> = Omit<api.WebhookPayload, "type" | "data"> & {
 export type WebhookEvent =
   | EventOf<DepositType, api.Deposit>
   | EventOf<TransferType, api.Transfer>
-  | EventOf<Exclude<EventType, DepositType | TransferType>, Record<string, unknown>>;
+  | EventOf<BitcoinType<"deposit">, api.BitcoinDeposit>
+  | EventOf<BitcoinType<"transfer">, api.BitcoinTransfer>
+  | EventOf<Exclude<EventType, DepositType | TransferType | BitcoinType<string>>, Record<string, unknown>>;
 
 /**
  * Return the event in a delivery. Throws `NotVerified` unless it was signed within five minutes.

@@ -5,7 +5,7 @@ import { json } from "node:stream/consumers";
 import { mock, test } from "node:test";
 import { inspect } from "node:util";
 
-import { evmAddress, Quorate, QuorateError, verifyWebhook } from "quorate-client";
+import { bitcoinAddress, evmAddress, Quorate, QuorateError, verifyWebhook } from "quorate-client";
 import { vaultAccount } from "quorate-client/viem";
 import { parseSignature, parseTransaction } from "viem";
 import { generatePrivateKey, privateKeyToAccount } from "viem/accounts";
@@ -96,6 +96,23 @@ test("an allocated address is checked", async () => {
     const found = await outcome(() => vault.allocateAddress({ external_id: "c1" }));
     assert.deepEqual(found, valid ? response : "NotVerified");
   }
+});
+
+test("Bitcoin addresses are derived and checked", async () => {
+  for (const [index, network, address] of vectors.bitcoin_addresses) {
+    assert.equal(bitcoinAddress(vectors.xpub, index, network), address);
+  }
+  assert.throws(() => bitcoinAddress(vectors.xpub, 0, "eth"), /network must be/);
+  for (const { response, valid } of vectors.bitcoin_allocations) {
+    const { vault } = await openVault(() => response, { xpub: vectors.xpub });
+    const found = await outcome(() => vault.bitcoin().allocateAddress({ external_id: "c1" }));
+    assert.deepEqual(found, valid ? response : "NotVerified");
+  }
+  const row = vectors.bitcoin_allocations[1].response;
+  const { vault } = await openVault(() => ({ ...page([row]), addresses: [row] }), { xpub: vectors.xpub });
+  await assert.rejects(vault.bitcoin().allocatedAddresses(), /extended public key/);
+  await assert.rejects(vault.address("btc", 1000), /extended public key/);
+  await assert.rejects(vault.bitcoin().transfer({ network: "btc-signet" }), /name the network/);
 });
 
 test("listed addresses and the default sender are checked", async () => {

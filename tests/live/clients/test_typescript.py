@@ -6,10 +6,18 @@ from pathlib import Path
 import pytest
 
 from client import evm_address
+from config.middleware.response_signing import public_key
+from quorate.bitcoin.accounts import load_root
 from tests.client.vectors import VECTORS
 from tests.live.chains.external_clients import docs_code_blocks, run
 from tests.live.clients.exchange import HOLDERS, PAYEE
+from tests.quorate.bitcoin.conftest import bitcoin, pipeline
+from tests.quorate.dashboard.live_server import serve
+from tests.tss.simulation import SYSTEM
+from vaults.scopes import ALL_SCOPES
+from vaults.services import generate_api_key
 
+__all__ = ["bitcoin", "pipeline"]
 pytestmark = [pytest.mark.story, pytest.mark.slow]
 
 
@@ -54,3 +62,17 @@ def test_the_typescript_client_reaches_every_endpoint(project, exchange):
     exchange.deposit_ether(exchange.vault.allocate_address("a b&c").address, 10**18)
     exchange.stack.wait_for(lambda: exchange.vault.deposits(external_id="a b&c"), "the deposit")
     run_script(project, "endpoints.ts", **exchange.environment)
+
+
+def test_the_typescript_client_pays_on_bitcoin(project, bitcoin):
+    bitcoin.fund("1")
+    key = generate_api_key(
+        actor=SYSTEM, organisation=bitcoin.vault.organisation, name="ts", scopes=ALL_SCOPES
+    )
+    keys = {
+        "API_SECRET": key.secret,
+        "RESPONSE_KEY": public_key(),
+        "VAULT_XPUB": load_root(bitcoin.vault).encode(),
+    }
+    with serve() as origin:
+        run_script(project, "bitcoin.ts", QUORATE_URL=origin, **keys)

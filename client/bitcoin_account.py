@@ -1,0 +1,152 @@
+"""A vault's coins on a Bitcoin network (docs/api/bitcoin-transfers.md), for both Python clients."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import Any, Generic, NotRequired, TypedDict
+
+from .api_fields import fetch_matches, from_api_fields, to_api_fields
+from .deposits import DepositFilters, DepositSteps
+from .errors import QuorateError
+from .responses import Refusal, ResponseBody
+from .steps import ExpectedGroups, Steps, path_id, request_json
+from .transfers import BitcoinFees, T, TransferFilters, TransferSteps
+
+
+class BitcoinOutput(TypedDict):
+    to: str
+    amount: str | int | Decimal
+
+
+class _Payment(BitcoinFees, total=False):
+    to: str
+    amount: str | int | Decimal
+    outputs: Sequence[BitcoinOutput]
+    note: str
+    group: str
+
+
+class BitcoinTransferParams(_Payment):
+    """The arguments of `BitcoinAccount.transfer`: `to` and `amount` in BTC, or else up to 200 `outputs`."""
+
+    external_id: str
+
+
+class BitcoinEstimateParams(_Payment):
+    external_id: NotRequired[str]
+
+
+@dataclass(frozen=True)
+class BitcoinEstimate:
+    """What a transfer would cost now. `transfer_id` names the transfer that already has its external id."""
+
+    fee: Decimal | None
+    fee_rate: Decimal | None
+    transfer_id: str | None
+    refusal: Refusal | None
+
+
+@dataclass(frozen=True)
+class BitcoinBalance:
+    """The unspent coins. `available`, `reserved`, `pending` and `other_types` add up to `balance`."""
+
+    balance: Decimal
+    available: Decimal
+    reserved: Decimal
+    pending: Decimal
+    other_types: Decimal
+    pending_change: Decimal
+    first_block_number: int
+    block_number: int
+    final_block_number: int
+    scanned_timestamp: int | None
+    rescan: ResponseBody | None
+    error: str | None
+
+
+@dataclass(frozen=True)
+class BitcoinDeposit:
+    """One received output. Credit it once for each `deposit_id`, when it is "Confirmed" and `creditable`."""
+
+    deposit_id: str
+    state: str
+    creditable: bool
+    not_creditable_reason: str | None
+    version: int
+    network: str
+    to: str
+    address_index: int
+    address_label: str
+    external_id: str | None
+    amount: Decimal
+    internal: bool
+    transfer_id: str | None
+    transaction_hash: str
+    position: int
+    block_number: int
+    block_hash: str
+    mined_timestamp: int
+    created_timestamp: int
+    updated_timestamp: int
+
+
+class BitcoinSteps(Generic[T]):
+    """The operations of one vault on one network."""
+
+    def __init__(
+        self,
+        vault_id: str,
+        network: str,
+        xpub: str | None,
+        transfers: TransferSteps[T],
+        groups: ExpectedGroups,
+    ) -> None:
+        if not network:
+            raise ValueError('network must name a Bitcoin network, such as "btc"')
+        self._id, self._path, self._network = vault_id, f"/vaults/{vault_id}", network
+        self._transfers, self._groups = transfers, groups
+        self.allocation = DepositSteps(self._path, xpub, network)
+
+    def transfer(self, params: BitcoinTransferParams) -> Steps[T]:
+        return self._transfers.post(self._id, self._build_body(params), {}, self._groups)
+
+    def transfers(self, filters: TransferFilters, limit: int | None) -> Steps[list[T]]:
+        return self._transfers.find(self._id, filters, limit, self._network)
+
+    def estimate(self, params: BitcoinEstimateParams) -> Steps[BitcoinEstimate]:
+        found = yield from request_json(
+            "POST", f"{self._path}/transfers/estimate", body=self._build_body(params)
+        )
+        refusal = found["refusal"] and from_api_fields(Refusal, found["refusal"])
+        return from_api_fields(BitcoinEstimate, found, refusal=refusal)
+
+    def _build_body(self, params: Mapping[str, Any]) -> dict[str, Any]:
+        body = to_api_fields(params, BitcoinTransferParams) | {"network": self._network}
+        if "outputs" in body:
+            body["outputs"] = [to_api_fields(each, BitcoinOutput) for each in body["outputs"]]
+        return body
+
+    def balance(self) -> Steps[BitcoinBalance]:
+        body = yield from request_json(
+            "GET", f"{self._path}/balances/total", query={"network": self._network}
+        )
+        return from_api_fields(BitcoinBalance, body["data"][0])
+
+    def deposits(self, filters: DepositFilters, limit: int | None) -> Steps[list[BitcoinDeposit]]:
+        rows = yield from fetch_matches(
+            f"{self._path}/deposits", filters, DepositFilters, limit, self._network
+        )
+        return [from_api_fields(BitcoinDeposit, row) for row in rows]
+
+    def deposit(self, id: str) -> Steps[BitcoinDeposit]:
+        body = yield from request_json("GET", f"/deposits/{path_id(id)}")
+        # The API calls test coins BTC too.
+        if (body["vault_id"], body.get("network")) != (self._id, self._network):
+            raise QuorateError(
+                f"Deposit {id} is not this vault's on {self._network}.", "Do not credit it here."
+            )
+        return from_api_fields(BitcoinDeposit, body)
+
+    def rescan(self, from_block: int) -> Steps[ResponseBody]:
+        body = {"network": self._network, "from_block": from_block}
+        return request_json("POST", f"{self._path}/deposits/rescan", body=body)

@@ -1,0 +1,97 @@
+/** A vault's coins on a Bitcoin network (docs/api/bitcoin-transfers.md). */
+
+import type { Connection, Filters, Query } from "./connection.js";
+import { type Addresses, requireOwner } from "./derivation.js";
+import { NotVerified, QuorateError } from "./errors.js";
+import type { ExpectedGroups } from "./groups.js";
+import type * as api from "./schema.js";
+import { listTransfers, Transfer } from "./transfers.js";
+import { pathId } from "./validation.js";
+
+export type BitcoinNetwork = api.NewBitcoinTransfer["network"];
+export type BitcoinTransfer = Transfer<api.BitcoinTransfer>;
+type Params<T> = Omit<T, "network" | "chain_id" | "from">;
+
+/** A vault on one network. The methods work like those of `Vault` with the same names. */
+export class BitcoinAccount {
+  readonly #connection: Connection;
+  readonly #groups: ExpectedGroups;
+  readonly #addresses: Addresses | undefined;
+  readonly #path: string;
+
+  constructor(
+    connection: Connection,
+    readonly vaultId: string,
+    readonly network: BitcoinNetwork,
+    groups: ExpectedGroups,
+    addresses?: Addresses,
+  ) {
+    if (!network) throw new TypeError('network must name a Bitcoin network, such as "btc"');
+    this.#connection = connection;
+    this.#groups = groups;
+    this.#addresses = addresses;
+    this.#path = `/vaults/${vaultId}`;
+  }
+
+  async allocateAddress({ ...body }: Params<api.NewBitcoinAddress>): Promise<api.AllocatedBitcoinAddress> {
+    return requireOwner(this.#check(await this.#post("/addresses", body)), body.external_id);
+  }
+
+  async allocatedAddresses(
+    filters: Filters<"/vaults/{vault_id}/addresses/allocated"> = {},
+  ): Promise<api.AllocatedBitcoinAddress[]> {
+    const path = `${this.#path}/addresses/allocated`;
+    const rows = await this.#connection.list<api.AllocatedBitcoinAddress>(path, this.#onNetwork(filters));
+    return rows.map((row) => this.#check(row));
+  }
+
+  async balance(): Promise<api.BitcoinTotal> {
+    const query = this.#onNetwork({});
+    return (await this.#connection.send<api.BitcoinTotals>("GET", `${this.#path}/balances/total`, { query })).data[0]!;
+  }
+
+  async deposit(id: string): Promise<api.BitcoinDeposit> {
+    const found = await this.#connection.send<api.BitcoinDeposit>("GET", `/deposits/${pathId(id)}`);
+    // The API calls test coins BTC too.
+    if (found.vault_id === this.vaultId && found.network === this.network) return found;
+    throw new QuorateError(`Deposit ${id} is not this vault's on ${this.network}.`, "Do not credit it here.");
+  }
+
+  async deposits(filters: Params<Filters<"/vaults/{vault_id}/deposits">> = {}): Promise<api.BitcoinDeposit[]> {
+    return this.#connection.list(`${this.#path}/deposits`, this.#onNetwork(filters));
+  }
+
+  rescan(body: Params<api.NewBitcoinRescan>): Promise<api.BitcoinRescan> {
+    return this.#post("/deposits/rescan", body);
+  }
+
+  estimate(params: Params<api.NewBitcoinTransferEstimate>): Promise<api.BitcoinTransferEstimate> {
+    return this.#post("/transfers/estimate", params);
+  }
+
+  async transfer(params: Params<api.NewBitcoinTransfer>): Promise<BitcoinTransfer> {
+    const body = structuredClone(params);
+    const data = await this.#post<api.BitcoinTransfer>("/transfers", body, await this.#groups.query(body));
+    return new Transfer(this.#connection, data, body.external_id);
+  }
+
+  async transfers(filters: Params<Filters<"/vaults/{vault_id}/transfers">> = {}): Promise<BitcoinTransfer[]> {
+    return listTransfers(this.#connection, this.#path, this.#onNetwork(filters));
+  }
+
+  #check(row: api.AllocatedBitcoinAddress): api.AllocatedBitcoinAddress {
+    this.#addresses?.check(row.index, row);
+    // Watch-only wallets give out the lower indexes, and the recovery script ends before the higher ones.
+    if (row.index >= 1000 && row.index < 1_000_000) return row;
+    throw new NotVerified(`The index of ${row.address} is not one for customers.`, "Do not use it.");
+  }
+
+  #onNetwork<T extends object>(fields: T): T & { network: string } {
+    if (Object.hasOwn(fields, "network")) throw new TypeError("name the network in vault.bitcoin(network) instead");
+    return { ...fields, network: this.network };
+  }
+
+  async #post<T>(path: string, body: object, query?: Query): Promise<T> {
+    return this.#connection.send("POST", this.#path + path, { body: this.#onNetwork(body), query });
+  }
+}

@@ -1,0 +1,23 @@
+// Every call of a Bitcoin account, against a coordinator whose vault has one coin of 1 BTC.
+import assert from "node:assert/strict";
+import { Quorate, TransferNotPaid } from "quorate-client";
+
+const env = process.env as Record<string, string>;
+const quorate = new Quorate({ url: env.QUORATE_URL, key: env.API_SECRET, responseKey: env.RESPONSE_KEY });
+const vault = await quorate.vault("Treasury", { xpub: env.VAULT_XPUB });
+const account = vault.bitcoin("btc-regtest");
+
+const own = await account.allocateAddress({ external_id: "c1" });
+assert.deepEqual(await account.allocatedAddresses({ external_id: "c1" }), [own]);
+const [deposit] = await account.deposits({ state: "Confirmed" });
+assert.equal((await account.deposit(deposit.deposit_id)).to, (await vault.address("btc-regtest")).address);
+await assert.rejects(vault.bitcoin().deposit(deposit.deposit_id), /Do not credit/);
+const payment = { outputs: [{ to: own.address, amount: "0.5" }], external_id: "a", fee_rate: "3" };
+const { fee } = await account.estimate(payment);
+assert.equal((await account.transfer(payment)).data.attempts[0].fee, fee);
+assert.equal((await account.balance()).reserved, "1");
+const [transfer] = await account.transfers({ external_id: "a" });
+await assert.rejects(transfer.speedUp({ fee_rate: "9" }), /not signed yet/);
+await assert.rejects((await transfer.cancel()).wait(), TransferNotPaid);
+assert.deepEqual([await vault.transfers(), await vault.deposits()], [[], []]);
+assert.equal((await account.rescan({ from_block: 2 })).next_block, 2);
