@@ -106,6 +106,11 @@ def _parse_arguments() -> tuple[DemoOptions, bool]:
         action="store_true",
         help="Do not install or start anvil. Payments are then signed, but not mined.",
     )
+    parser.add_argument(
+        "--bitcoin",
+        action="store_true",
+        help="Also run bitcoind in regtest mode, with a deposit and a payment. The state folder keeps it.",
+    )
     arguments = parser.parse_args()
     options = DemoOptions(
         arguments.state.resolve(),
@@ -114,6 +119,7 @@ def _parse_arguments() -> tuple[DemoOptions, bool]:
         arguments.verbose,
         chain=not arguments.no_chain,
         tour=not arguments.exit,
+        bitcoin=arguments.bitcoin,
     )
     return options, arguments.exit
 
@@ -141,6 +147,8 @@ def _run_until_stopped(demo: Demo, echo: Callable[[str], None]) -> None:
         threading.Event().wait(1.0)
         demo.processes.check()
         anchors.confirm()
+        if demo.bitcoin:
+            demo.bitcoin.mine_waiting()
         if demo.tour:
             demo.tour.advance()
 
@@ -157,6 +165,7 @@ def _print_login_link(demo: Demo) -> None:
         f"The demo is ready. {invitation}",
         f"  {link}",
         f"The API key and all ids are in {demo.record.path}.",
+        *([f"Send test bitcoin with: {demo.bitcoin.cli} sendtoaddress ADDRESS 1"] if demo.bitcoin else []),
         *([] if demo.output.verbose else ["Add --verbose to see keys, addresses and commands to try."]),
         "Running until Ctrl-C is pressed.",
     )

@@ -20,6 +20,7 @@ import product
 from client import Quorate, QuorateError
 from quickstart import recovery, wallets
 from quickstart.anvil.installer import AnvilInstaller
+from quickstart.bitcoin_node import BitcoinNode
 from quickstart.errors import DemoFailed
 from quickstart.local_chain import CHAIN_ID, LocalChain
 from quickstart.nodes import DemoNode, DemoNodeError, in_parallel
@@ -39,7 +40,7 @@ class DemoOptions:
     `state` is the demo's folder. `port` is the coordinator's port: 0 picks a free one, and None means the
     last or default port. `approve` is "auto" or "manual", or None for the mode of the state folder.
     `verbose` adds the details of each step to the output. `chain` allows a local chain, and `tour` adds the
-    vault in which the user is a holder.
+    vault in which the user is a holder. `bitcoin` adds a regtest node, which the state folder then keeps.
     """
 
     state: Path
@@ -48,6 +49,7 @@ class DemoOptions:
     verbose: bool = False
     chain: bool = True
     tour: bool = False
+    bitcoin: bool = False
 
 
 DEFAULT_PORT = 8700
@@ -60,6 +62,7 @@ class Demo:
         self._options = options
         self.output = DemoOutput(echo, options.verbose)
         self.tour: Tour | None = None
+        self.bitcoin: BitcoinNode | None = None
         self._started = time.monotonic()
         self._manual_approval = _is_manual_approval(options)
         state = options.state
@@ -80,6 +83,7 @@ class Demo:
         with AnvilInstaller(is_wanted=self._wants_chain()) as installer:
             setup = self._set_up_coordinator()
             chain = self._start_chain(installer)
+        self._start_bitcoin()
         self._start_coordinator(port, setup)
         self._create_nodes(port, setup["codes"])
         self._start_nodes()
@@ -105,6 +109,9 @@ class Demo:
         scenario.check_keys()
         if self._options.tour and not self._manual_approval:
             self._prepare_tour(api, chain)
+        if self.bitcoin:
+            vaults = [each.vault_id for each in (scenario, self.tour) if each]
+            scenario.run_bitcoin(self.bitcoin, vaults, self._run_manage)
         self._back_up_nodes()
         signer = DemoNode("wallets", self._options.state / "nodes" / "wallets")
         service = wallets.DemoWalletService(
@@ -193,6 +200,16 @@ class Demo:
         self._environment |= chain.coordinator_settings()
         self.record.update(chain_id=CHAIN_ID, chain_url=chain.url)
         return chain
+
+    def _start_bitcoin(self) -> None:
+        if not (self._options.bitcoin or self.record.data.get("bitcoin_cli")):
+            return
+        if name := next(filter(os.environ.get, ("BITCOIN_NODES", "BITCOIN_CONFIRMATIONS")), None):
+            raise DemoFailed(f"This demo has its own Bitcoin node. Unset {name}.")
+        self.output.show("Starting a local Bitcoin network (bitcoind in regtest mode)")
+        self.bitcoin = BitcoinNode(self._options.state / "bitcoin", self.processes)
+        self._environment |= self.bitcoin.coordinator_settings()
+        self.record.update(bitcoin_cli=str(self.bitcoin.cli))
 
     def _set_up_coordinator(self) -> dict[str, Any]:
         """Create or migrate the coordinator's database, and return the contents of setup.json."""

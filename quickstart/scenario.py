@@ -6,11 +6,12 @@ from functools import partial
 from coincurve import PublicKey
 
 from mpc.xpub import ExtendedPublicKey, parse_path
+from quickstart.bitcoin_steps import BitcoinSteps
 from quickstart.errors import DemoFailed
-from quickstart.vault_steps import TIMEOUT_S, ScenarioStep, VaultSteps
+from quickstart.vault_steps import SIGNING, TIMEOUT_S, ScenarioStep
 from wire.address_list import AddressQuery, list_addresses
 
-MAIN, SIGNING, RECOVERY = ("alice", "bob", "carol"), ("service", "alice"), ("service", "carol", "erin")
+MAIN, RECOVERY = ("alice", "bob", "carol"), ("service", "carol", "erin")
 LOST, SPARE = "bob", "dave"
 MESSAGE, SIGNING_PATH = "Quorate signs", "m/0/7"
 
@@ -19,7 +20,7 @@ class _KeyAlreadyExists(Exception):
     """A signal that somebody else has already generated the vault's key."""
 
 
-class DemoScenario(VaultSteps):
+class DemoScenario(BitcoinSteps):
     """The life of the vault Treasury, whose ids are in quickstart.json."""
 
     def run(self) -> None:

@@ -20,6 +20,8 @@ from quickstart.processes import ProcessSupervisor
 from quickstart.state_file import DemoStateFile
 
 TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
+# These nodes hold the shares of the Signing group of the vault Treasury.
+SIGNING = ("service", "alice")
 TIMEOUT_S = 120
 _OPEN = ("AwaitingApproval", "Approved", "Running")
 _WRONG_STATE, _DUPLICATE, _PROVIDER_UNAVAILABLE = 2029, 2040, 90001
@@ -71,6 +73,10 @@ class VaultSteps:
         self._users_with_links: set[str] = set()
         self._ids = {entry["name"]: entry["tss_node_id"] for entry in record.data["nodes"]}
         self._ids["service"] = record.data["service_node_id"]
+
+    @property
+    def vault_id(self) -> str:
+        return str(self._record.data["vault_id"])
 
     def _make_vault(self, name: str) -> None:
         if self._record.data.get("vault_id"):

@@ -20,8 +20,9 @@ from embit.hashes import double_sha256
 from embit.script import Script, Witness, address_to_scriptpubkey, p2wsh
 from embit.transaction import Transaction, TransactionInput, TransactionOutput
 
+from bin._bitcoind import provide_commands
 from bin._bootstrap import CACHE, file_lock
-from tests.live.bitcoind.node import SETTINGS, provide_commands
+from quickstart.bitcoin_node import SETTINGS
 from tests.services.server import Server, ServiceError, free_port, private_folder, running
 
 BTCD_VERSION = "v0.26.2"

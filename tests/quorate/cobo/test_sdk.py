@@ -6,6 +6,7 @@ import sys
 import jsonschema_rs
 import pytest
 
+from config.middleware.response_signing import public_key
 from foundation.events.models import OutboxEvent
 from product import ROOT
 from quorate.cobo.api.schemas import REQUEST_BODIES
@@ -14,9 +15,15 @@ from quorate.webhooks.sample_events import sample_data
 from tests.interface.cobo_operations import PAGE, find_operation, list_operations, render_page, with_ids
 from tests.live.sdk_bridge import running_sdk
 from tests.live.sdk_runner import NEWEST
+from tests.quorate.bitcoin.conftest import BTC, PAYEE
+from tests.quorate.cobo.guide import follow_guide
+from tests.quorate.dashboard.live_server import serve
 from tests.quorate.deposits.recorded import deposit, record_block
+from tests.tss.simulation import SYSTEM
 from tests.vaults.client import Client
 from tests.wire.cobo_bodies import fee, typed
+from vaults.scopes import WALLET_SCOPES
+from vaults.services import generate_api_key
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 
@@ -67,3 +74,24 @@ def test_the_sdks_models_write_the_bodies_and_read_every_event(backend, pipeline
         for event in (*events, events[0] | {"data": sample_data(events[0]["type"])}):
             sent = {name: value for name, value in event["data"].items() if name not in additions}
             assert sdk.parse(WebhookEvent=event)["data"] == sent
+
+
+@pytest.mark.story
+def test_cobos_guide_runs_on_bitcoin(bitcoin):
+    def wait_for(probe):
+        if bitcoin.account.transfers.exists():
+            bitcoin.sign()
+        bitcoin.mine()
+        return probe() or pytest.fail("The transaction is not there yet.")
+
+    key = generate_api_key(
+        actor=SYSTEM, organisation=bitcoin.vault.organisation, name="sdk", scopes=WALLET_SCOPES
+    )
+    with serve() as origin, running_sdk(NEWEST, f"{origin}/v2", key.secret, public_key()) as sdk:
+        follow_guide(sdk, str(bitcoin.vault.pk), PAYEE, lambda to: bitcoin.node.pay({to: BTC}), wait_for)
+        events = [
+            payload(each, "") for each in OutboxEvent.objects.filter(type="wallets.transaction.succeeded")
+        ]
+        parsed = [sdk.parse(WebhookEvent=each)["data"] for each in events]
+    assert [each["destination"] for each in parsed] == [each["data"]["destination"] for each in events]
+    assert (len(events), bitcoin.paid()) == (2, [0.25])
