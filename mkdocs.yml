@@ -89,6 +89,7 @@ nav:
       - console/balances.md
       - console/address-book.md
       - console/paying.md
+      - console/bitcoin.md
       - console/statements.md
       - console/reviewing.md
       - console/search.md

@@ -1,18 +1,19 @@
 """A vault's account on a network: its row, its lock and its key, and the state of the network's scan."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 from uuid import UUID, uuid5
 
 from django.db import transaction
+from django.db.models import QuerySet
 
 from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX
 from foundation.runtime import db_clock, task_queue
 from mpc.curves import SECP256K1
 from mpc.xpub import ExtendedPublicKey
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor
-from quorate.bitcoin.provider import require_configured
+from quorate.bitcoin.provider import configured_networks, require_configured
 from quorate.payments.errors import ProviderUnavailable
 from vaults import upgrades
 from vaults.errors import wrong_state
@@ -48,6 +49,12 @@ def get_account(vault: Vault, network: str) -> BitcoinAccount:
     account = open_account(vault.pk, network)
     account.vault = vault
     return account
+
+
+def select_accounts(vaults: Iterable[Vault]) -> "QuerySet[BitcoinAccount]":
+    """Select the vaults' accounts that are being scanned. Without a connected network, no query is made."""
+    rows = BitcoinAccount.objects.filter(vault__in=vaults, network__in=configured_networks())
+    return rows.exclude(first_block=None).order_by("network")
 
 
 @contextmanager

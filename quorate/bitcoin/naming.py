@@ -4,6 +4,7 @@ from functools import cache
 
 from chains.address_validation import bitcoin_script
 from chains.addresses import bitcoin_script_address
+from chains.amounts import format_decimal
 from chains.bitcoin.transfers import DECIMALS, NETWORKS
 from wire.policy.address_book import NamedToken
 from wire.typed_input import parse_chain
@@ -22,6 +23,10 @@ def get_coin(network: str) -> NamedToken:
     return NamedToken(
         parse_chain(NETWORK_NAMES[network]), "", "BTC" if network == "btc" else "test BTC", DECIMALS
     )
+
+
+def format_coins(network: str, satoshis: int) -> str:
+    return f"{format_decimal(satoshis, DECIMALS)} {get_coin(network).symbol}"
 
 
 def format_script(network: str, script: bytes) -> str:

@@ -7,9 +7,12 @@ from urllib.parse import urlencode
 
 from django.urls import reverse
 
+from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.onboarding.node_setup import can_pair, node_page_url
+from quorate.dashboard.payments.payment_status import AnyTransfer, list_attempts
 from quorate.dashboard.payments.transfer_details import find_gap, is_unmined
 from quorate.dashboard.permissions import Viewer
+from quorate.payments.evm.provider import configured_chains
 from quorate.payments.models import AttemptState, Transfer
 from tss.models import RequestType, State, TssRequest
 from tss.requests.lifecycle import CANCELLABLE_STATES
@@ -41,7 +44,7 @@ def request_actions(viewer: Viewer, request: TssRequest, *, unfinished: bool) ->
         url = f"{reverse('desk:bitcoins', args=[request.vault_id])}?{urlencode({'of': request.id})}"
         return (ActionLink("Request the remaining signatures", url),)
     # A transfer is sped up or cancelled on its own page.
-    has_transfers = request.type == RequestType.SIGN and request.transfer_attempts.exists()
+    has_transfers = request.type == RequestType.SIGN and list_attempts(request)
     if request.type == RequestType.SIGN and not has_transfers and not explain_not_replaceable(request):
         return (
             ActionLink(
@@ -57,9 +60,10 @@ def request_actions(viewer: Viewer, request: TssRequest, *, unfinished: bool) ->
     return ()
 
 
-def transfer_actions(viewer: Viewer, transfer: Transfer) -> tuple[ActionLink, ...]:
+def transfer_actions(viewer: Viewer, transfer: AnyTransfer) -> tuple[ActionLink, ...]:
     """Return the actions that the viewer can take on a transfer. Prefetch `attempts` with their requests."""
-    if transfer.needs_settlement and transfer.organisation_id in viewer.administers:
+    evm = transfer if isinstance(transfer, Transfer) else None
+    if evm and evm.needs_settlement and transfer.organisation_id in viewer.administers:
         return (ActionLink("Settle", reverse("desk:settle_transfer", args=[transfer.pk])),)
     if transfer.organisation_id not in viewer.works_in or not is_unmined(transfer):
         return ()
@@ -77,7 +81,7 @@ def transfer_actions(viewer: Viewer, transfer: Transfer) -> tuple[ActionLink, ..
         if not attempts[-1].cancels:
             links.append(ActionLink("Speed up", url))
         links.append(ActionLink("Cancel", f"{url}?instead=nothing"))
-    return (*links, *fill_gap_actions(viewer, transfer))
+    return (*links, *(fill_gap_actions(viewer, evm) if evm else ()))
 
 
 def fill_gap_actions(viewer: Viewer, transfer: Transfer) -> tuple[ActionLink, ...]:
@@ -123,7 +127,11 @@ def primary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...
     """Return the buttons in the header of a vault's tabs. Prefetch `root_keys`."""
     if not vault.root_keys.all():
         return _vault_actions(viewer, vault, ("Generate key", "first_key"))
-    return _vault_actions(viewer, vault, ("Pay", "pay"), ("Batch payout", "payout"))
+    query = (
+        f"?network={configured_networks()[0]}" if configured_networks() and not configured_chains() else ""
+    )
+    links = _vault_actions(viewer, vault, ("Pay", "pay"), ("Batch payout", "payout"))
+    return tuple(ActionLink(each.label, each.url + query) for each in links)
 
 
 def secondary_vault_actions(viewer: Viewer, vault: Vault) -> tuple[ActionLink, ...]:

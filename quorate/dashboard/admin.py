@@ -88,7 +88,7 @@ class TssRequestAdmin(ReadOnlyAdmin):
     exclude = ("archive",)
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
-        return super().get_queryset(request).prefetch_related(prefetch_transfers())
+        return super().get_queryset(request).prefetch_related(*prefetch_transfers())
 
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         return ["page", "status", *super().get_fields(request, obj)]

@@ -159,7 +159,7 @@ def vault_groups(vault: Vault) -> list[Group]:
 def newest_requests(viewer: Viewer, *, limit: int = 10) -> list[TssRequest]:
     """Return the newest requests that the viewer may see."""
     rows = viewer.filter_visible(TssRequest.objects.select_related("vault", "target_group"), "organisation")
-    rows = rows.prefetch_related(prefetch_transfers())
+    rows = rows.prefetch_related(*prefetch_transfers())
     return list(newest_first(viewer, rows)[:limit])
 
 

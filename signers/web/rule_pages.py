@@ -112,6 +112,12 @@ class RulePages:
                 raise NodeError("bad_rule", f"this rule would never match: {reason}")
             networks = rule_assets.describe_networks(rule, book.as_of(policy.version))
             warnings = list(list_rule_warnings(rule, [book]))
+            if (
+                policy.version < BOUNDED_VERSION
+                and not form.get("any_requester")
+                and {"BTC", "test BTC"} & {*(rule.per_day or ())}
+            ):
+                warnings.append("this rule approves no Bitcoin transfer: write version = 6 in policy.toml")
             warnings += sorted({*list_file_warnings(policy)} - {*list_file_warnings(file.policy)})
             if any(
                 each is not rule and each.pays_unattended and _signs_in(each, *rule.vaults)

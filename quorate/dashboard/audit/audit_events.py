@@ -17,6 +17,8 @@ from chains.amounts import format_decimal
 from foundation.audit import display_names
 from foundation.audit.models import AuditRow
 from foundation.events.models import WebhookEndpoint
+from quorate.bitcoin.models import BitcoinTransfer
+from quorate.bitcoin.naming import format_coins
 from quorate.dashboard.audit.audit_sentences import FALLBACK, LAST_APPROVAL, RETRY, SENTENCES
 from quorate.dashboard.display import labels
 from quorate.payments.models import Transfer
@@ -24,6 +26,7 @@ from quorate.rpc.models import RpcKey
 from quorate.waas.models import Environment
 from tss.models import Ceremony, TssRequest
 from vaults.models import ApiKey, Group, Member, Node, Vault
+from vaults.selectors import parse_id
 
 _ADMIN_ONLY = ("member:", "api_key:", "rpc_key:")
 
@@ -65,6 +68,8 @@ def _describe(row: AuditRow, names: Mapping[str, Phrase]) -> AuditEvent:
     detail = _parse_detail(row)
     fields = {key: Phrase(_format_detail(key, value)) for key, value in detail.items()}
     fields |= {"act": Phrase(row.act), "actor": names[row.actor], "subject": names[row.subject]}
+    if "network" in fields:
+        fields["chain_id"] = fields["network"]
     template = SENTENCES.get(row.act, FALLBACK)
     if row.act == "tss_request.approved" and "node" not in detail:
         template = RETRY if detail.get("reason") else LAST_APPROVAL
@@ -112,6 +117,13 @@ def _transfer_phrase(transfer: Transfer) -> Phrase:
     amount = f"{format_decimal(transfer.amount, transfer.decimals)} {transfer.asset}".strip()
     text = f"the transfer of {amount} to {transfer.recipient}" if transfer.recipient else "a transaction"
     return Phrase(f"{text} in {transfer.vault.name}", reverse("admin:transfer", args=[transfer.pk]))
+
+
+def _bitcoin_phrase(transfer: BitcoinTransfer) -> Phrase:
+    text = (
+        f"the transfer of {format_coins(transfer.account.network, transfer.amount)} in {transfer.vault.name}"
+    )
+    return Phrase(text, reverse("admin:transfer", args=[transfer.pk]))
 
 
 def _group_phrase(group: Group) -> Phrase:
@@ -173,6 +185,9 @@ def _load_names(all_labels: set[str]) -> dict[str, Phrase]:
         # An invalid id means that the log was edited, which its verification reports.
         with suppress(ValidationError):
             names |= {f"{kind}:{row.pk}": to_phrase(row) for row in rows.filter(pk__in=keys[kind])}
+    others = [parse_id(key) for key in keys["transfer"] if f"transfer:{key}" not in names]
+    for row in BitcoinTransfer.objects.filter(pk__in=others).select_related("account", "vault"):
+        names[f"transfer:{row.pk}"] = _bitcoin_phrase(row)
     return names | dict(_unlinked_names(all_labels - names.keys()))
 
 

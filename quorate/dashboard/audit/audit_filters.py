@@ -11,6 +11,7 @@ from django.http import QueryDict
 
 from foundation.audit.models import AuditRow
 from foundation.audit.sequencer import current_rows
+from quorate.bitcoin.models import BitcoinTransfer
 from quorate.dashboard.audit.audit_sentences import SENTENCES
 from quorate.dashboard.forms.date_range import DateRangeForm
 from quorate.payments.models import Transfer
@@ -134,6 +135,7 @@ def _filter_by_vault(rows: "QuerySet[AuditRow]", vault: Vault) -> "QuerySet[Audi
         | _belongs_to(vault, TssRequest.objects.filter(pk=OuterRef("of_request")))
         | _belongs_to(vault, Ceremony.objects.filter(pk=OuterRef("of_ceremony")))
         | _belongs_to(vault, Transfer.objects.filter(pk=OuterRef("of_transfer")))
+        | _belongs_to(vault, BitcoinTransfer.objects.filter(pk=OuterRef("of_transfer")))
     )
 
 

@@ -1,15 +1,23 @@
 """The forms that allocate and watch addresses, state the first free index, and start a rescan."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from django import forms
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
+from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX
 from chains.evm_networks import evm_chain, labelled_name
 from mpc.xpub import HARDENED
+from quorate.bitcoin import addresses as bitcoin
+from quorate.bitcoin.models import BitcoinAddress
+from quorate.bitcoin.naming import NETWORK_NAMES
+from quorate.bitcoin.scanning.rescans import start_rescan as rescan_bitcoin
 from quorate.dashboard.forms.base import MemberContext, as_form_errors, form_view
+from quorate.dashboard.forms.networks import read_network
+from quorate.dashboard.forms.typed_fields import ExternalIdField
 from quorate.dashboard.vaults.vault_forms import require_vault_member
 from quorate.deposits.evm import rescans
 from quorate.deposits.evm.selectors import followed_chains
@@ -17,19 +25,13 @@ from quorate.payments.allocation import MAX_LABEL
 from quorate.payments.evm import addresses
 from quorate.payments.models import MAX_SKIPPED, WatchedAddress
 from vaults.models import Vault
-from wire.codec.client_fields import MAX_EXTERNAL_ID
 
 _SCOPE = "mpc_vault.update"
 
 
 class AddressForm(forms.Form):
-    external_id = forms.RegexField(
-        r"\A[ -~]+\Z",
-        label="External id",
+    external_id = ExternalIdField(
         help_text="Your id of the payer, such as a customer number. An id that has an address keeps it.",
-        max_length=MAX_EXTERNAL_ID,
-        strip=True,
-        error_messages={"invalid": "Use only printable ASCII characters."},
     )
     label = forms.CharField(label="Label", required=False, max_length=MAX_LABEL)
 
@@ -58,14 +60,17 @@ class RescanForm(forms.Form):
 @form_view
 def allocate(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, _SCOPE)
+    network = read_network(request)
+    where = "" if network else ", which is the same on all EVM networks"
     return _handle(
         ctx,
         vault,
         AddressForm(ctx.post_data),
-        addresses.allocate_address,
+        bitcoin.allocate_address if network else addresses.allocate_address,
         title="Allocate an address",
-        lead="The payer gets the vault's next unused address, which is the same on all EVM networks. Verify "
-        "it on a key holder's node before you pass it on.",
+        lead=f"The payer gets the vault's next unused address{where}. Verify it on a key holder's node "
+        "before you pass it on.",
+        network=network,
     )
 
 
@@ -86,15 +91,22 @@ def watch(request: HttpRequest, vault_id: str) -> HttpResponse:
 @form_view
 def state_first_free(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, scope="")
+    if network := read_network(request):
+        account = vault.bitcoin_accounts.filter(network=network).first()
+        lowest = bitcoin.read_state(account).lowest_free if account else FIRST_CUSTOMER_INDEX
+        kind, skipped = "a Native SegWit", "The"
+    else:
+        lowest, kind, skipped = addresses.read_state(vault).lowest_free, "an EVM", f"Up to {MAX_SKIPPED:,}"
     return _handle(
         ctx,
         vault,
         IndexForm(ctx.post_data),
-        addresses.state_first_free_index,
+        bitcoin.state_first_free_index if network else addresses.state_first_free_index,
         title="State the first free index",
-        lead="Look up the highest index of an EVM address that you or your programs have ever given to a "
-        f"payer, and enter a higher one. It must be at least {addresses.read_state(vault).lowest_free}. Up "
-        f"to {MAX_SKIPPED:,} addresses that you skip are watched for deposits too.",
+        network=network,
+        lead=f"Look up the highest index of {kind} address that you or your programs have ever given to a "
+        f"payer, and enter a higher one. It must be at least {lowest}. {skipped} addresses that you skip are "
+        "watched for deposits too.",
         caution="If the index is too low, two payers get the same address. It cannot be lowered afterwards.",
     )
 
@@ -102,11 +114,15 @@ def state_first_free(request: HttpRequest, vault_id: str) -> HttpResponse:
 @form_view
 def rescan(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id, _SCOPE)
+    form = RescanForm(ctx.post_data)
+    if network := read_network(request):
+        del form.fields["chain_id"], form.fields["to_block"]
     return _handle(
         ctx,
         vault,
-        RescanForm(ctx.post_data),
-        rescans.start_rescan,
+        form,
+        rescan_bitcoin if network else rescans.start_rescan,
+        network=network,
         title="Rescan",
         lead="A rescan finds the deposits from before an address was watched or a token was listed. It "
         "repeats no deposit, and replaces an unfinished rescan of the network.",
@@ -115,13 +131,23 @@ def rescan(request: HttpRequest, vault_id: str) -> HttpResponse:
 
 
 def _handle(
-    ctx: MemberContext, vault: Vault, form: forms.Form, service: Callable[..., Any], title: str, **texts: Any
+    ctx: MemberContext,
+    vault: Vault,
+    form: forms.Form,
+    service: Callable[..., Any],
+    title: str,
+    network: str = "",
+    **texts: Any,
 ) -> HttpResponse:
     """Call the service with the form's fields, and return to the list of addresses."""
     tab = reverse("admin:vault_receive", args=[vault.pk])
+    section, heading = network or "watched", title
+    if network:
+        service, heading = partial(service, network=network), f"{title} on {NETWORK_NAMES[network]}"
     if form.is_valid():
         with as_form_errors(form):
             result = service(actor=ctx.actor, vault=vault, **form.cleaned_data)
             query = f"?find={result.checksummed}" if isinstance(result, WatchedAddress) else ""
-            return HttpResponseRedirect(f"{tab}{query}#watched")
-    return ctx.render_form(form, title=title, button=title, back=f"{tab}#watched", **texts)
+            query = f"?{network}-find={result.address}" if isinstance(result, BitcoinAddress) else query
+            return HttpResponseRedirect(f"{tab}{query}#{section}")
+    return ctx.render_form(form, title=heading, button=title, back=f"{tab}#{section}", **texts)

@@ -8,8 +8,10 @@ from django.http import Http404, QueryDict
 
 from chains.address_types import ADDRESS_TYPES
 from chains.bitcoin.descriptors import electrum_xpub
+from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX
 from chains.schemes import ECDSA, ED25519, ED25519_COBO
 from mpc.xpub import HARDENED
+from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.display.fingerprints import qr_code_svg
 from quorate.payments.evm.addresses import FIRST_INDEX
 from vaults.models import Vault
@@ -23,6 +25,7 @@ CHOICES = {
     ("btc", "p2tr"): "Bitcoin (Taproot)",
     ("btc", "p2sh-p2wpkh"): "Bitcoin (nested SegWit, for older wallets)",
     ("btc-test", "p2wpkh"): "Bitcoin testnet",
+    ("btc-regtest", "p2wpkh"): "Bitcoin Regtest",
     ("eth", ECDSA): "Ethereum and other EVM chains",
     ("sol", ED25519): "Solana",
     ("sol", ED25519_COBO): "Solana (Cobo key derivation)",
@@ -47,6 +50,7 @@ def address_choices(vault: Vault) -> dict[str, str]:
         f"{chain}/{type}": name
         for (chain, type), name in CHOICES.items()
         if ADDRESS_TYPES[chain][type].curve in curves
+        and (chain != "btc-regtest" or chain in configured_networks())
     }
 
 
@@ -81,11 +85,12 @@ def context(vault: Vault, query: QueryDict) -> dict[str, Any]:
     address_query = parse_address_query(query, choices)
     chain, type, first = address_query.chain, address_query.type, address_query.first
     listing, chosen = addresses(vault, address_query), f"{chain}/{type}"
+    allocated = FIRST_INDEX if chosen == _EVM else FIRST_CUSTOMER_INDEX if type == "p2wpkh" else HARDENED
     return {
         "choices": choices,
         "chosen": chosen,
         "chain_name": choices[chosen],
-        "may_be_allocated": chosen == _EVM and first + PAGE_SIZE > FIRST_INDEX,
+        "allocated_from": first + PAGE_SIZE > allocated and allocated,
         "wanted": address_query,
         # These ask the holder's node for the same addresses, on its page and on its command line.
         "node_query": urlencode({"chain": chain, "type": type, "first": first}),

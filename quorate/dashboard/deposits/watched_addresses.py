@@ -1,4 +1,4 @@
-"""The list of a vault's named and funded EVM addresses on its "Receive" tab, with the state of the scan."""
+"""The lists of a vault's named and funded addresses on its "Receive" tab, with the state of the scan."""
 
 from collections import defaultdict
 from collections.abc import Iterator
@@ -6,20 +6,28 @@ from typing import Any
 from urllib.parse import urlencode
 
 from django import forms
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Exists, OuterRef, Q, Subquery, Sum
 from django.http import QueryDict
 from django.urls import reverse
 
+from chains.address_types import ADDRESS_TYPES
 from chains.amounts import format_decimal
 from chains.evm_networks import evm_chain
 from chains.schemes import ECDSA
 from foundation.runtime.trigram_index import contains_text
 from mpc.xpub import HARDENED
+from quorate.bitcoin import addresses as bitcoin
+from quorate.bitcoin.accounts import select_accounts
+from quorate.bitcoin.coins import select_unspent
+from quorate.bitcoin.models import BitcoinAccount
+from quorate.bitcoin.naming import NETWORK_NAMES, format_coins
+from quorate.bitcoin.representation import serialize_total
 from quorate.dashboard.actions import ActionLink
 from quorate.dashboard.deposits.scan_usage import describe_usage
 from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.payments.payment_history import describe_deposit
 from quorate.dashboard.permissions import Viewer
+from quorate.dashboard.search.deposit_search import match_bitcoin_address
 from quorate.dashboard.search.query import parse_evm_address
 from quorate.deposits.evm.selectors import IS_HELD, ListedBalances, followed_chains
 from quorate.deposits.evm.settlement import find_obstacle
@@ -76,6 +84,37 @@ def context(viewer: Viewer, vault: Vault, query: QueryDict) -> dict[str, Any]:
     }
 
 
+def list_bitcoin(viewer: Viewer, vault: Vault, query: QueryDict) -> Iterator[dict[str, Any]]:
+    """Yield the template context of each connected Bitcoin network."""
+    for account in select_accounts([vault]):
+        network, problem = account.network, bitcoin.read_state(account).problem
+        filters = AddressFilterForm(query, prefix=network)
+        found = _find_bitcoin(account, filters.cleaned_data) if filters.is_valid() else []
+        page, next_query = found[:PAGE_SIZE], query.copy()
+        next_query[f"{network}-below"] = str(page and page[-1].index)
+        yield {
+            "name": NETWORK_NAMES[network],
+            "scan": serialize_total(account),
+            "filters": filters,
+            "rows": [(each, each.balance and format_coins(network, each.balance)) for each in page],
+            "older": next_query.urlencode() if found[PAGE_SIZE:] else "",
+            "kind": f"{network if network in ADDRESS_TYPES else 'btc-test'}/p2wpkh",
+            "problem": problem,
+            "acts": list(_list_actions(viewer, vault, is_stopped=bool(problem), network=network)),
+        }
+
+
+def _find_bitcoin(account: BitcoinAccount, values: dict[str, Any]) -> list[Any]:
+    coins = select_unspent(account).filter(address=OuterRef("pk")).values("address")
+    rows = bitcoin.select_receiving(account).filter(index__lt=values["below"] or HARDENED).order_by("-index")
+    rows = rows.annotate(balance=Subquery(coins.annotate(total=Sum("amount")).values("total")))
+    if text := values["find"]:
+        return list(
+            rows.filter(match_bitcoin_address(text) | Q(index__in=[parse_index(text)]))[: PAGE_SIZE + 1]
+        )
+    return list(rows.filter(~Q(external_id="") | Q(balance__gt=0))[: PAGE_SIZE + 1])
+
+
 def _find(vault: Vault, values: dict[str, Any]) -> list[WatchedAddress]:
     """Return one more address than a page has. An index that is not watched gives an unsaved row."""
     rows = WatchedAddress.objects.filter(vault=vault, index__lt=values["below"] or HARDENED).order_by(
@@ -106,11 +145,13 @@ def _describe_balance(row: AddressBalance) -> dict[str, str]:
     }
 
 
-def _list_actions(viewer: Viewer, vault: Vault, *, is_stopped: bool) -> Iterator[ActionLink]:
-    may_act, is_scanned = vault.organisation_id in viewer.works_in, bool(followed_chains())
+def _list_actions(
+    viewer: Viewer, vault: Vault, *, is_stopped: bool, network: str = ""
+) -> Iterator[ActionLink]:
+    may_act, is_scanned = vault.organisation_id in viewer.works_in, bool(network or followed_chains())
     for label, name, is_offered, quiet in (
         ("Allocate an address", "new_address", may_act and not is_stopped, False),
-        ("Sweep addresses", "sweep", may_act and is_scanned, False),
+        ("Sweep addresses", "sweep", may_act and is_scanned and not network, False),
         (
             "State the first free index",
             "first_free_index",
@@ -120,4 +161,5 @@ def _list_actions(viewer: Viewer, vault: Vault, *, is_stopped: bool) -> Iterator
         ("Rescan", "rescan", may_act and is_scanned, True),
     ):
         if is_offered:
-            yield ActionLink(label, reverse(f"desk:{name}", args=[vault.pk]), quiet)
+            url = reverse(f"desk:{name}", args=[vault.pk])
+            yield ActionLink(label, f"{url}?network={network}" if network else url, quiet)

@@ -10,11 +10,14 @@ from typing import Any
 from django.db.models import Count, Max, Min, Q, QuerySet
 from django.utils import timezone
 
+from chains.bitcoin.transfers import DECIMALS
 from chains.evm_networks import display_name, evm_chain
 from mpc.xpub import path_text
+from quorate.bitcoin.models import BitcoinDeposit
+from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
 from quorate.dashboard.exports.csv_writer import format_id, read_by_id, read_newest_first
 from quorate.dashboard.forms.date_range import in_period
-from quorate.dashboard.payments.payment_status import deposit_status
+from quorate.dashboard.payments.payment_status import AnyDeposit, deposit_status
 from quorate.deposits.evm.selectors import select_deposits
 from quorate.deposits.models import AddressBalance, Adjustment, Deposit, DepositState
 from quorate.deposits.representation import format_signed
@@ -43,6 +46,8 @@ def list_streams(
         yield _difference_rows(AddressBalance.objects.filter(owner).exclude(unexplained=0))
     yield _adjustment_rows(Adjustment.objects.filter(owner, in_period("created_at", filters)))
     yield _deposit_rows(select_deposits(organisation).filter(in_vault), in_period("mined_at", filters))
+    bitcoin = BitcoinDeposit.objects.filter(in_vault, organisation=organisation)
+    yield _deposit_rows(bitcoin.prefetch_related("address__account"), in_period("mined_at", filters))
 
 
 def _difference_rows(balances: "QuerySet[AddressBalance]") -> Iterator[dict[str, Any]]:
@@ -68,7 +73,7 @@ def _adjustment_rows(adjustments: "QuerySet[Adjustment]") -> Iterator[dict[str, 
         }
 
 
-def _deposit_rows(deposits: "QuerySet[Deposit]", period: Q) -> Iterator[dict[str, Any]]:
+def _deposit_rows(deposits: "QuerySet[Any]", period: Q) -> Iterator[dict[str, Any]]:
     if period:
         # The chunks follow the index of `created_at`, so they need bounds in that column too. The count keeps
         # Postgres from searching that whole index for the minimum and the maximum.
@@ -79,31 +84,38 @@ def _deposit_rows(deposits: "QuerySet[Deposit]", period: Q) -> Iterator[dict[str
             return
         deposits = deposits.filter(period, created_at__range=(span["first"], span["last"]))
     for deposit in read_newest_first(deposits.prefetch_related("vault")):
-        amount = format_signed(deposit.amount, deposit.decimals)
-        yield _address_cells(deposit) | {
+        cells, is_evm = _address_cells(deposit), isinstance(deposit, Deposit)
+        amount = format_signed(deposit.amount, deposit.decimals if is_evm else DECIMALS)
+        sender, resembles = (deposit.sender, deposit.resembles) if is_evm else ("", "")
+        yield cells | {
             "time (UTC)": deposit.created_at,
             "status": f"Deposit {deposit_status(deposit).label.lower()}",
-            "what it does": f"Receive {amount} {deposit.asset or 'coins'}.",
-            "note": deposit.resembles
-            and f"The sender imitates {deposit.resembles}. Never pay to the sender.",
+            "what it does": f"Receive {amount} {cells['deposit currency']}.",
+            "note": resembles and f"The sender imitates {resembles}. Never pay to the sender.",
             "hash": deposit.transaction_hash,
             "time mined (UTC)": deposit.mined_at,
             "amount deposited": ""
             if deposit.state in (DepositState.REORGED, DepositState.VOIDED)
             else amount,
-            "sender": deposit.sender,
+            "sender": sender,
             "internal": "yes" if deposit.internal else "no",
             "deposit": deposit.pk,
         }
 
 
-def _address_cells(row: AddressBalance | Adjustment | Deposit) -> dict[str, Any]:
+def _address_cells(row: AddressBalance | Adjustment | AnyDeposit) -> dict[str, Any]:
+    if isinstance(row, BitcoinDeposit):
+        address, path = row.address.address, row.address.path
+        chain, symbol = NETWORK_NAMES[row.network], get_coin(row.network).symbol
+    else:
+        address, path = row.address.checksummed, as_sender(row.address).path
+        chain, symbol = display_name(evm_chain(row.chain_id)), row.asset or "coins"
     return {
         "vault": row.vault.name,
         "to": row.address.label,
-        "address": row.address.checksummed,
-        "chain": display_name(evm_chain(row.chain_id)),
-        "deposit currency": row.asset or "coins",
-        "received by key": path_text(as_sender(row.address).path),
+        "address": address,
+        "chain": chain,
+        "deposit currency": symbol,
+        "received by key": path_text(path),
         "address id": format_id(row.address.external_id),
     }

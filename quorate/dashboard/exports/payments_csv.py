@@ -8,13 +8,16 @@ from itertools import islice
 from operator import itemgetter
 from typing import Any
 
-from django.db.models import OuterRef, Q
+from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
 from chains import evm_networks
-from chains.decoders.effects import NETWORK, DetailEffect, Effect, PaymentEffect
+from chains.decoders.effects import NETWORK, Asset, DetailEffect, Effect, PaymentEffect
 from mpc.xpub import path_text
+from quorate.bitcoin.models import BitcoinAttempt
+from quorate.bitcoin.naming import NETWORK_NAMES, format_script, get_coin
+from quorate.bitcoin.representation import format_btc
 from quorate.dashboard.display.labels import label_for
 from quorate.dashboard.exports import deposit_rows
 from quorate.dashboard.exports.csv_writer import csv_response, format_id, read_newest_first
@@ -22,10 +25,10 @@ from quorate.dashboard.exports.export_form import EXPORT_SCOPE, ExportForm, rend
 from quorate.dashboard.forms.base import form_view, require_member
 from quorate.dashboard.forms.date_range import in_period
 from quorate.dashboard.payments import payment_status
-from quorate.dashboard.payments.transfer_details import coin_symbol
-from quorate.deposits.evm.matching import find_watched
-from quorate.payments.evm.selectors import has_attempt
-from quorate.payments.models import Attempt
+from quorate.dashboard.payments.payment_status import AnyAttempt
+from quorate.dashboard.payments.transfer_details import coin_symbol, find_own_addresses
+from quorate.dashboard.search.untracked_requests import has_transfer
+from quorate.payments.models import Attempt, Transfer, TransferState
 from tss.approval_cache import get_approvals
 from tss.documents import parse_intent, parse_policy
 from tss.models import Decision, RequestType, State, TssRequest
@@ -101,7 +104,7 @@ def _mark_internal(rows: Iterator[dict[str, Any]]) -> Iterator[dict[str, Any]]:
     """Mark the payments to the vault's own addresses. Others stay empty, because "no" selects deposits."""
     while chunk := list(islice(rows, _ROWS_PER_LOOKUP)):
         keys = [(row["vault id"], row.get("address", "").lower()) for row in chunk]
-        own = {(each.vault_id, each.address) for each in find_watched({address for _, address in keys})}
+        own = find_own_addresses({row.get("address", "") for row in chunk})
         for row, key in zip(chunk, keys, strict=True):
             yield row | {"internal": "yes" if key in own else ""}
 
@@ -114,12 +117,13 @@ def _payment_rows(organisation: Organisation, filters: Mapping[str, Any]) -> Ite
         .prefetch_related(
             "approvals",
             "voters",
-            payment_status.prefetch_transfers(),
+            *payment_status.prefetch_transfers(),
+            "bitcoin_attempts__transfer__attempts",
             "transfer_attempts__transfer__attempts",
         )
     )
     period, newer = in_period("created_at", filters), dict[str, str]()
-    untracked = rows.filter(~has_attempt(request=OuterRef("pk"), withheld=False), state=State.SUCCEEDED)
+    untracked = rows.filter(~has_transfer(withheld=False), state=State.SUCCEEDED)
     if filters["until"] and untracked.filter(period).exists():
         # A replacement after the period has the amount. Without its keys, two periods would both count it.
         later = untracked.exclude(in_period("created_at", {"until": filters["until"]}))
@@ -152,7 +156,7 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
     except (CanonicalError, WireError):
         yield common | {"status": "Unknown", "what it does": "The request's stored documents are corrupt."}
         return
-    attempts = {attempt.position: attempt for attempt in request.transfer_attempts.all()}
+    attempts = {attempt.position: attempt for attempt in payment_status.list_attempts(request)}
     for position, payload in enumerate(payloads):
         attempt = attempts.get(position)
         if attempt is not None and (attempt.transfer.outcome or not attempt.withheld):
@@ -166,6 +170,9 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
             "hash": outcome.hash,
             "time mined (UTC)": outcome.mined_at or "",
         }
+        if isinstance(attempt, BitcoinAttempt):
+            yield from (cells | each for each in _bitcoin_cells(attempt, outcome, book))
+            continue
         # Only the first row of a transaction has these cells, so that their sums are right.
         once: dict[str, str] = {}
         if attempt is None:
@@ -202,12 +209,33 @@ def _request_rows(request: TssRequest, newer: dict[str, str]) -> Iterator[dict[s
         yield from (cells | each for each in others)
 
 
-def _transfer_outcome(attempt: Attempt, request: TssRequest) -> _Outcome:
+def _bitcoin_cells(attempt: BitcoinAttempt, outcome: _Outcome, book: AddressBook) -> list[dict[str, Any]]:
+    """Return the cells of each payment in a transaction. Only the first row has the fee."""
+    transfer, rows = attempt.transfer, []
+    coin = get_coin(network := transfer.account.network)
+    for each in () if attempt.cancels else transfer.payments:
+        asset = Asset(coin.chain, symbol=coin.symbol, decimals=coin.decimals)
+        cells = _effect_cells(
+            PaymentEffect(asset, each.amount, format_script(network, each.script)),
+            book,
+            counts=outcome.counts,
+        )
+        rows.append(
+            cells
+            | {"amount received": cells["amount"] if transfer.outcome == TransferState.CONFIRMED else ""}
+        )
+    rows = rows or [{"what it does": "Spend the anchor, and pay only the fee."}]
+    if outcome.fee is not None:
+        rows[0] |= {"fee": format_btc(outcome.fee), "fee currency": coin.symbol}
+    return [each | {"chain": NETWORK_NAMES[network], "transfer": transfer.pk} for each in rows]
+
+
+def _transfer_outcome(attempt: AnyAttempt, request: TssRequest) -> _Outcome:
     """Return the outcome of a tracked transfer's attempt. Only the first attempt has the amount."""
     transfer, attempts = attempt.transfer, list(attempt.transfer.attempts.all())
     included = transfer.included_hash
     cancellation = next(
-        (each for each in attempts if each.cancels and each.transaction_hash == included), None
+        (each for each in reversed(attempts) if each.cancels and each.transaction_hash == included), None
     )
     is_cancelled = bool(included) and cancellation is not None
     if is_cancelled and attempt == cancellation:
@@ -220,7 +248,7 @@ def _transfer_outcome(attempt: Attempt, request: TssRequest) -> _Outcome:
         status = payment_status.transfer_status(transfer)
     return _Outcome(
         status.label,
-        not transfer.fills_gap,
+        not (isinstance(transfer, Transfer) and transfer.fills_gap),
         transfer.transaction_hash,
         None if is_cancelled else transfer.fee_paid,
         transfer.mined_at if included == transfer.transaction_hash else None,

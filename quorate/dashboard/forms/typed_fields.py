@@ -8,8 +8,10 @@ from django import forms
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from wire.policy.address_book import NamedRecipient
-from wire.typed_input import chain_name, parse_amount
+from wire.codec.client_fields import MAX_EXTERNAL_ID
+from wire.policy.address_book import NamedRecipient, NamedToken
+from wire.signing.transfer_request import format_amount
+from wire.typed_input import PaymentLink, chain_name, parse_amount
 from wire.user_input import UserInputError, normalize
 
 _GWEI_DECIMALS = 9
@@ -35,6 +37,15 @@ class GasPriceField(AmountField):
             return parse_amount(text, _GWEI_DECIMALS) if text else None
         except UserInputError as error:
             raise forms.ValidationError(f"The fee {error}.") from None
+
+
+class ExternalIdField(forms.RegexField):
+    default_error_messages = {"invalid": "Use only printable ASCII characters."}
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(
+            r"\A[ -~]+\Z", label="External id", max_length=MAX_EXTERNAL_ID, strip=True, **options
+        )
 
 
 class VerbatimTextField(forms.CharField):
@@ -82,6 +93,36 @@ class RecipientInput(forms.TextInput):
             super().render(*args, **options),
             suggestions,
         )
+
+
+class RecipientField(forms.CharField):
+    def __init__(self) -> None:
+        super().__init__(
+            label="Recipient",
+            help_text="Type a name from the address book, or paste an address or a payment link.",
+            max_length=500,
+            widget=RecipientInput,
+            error_messages={"required": "Choose a recipient from the address book, or paste an address."},
+        )
+
+
+def parse_linked_amount(text: str, asset: NamedToken, link: PaymentLink) -> int:
+    """Return the typed amount or the payment link's, which must agree. Raises `ValidationError`."""
+    if not text:
+        if link.amount is None:
+            raise forms.ValidationError({"amount": f"Enter the amount of {asset.symbol} to pay."})
+        return link.amount
+    try:
+        amount = parse_amount(text, asset.decimals)
+    except UserInputError as error:
+        raise forms.ValidationError({"amount": f"The amount of {asset.symbol} {error}."}) from None
+    if link.amount is not None and link.amount != amount:
+        problem = (
+            f"The payment link asks for {format_amount(link.amount, asset.decimals)} {asset.symbol}. "
+            f"Leave the amount empty to pay that, or enter only the address {link.address}."
+        )
+        raise forms.ValidationError({"amount": problem})
+    return amount
 
 
 def _describe_addresses(entries: Sequence[NamedRecipient]) -> str:

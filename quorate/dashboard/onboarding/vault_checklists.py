@@ -8,6 +8,7 @@ from django.urls import reverse
 
 from chains.evm_networks import evm_chain, evm_chain_id, labelled_name
 from quorate.accounts.services.invitations import lacks_first_node
+from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.actions import ActionLink, new_vault_actions
 from quorate.dashboard.models import KeyPlan
 from quorate.dashboard.onboarding import key_plans
@@ -51,7 +52,7 @@ def _first_vault_step(viewer: Viewer) -> OnboardingStep:
 def _network_step(network: str = "") -> OnboardingStep:
     """Return the step for the RPC provider of an EVM network, or of any if `network` is ""."""
     connected = [evm_chain(chain_id) for chain_id in provider.configured_chains()]
-    if network in connected or (connected and not network):
+    if network in connected or (not network and (connected or configured_networks())):
         return OnboardingStep(_NETWORK, StepState.DONE)
     detail = (
         f"Balances and broadcasting on {labelled_name(network) or 'EVM networks'} need an RPC provider. The "

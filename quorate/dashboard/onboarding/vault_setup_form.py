@@ -15,6 +15,7 @@ from foundation.runtime import task_queue
 from quorate.accounts.models import Invitation
 from quorate.accounts.services import holder_list, invitations, recovery
 from quorate.accounts.services.holder_list import HolderEntry
+from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.address_book.presets import PRESETS
 from quorate.dashboard.emails import invitation_emails
 from quorate.dashboard.forms.base import (
@@ -37,14 +38,15 @@ from vaults.errors import ServiceError, invalid
 from vaults.models import Member, Organisation, Role, Vault, VaultType
 from wire.holders.manifest import MAX_PARTICIPANTS
 
-_SIGN_ONLY_NETWORKS = ("Bitcoin", "Solana", "Tron", "Cosmos")
+_SIGN_ONLY_NETWORKS = ("Solana", "Tron", "Cosmos")
 
 
 def _list_networks() -> list[tuple[str, list[tuple[str, str]]]]:
     connected = [evm_chain(chain_id) for chain_id in provider.configured_chains()]
+    connected += ["Bitcoin"] if configured_networks() else []
     groups = {
         "Connected": connected,
-        "No RPC provider yet": [chain for chain in NETWORKS if chain not in connected],
+        "No RPC provider yet": [chain for chain in (*NETWORKS, "Bitcoin") if chain not in connected],
         "Signing only": list(_SIGN_ONLY_NETWORKS),
     }
     return [

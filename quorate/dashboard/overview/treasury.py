@@ -11,7 +11,7 @@ from quorate.dashboard import selectors
 from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.overview.chart import load_chart
 from quorate.dashboard.overview.prices import Prices
-from quorate.dashboard.payments.vault_balances import load_totals
+from quorate.dashboard.payments.vault_balances import has_balances, load_totals
 from quorate.dashboard.permissions import Viewer, get_viewer
 from quorate.dashboard.vaults import vault_health
 from quorate.deposits.evm.selectors import IS_HELD
@@ -44,7 +44,7 @@ def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
     """Return the context of the overview's figures, and wake a worker for balances that were never read."""
     vaults, more = selectors.list_vaults(viewer, "")
     totals, health, prices = load_totals(vaults), vault_health.assess(vaults), Prices(vaults)
-    unread = [each for each in vaults if each.pk not in totals and balance_cache.has_balances(each)]
+    unread = [each for each in vaults if each.pk not in totals and has_balances(each)]
     for vault in unread[:_SHOWN]:
         balance_cache.request_refresh(vault, [], balance_cache.MIN_AGE)
     funds = {each: totals[each.pk].sums if each.pk in totals else Counter() for each in vaults}
@@ -63,7 +63,7 @@ def _load_treasury(viewer: Viewer, chart: str) -> dict[str, Any]:
         "read_at": min((each.read_at for each in totals.values() if each.read_at), default=None),
         "unread": len(unread),
         "is_stale": any(each.failed for each in totals.values()),
-        "chart": load_chart([each for each in shown if balance_cache.has_balances(each)], prices, chart),
+        "chart": load_chart([each for each in shown if has_balances(each)], prices, chart),
     }
 
 

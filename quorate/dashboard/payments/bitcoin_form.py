@@ -11,6 +11,7 @@ from django.utils import timezone
 
 from chains.bitcoin.psbt_input import parse_psbt_input, psbt_as_text
 from chains.decoders.effects import DecodeError
+from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.forms.base import form_view
 from quorate.dashboard.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.dashboard.requests.sign_forms import PaymentForm, create_sign_request
@@ -106,5 +107,8 @@ def pay_bitcoin(request: HttpRequest, vault_id: str) -> HttpResponse:
         lead="Create the transaction in a watch-only wallet, such as Sparrow or Bitcoin Core, with the "
         "descriptors from the vault's Receive tab. After the holders approve, the request's page shows the "
         "signed transaction.",
+        caution="The Pay form needs no wallet software, and also broadcasts and tracks the payment."
+        if configured_networks() and ctx.post_data is None
+        else "",
         back=reverse("admin:vault", args=[vault.id]),
     )

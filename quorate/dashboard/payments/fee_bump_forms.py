@@ -1,11 +1,14 @@
 """The forms for stuck payments: speeding one up, cancelling it, and filling the nonce gap before it."""
 
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from django import forms
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
+from quorate.bitcoin.transfers import replacement as bitcoin
 from quorate.dashboard.display import labels
 from quorate.dashboard.forms.base import (
     MemberContext,
@@ -14,6 +17,8 @@ from quorate.dashboard.forms.base import (
     require_member,
 )
 from quorate.dashboard.payments import transfer_details
+from quorate.dashboard.payments.bitcoin_transfer_form import BitcoinFeeForm
+from quorate.dashboard.payments.payment_status import AnyTransfer, list_attempts
 from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
 from quorate.dashboard.requests import summaries
@@ -51,12 +56,33 @@ class FeeBumpForm(RequestForm):
     field_order = ("instead", "rise", "description")
 
 
+class BitcoinFeeBumpForm(FeeBumpForm, BitcoinFeeForm):
+    field_order = ("instead", "fee_rate", "max_fee", "description")  # type: ignore[assignment]
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        del self.fields["rise"]
+        self.fields[
+            "fee_rate"
+        ].help_text = f"By default it is {DEFAULT_RISE}% higher, or the current rate if that is more."
+        self.fields[
+            "max_fee"
+        ].help_text = "By default, the limit of the original payment applies, if it had one."
+
+
+def prepare_replacement(transfer: AnyTransfer, **terms: Any) -> Callable[..., TssRequest]:
+    """Ask the RPC provider, and return the function that replaces the transfer for an `actor`."""
+    if isinstance(transfer, Transfer):
+        return partial(replacement.replace_transfer, replacement.prepare_replacement(transfer, **terms))
+    return partial(bitcoin.replace_transfer, bitcoin.prepare_replacement(transfer, **terms))
+
+
 @form_view
 def replace(request: HttpRequest, request_id: str) -> HttpResponse:
     """Create a Sign request that replaces a pending transaction with one that pays higher fees."""
     row = get_request_or_404(get_viewer(request), request_id)  # type: ignore[arg-type]
     ctx = require_member(request, row.organisation_id, CREATE_REQUEST_SCOPE)
-    transfer_ids = list(row.transfer_attempts.values_list("transfer", flat=True))
+    transfer_ids = [each.transfer_id for each in list_attempts(row)]
     if len(transfer_ids) == 1:
         return HttpResponseRedirect(
             reverse("desk:replace_transfer", args=transfer_ids), preserve_request=True
@@ -89,31 +115,36 @@ def replace(request: HttpRequest, request_id: str) -> HttpResponse:
 def replace_transfer(request: HttpRequest, transfer_id: str) -> HttpResponse:
     """Request a speed-up or a cancellation of a signed transfer. The query may preselect `instead`."""
     ctx, transfer = _require_transfer(request, transfer_id)
-    form = FeeBumpForm(ctx.post_data, initial={"instead": request.GET.get("instead", "same")})
-    prepared: replacement.PreparedReplacement | None = None
+    form_class = FeeBumpForm if isinstance(transfer, Transfer) else BitcoinFeeBumpForm
+    form = form_class(ctx.post_data, initial={"instead": request.GET.get("instead", "same")})
+    prepared = None
     if form.is_valid() and request.POST.get("act") != "change":
         with as_form_errors(form):
             attempts = transfer.attempts.all()
             if transfer.is_open and all(each.state == AttemptState.PENDING for each in attempts):
                 # Cancelling would end the request at once, which is not what the preview describes.
                 raise wrong_state("The transfer is not signed yet. To stop it, cancel its request.")
-            prepared = replacement.prepare_replacement(
-                transfer, cancels=form.cleaned_data["instead"] == "nothing", rise=form.cleaned_data["rise"]
+            fee = (
+                {"fees": form.fees}
+                if isinstance(form, BitcoinFeeForm)
+                else {"rise": form.cleaned_data["rise"]}
             )
+            prepared = prepare_replacement(transfer, cancels=form.cleaned_data["instead"] == "nothing", **fee)
 
     def create(values: dict[str, Any]) -> TssRequest:
         assert prepared is not None  # noqa: S101 - the form has an error otherwise
-        return replacement.replace_transfer(prepared, actor=ctx.actor, description=values["description"])
+        return prepared(actor=ctx.actor, description=values["description"])
 
     (line,) = transfer_details.describe_transfers([transfer], policies.current_policy(transfer.vault).book)
+    key_name, key = transfer.conflict_key
     return preview_or_submit(
         ctx,
         form,
         create,
         title="Speed up or cancel a transfer",
-        lead="The replacement has the same nonce and higher fees, and needs approval like any payment.",
-        about=f"{line.title} to {line.name or transfer.recipient or 'a new contract'} on {line.chain}, with "
-        f"nonce {transfer.nonce}.",
+        lead=f"The replacement has the same {key_name} and higher fees, and needs approval like any payment.",
+        about=f"{line.title} to {line.name or line.recipient or 'a new contract'} on {line.chain}, with "
+        f"{key_name} {key}.",
         caution="The original transaction may still be mined first. Only one of the two can be mined.",
         back=reverse("admin:transfer", args=[transfer.pk]),
     )
@@ -123,6 +154,8 @@ def replace_transfer(request: HttpRequest, transfer_id: str) -> HttpResponse:
 def fill_gap(request: HttpRequest, transfer_id: str) -> HttpResponse:
     """Request a gap filler for the unused nonce that holds up the queue of a transfer's account."""
     ctx, transfer = _require_transfer(request, transfer_id)
+    if not isinstance(transfer, Transfer):
+        raise Http404("transfer")
     form, nonce = forms.Form(ctx.post_data), transfer_details.find_gap(transfer.account)
     prepared: PreparedTransfers | None = None
     no_gap = "The queue of this address has no gap to fill."
@@ -150,6 +183,6 @@ def fill_gap(request: HttpRequest, transfer_id: str) -> HttpResponse:
     )
 
 
-def _require_transfer(request: HttpRequest, transfer_id: str) -> tuple[MemberContext, Transfer]:
+def _require_transfer(request: HttpRequest, transfer_id: str) -> tuple[MemberContext, AnyTransfer]:
     transfer = get_transfer_or_404(get_viewer(request), transfer_id)  # type: ignore[arg-type]
     return require_member(request, transfer.organisation_id, CREATE_REQUEST_SCOPE), transfer

@@ -16,7 +16,14 @@ from chains.amounts import format_decimal
 from chains.evm_networks import NETWORKS, TEST_NETWORKS, evm_chain, evm_chain_id
 from quorate.dashboard.deposits.watched_addresses import parse_index
 from quorate.dashboard.forms.base import MemberContext, add_service_error, form_view
-from quorate.dashboard.forms.typed_fields import AmountField, GasPriceField, RecipientInput
+from quorate.dashboard.forms.networks import list_networks, read_network
+from quorate.dashboard.forms.typed_fields import (
+    AmountField,
+    GasPriceField,
+    RecipientField,
+    parse_linked_amount,
+)
+from quorate.dashboard.payments.bitcoin_transfer_form import BitcoinPaymentForm, preview_or_pay
 from quorate.dashboard.payments.transfer_details import first_senders
 from quorate.dashboard.requests.request_actions import preview_or_submit, redirect_to_earlier
 from quorate.dashboard.requests.sign_forms import PaymentForm
@@ -44,10 +51,9 @@ from wire.signing.transfer_request import (
     EvmCall,
     FeeChoice,
     build_transfer_call,
-    format_amount,
     list_assets,
 )
-from wire.typed_input import PaymentLink, chain_name, parse_amount, parse_payment_link
+from wire.typed_input import PaymentLink, chain_name, parse_payment_link
 from wire.user_input import UserInputError
 
 # These are the form's names for the pipeline's fee fields.
@@ -122,11 +128,7 @@ class TransferForm(PaymentForm):
 
     def explain_duplicate(self, position: int, transfer: Transfer) -> str:
         """Return the message for an order whose external id `transfer` already has."""
-        self.renew_token()
-        return (
-            f"This form was already submitted with other values, as transfer {transfer.pk}. Cancel that "
-            "transfer if it was a mistake. To make this payment in addition, press Review again."
-        )
+        return self.explain_reuse(transfer.pk)
 
 
 class EvmPaymentForm(TransferForm):
@@ -136,13 +138,7 @@ class EvmPaymentForm(TransferForm):
     fields, and must agree with the others.
     """
 
-    to = forms.CharField(
-        label="Recipient",
-        help_text="Type a name from the address book, or paste an address or a payment link.",
-        max_length=500,
-        widget=RecipientInput,
-        error_messages={"required": "Choose a recipient from the address book, or paste an address."},
-    )
+    to = RecipientField()
     asset = forms.ChoiceField(
         label="Asset",
         help_text="To pay another token, add it to the vault's address book first.",
@@ -193,7 +189,7 @@ class EvmPaymentForm(TransferForm):
             return values
         chain_id, asset = self._assets[values["asset"] or self._find_linked_asset(values["to"])]
         link = self._parse_recipient(values["to"], asset)
-        amount = self._parse_amount(values["amount"], asset, link)
+        amount = parse_linked_amount(values["amount"], asset, link)
         try:
             call = build_transfer_call(asset, bytes.fromhex(link.address[2:]), amount)
         except WireError as error:
@@ -239,24 +235,6 @@ class EvmPaymentForm(TransferForm):
             )
         return link
 
-    @staticmethod
-    def _parse_amount(text: str, asset: NamedToken, link: PaymentLink) -> int:
-        if not text:
-            if link.amount is None:
-                raise forms.ValidationError({"amount": f"Enter the amount of {asset.symbol} to pay."})
-            return link.amount
-        try:
-            amount = parse_amount(text, asset.decimals)
-        except UserInputError as error:
-            raise forms.ValidationError({"amount": f"The amount of {asset.symbol} {error}."}) from None
-        if link.amount is not None and link.amount != amount:
-            problem = (
-                f"The payment link asks for {format_amount(link.amount, asset.decimals)} {asset.symbol}. "
-                f"Leave the amount empty to pay that, or enter only the address {link.address}."
-            )
-            raise forms.ValidationError({"amount": problem})
-        return amount
-
 
 def payable_chains(book: AddressBook) -> list[int]:
     """Return the ids of the EVM chains that have a named asset, those with an RPC provider first."""
@@ -300,6 +278,10 @@ def pay(request: HttpRequest, vault_id: str) -> HttpResponse:
     ctx, vault = require_vault_member(request, vault_id)
     if refusal := refuse_signing_form(ctx, vault, needs_ecdsa=True):
         return refusal
+    if network := read_network(request):
+        return preview_or_pay(
+            ctx, BitcoinPaymentForm(ctx.post_data, vault, network), f"Pay from {vault.name}"
+        )
     form = EvmPaymentForm(ctx.post_data, vault, read_from_index(request))
     if "all_networks" not in request.GET:
         form.show_chains_in_use(f"?{urlencode({**request.GET.dict(), 'all_networks': 1})}")
@@ -351,9 +333,11 @@ def preview_or_transfer(
         "On a chain that is marked “sign only”, you then broadcast the signed transaction yourself.",
         caution=""
         if configured_chains()
-        else "No network is connected, so you must enter the nonce and the fee yourself. The operator can "
-        "add an RPC provider to ETHEREUM_NODES: see “Connect a network” in the installation guide.",
+        else "No EVM network is connected, so you must enter the nonce and the fee yourself. The operator "
+        "can add an RPC provider to ETHEREUM_NODES: see “Connect a network” in the installation guide.",
         back=reverse("admin:vault", args=[form.vault.id]),
+        networks=list_networks(),
+        network="",
         **details,
     )
 

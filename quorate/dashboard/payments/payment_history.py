@@ -19,6 +19,7 @@ from django.urls import reverse
 
 from chains.address_validation import ADDRESS_VALIDATORS
 from chains.amounts import format_decimal
+from chains.bitcoin.transfers import DECIMALS
 from chains.decoders.effects import (
     AllowanceEffect,
     ContractCallEffect,
@@ -29,17 +30,21 @@ from chains.decoders.effects import (
 )
 from chains.evm_networks import COIN_DECIMALS, KNOWN_CHAINS, evm_chain, evm_chain_id
 from foundation.runtime.trigram_index import contains_text
+from quorate.bitcoin.models import BitcoinAttempt, BitcoinDeposit, BitcoinTransfer
+from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
 from quorate.dashboard.display.amounts import MINUS, shorten
 from quorate.dashboard.forms.date_range import DateRangeForm, in_period
 from quorate.dashboard.payments.payment_status import (
     DEPOSIT_STATUSES,
     TRANSFER_STATUSES,
+    AnyDeposit,
+    AnyTransfer,
     Status,
     deposit_status,
     prefetch_transfers,
     request_status,
 )
-from quorate.dashboard.payments.transfer_details import coin_symbol, describe_transfers
+from quorate.dashboard.payments.transfer_details import coin_symbol, describe_transfers, find_own_addresses
 from quorate.dashboard.search import deposit_search, index, untracked_requests
 from quorate.dashboard.search.distinct_values import distinct_values
 from quorate.dashboard.search.query import (
@@ -49,14 +54,13 @@ from quorate.dashboard.search.query import (
     normalize_query,
     parse_evm_address,
     parse_evm_hash,
+    parse_identifier,
     parse_query,
 )
 from quorate.dashboard.search.terms import effect_terms, identifier_term, transfer_terms
-from quorate.deposits.evm.matching import find_watched
 from quorate.deposits.evm.selectors import IS_HELD, followed_chains
 from quorate.deposits.models import Deposit, DepositState
 from quorate.payments.evm import queue
-from quorate.payments.evm.selectors import has_attempt
 from quorate.payments.models import Attempt, Transfer, TransferState, WatchedAddress
 from tss.documents import parse_intent
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
@@ -68,7 +72,7 @@ from wire.policy.address_book import AddressBook
 from wire.summaries.effects import describe_effect, format_amount, is_fee
 from wire.typed_input import chain_name
 
-Source = TssRequest | Transfer | Deposit
+Source = TssRequest | AnyTransfer | AnyDeposit
 
 PAGE_SIZE = 50
 # This is the column by which each kind of source is sorted. Sources with equal times are in this order.
@@ -76,6 +80,8 @@ _TIME_COLUMNS: Mapping[type[Source], str] = {
     TssRequest: "created_at",
     Transfer: "created_at",
     Deposit: "mined_at",
+    BitcoinTransfer: "created_at",
+    BitcoinDeposit: "mined_at",
 }
 # A page reads this many sources for each of its rows. A search that has found nothing by then goes on until
 # this time is up, because a vault may have signed millions of messages that pay nothing.
@@ -138,8 +144,8 @@ class HistoryRow:
         return _sort_key(self.source)[0]
 
     @property
-    def deposit(self) -> Deposit | None:
-        return self.source if isinstance(self.source, Deposit) else None
+    def deposit(self) -> AnyDeposit | None:
+        return self.source if isinstance(self.source, AnyDeposit) else None
 
 
 @dataclass(frozen=True)
@@ -208,7 +214,9 @@ def _load_page(
                 patterns, transfer_terms(source, book)
             ):
                 rows.append(_describe_transfer(source, book))
-        elif isinstance(source, Deposit):
+        elif isinstance(source, BitcoinTransfer):
+            rows.append(_describe_bitcoin_transfer(source, book))
+        elif isinstance(source, AnyDeposit):
             rows.append(describe_deposit(source, book))
         elif payments := [each for each in _list_payments(source, book, patterns) if _matches(each, values)]:
             rows.append(_describe_request(source, payments))
@@ -218,12 +226,11 @@ def _load_page(
 def _mark_internal(vault: Vault, rows: list[HistoryRow]) -> list[HistoryRow]:
     """Mark the payments to the vault's own addresses."""
     sent = [row.payments for row in rows if not row.deposit]
-    watched = find_watched({each.address.lower() for payments in sent for each in payments})
-    own = {each.address: each.label or each.external_id for each in watched if each.vault_id == vault.pk}
+    own = find_own_addresses({each.address for payments in sent for each in payments})
     for payments in sent:
         for n, each in enumerate(payments):
-            if each.signed and each.address.lower() in own:
-                payments[n] = replace(each, is_internal=True, name=each.name or own[each.address.lower()])
+            if each.signed and (key := (vault.pk, each.address.lower())) in own:
+                payments[n] = replace(each, is_internal=True, name=each.name or own[key])
     return rows
 
 
@@ -236,10 +243,21 @@ def _read_sources(
         streams = (_read_older(last, query, count) for query in queries)
         return merge(*streams, *others, key=_sort_key, reverse=True)
 
-    deposits = read([] if values.get("direction") == "out" else _select_deposits(vault, book, values))
+    coins = {each: get_coin(each.network) for each in vault.bitcoin_accounts.all()}
+    accounts = [
+        each for each, coin in coins.items() if _matches(Payment("", coin.chain, symbol=coin.symbol), values)
+    ]
+    in_state, deposits = Q(state=values["state"]) if "state" in values else Q(), read([])
+    if values.get("direction") != "out":
+        bitcoin = (each.filter(in_state) for each in deposit_search.match_bitcoin_deposits(accounts, values))
+        deposits = read([*_select_deposits(vault, book, values), *bitcoin])
     if values.get("direction") == "in":
         return deposits
-    tracked, ahead = tee(read(_select_transfers(vault, book, values), deposits))
+    sent = BitcoinTransfer.objects.filter(
+        in_state, in_period("created_at", values), vault=vault, account__in=accounts
+    ).prefetch_related("account", "attempts")
+    matches = map(sent.filter, _match_bitcoin_transfer(vault, book, values.get("text", "")))
+    tracked, ahead = tee(read([*_select_transfers(vault, book, values), *matches], deposits))
     requests = _select_requests(vault, book, values)
     # Without a text, each transfer and deposit is a row, so the page ends before `end`. The search for a
     # request without transfers would otherwise read the requests of all transfers.
@@ -266,7 +284,8 @@ def _sort_key(source: Source) -> tuple[datetime, int, str]:
 def _find_source(vault: Vault, text: str) -> Source:
     source: Source | None
     if key := parse_id(text):
-        source = vault.transfers.filter(pk=key).first() or Deposit.objects.filter(vault=vault, pk=key).first()
+        tables = (each.objects for each in _TIME_COLUMNS if each is not TssRequest)
+        source = next((row for each in tables for row in each.filter(vault=vault, pk=key)), None)
     else:
         source = vault.tss_requests.filter(pk=text.replace("\0", "?")).only("vault", "created_at").first()
     if source is None:
@@ -330,18 +349,37 @@ def _select_requests(
     vault: Vault, book: AddressBook, values: Mapping[str, Any]
 ) -> list["QuerySet[TssRequest]"]:
     """Return a query for each way in which a Sign request without transfers can match."""
-    has_transfers = has_attempt(request=OuterRef("pk"))
+    has_transfers = untracked_requests.has_transfer()
     rows = TssRequest.objects.filter(
         ~has_transfers, in_period("created_at", values), vault=vault, type=RequestType.SIGN
     )
     if "state" in values:
         rows = rows.filter(state__in=_REQUEST_STATES.get(values["state"], ()))
     unused = ("manifest", "source_manifest", "policy", "signed_request")
-    rows = rows.defer(*unused).prefetch_related(prefetch_transfers())
+    rows = rows.defer(*unused).prefetch_related(*prefetch_transfers())
     if not (text := values.get("text")):
         # The other filters let the transfers fill the page, which limits the requests to read.
         may_be_rare = values.keys() & {"state", "chain", "asset"}
         return [*map(rows.filter, untracked_requests.list_conditions(vault.pk))] if may_be_rare else [rows]
+    return _match_requests(rows, book, text)
+
+
+def _match_bitcoin_transfer(vault: Vault, book: AddressBook, text: str) -> list[Q]:
+    """Return a condition for each way to match. The search index has the terms of a transfer's requests."""
+    if not text:
+        return [Q()]
+    requests = _match_requests(vault.tss_requests.all(), book, text)
+    attempts = [
+        *(Q(request__in=each) for each in requests),
+        Q(transaction_hash=(key := parse_identifier(text).lower())),
+    ]
+    own = Q(external_id=text) | Q(included_hash=key) | Q(pk__in=[parse_id(text)])
+    return [own, *(Q(pk__in=BitcoinAttempt.objects.filter(each).values("transfer")) for each in attempts)]
+
+
+def _match_requests(
+    rows: "QuerySet[TssRequest]", book: AddressBook, text: str
+) -> list["QuerySet[TssRequest]"]:
     named = TermPattern(tuple(map(identifier_term, find_named_addresses(book, text))))
     return [*match_requests(rows, normalize_query(text)), rows.filter(named.request_condition())]
 
@@ -358,16 +396,21 @@ def _select_deposits(vault: Vault, book: AddressBook, values: Mapping[str, Any])
     return deposit_search.match_deposits(rows, WatchedAddress.objects.filter(vault=vault), values, book)
 
 
-def describe_deposit(deposit: Deposit, book: AddressBook | None = None) -> HistoryRow:
+def describe_deposit(deposit: AnyDeposit, book: AddressBook | None = None) -> HistoryRow:
     """Return a deposit's row. It shows the vault's own address, so that nobody copies a sender."""
-    address, chain, symbol = deposit.address, evm_chain(deposit.chain_id), deposit.asset or "coins"
-    sender = book.find_recipient(chain, deposit.sender) if book else None
+    if isinstance(deposit, Deposit):
+        address, chain = deposit.address.checksummed, evm_chain(deposit.chain_id)
+        symbol, decimals = deposit.asset or "coins", deposit.decimals
+        sender = book.find_recipient(chain, deposit.sender) if book else None
+    else:
+        address, chain = deposit.address.address, NETWORK_NAMES[deposit.network]
+        symbol, decimals, sender = get_coin(deposit.network).symbol, DECIMALS, None
     payment = Payment(
-        f"+{format_decimal(deposit.amount, deposit.decimals)} {symbol}",
+        f"+{format_decimal(deposit.amount, decimals)} {symbol}",
         chain,
-        address.checksummed,
-        address.label or address.external_id,
-        signed=f"{shorten(deposit.amount, deposit.decimals, '+')} {symbol}",
+        address,
+        deposit.address.label or deposit.address.external_id,
+        signed=f"{shorten(deposit.amount, decimals, '+')} {symbol}",
         sender=sender.name if sender else "",
         is_internal=deposit.internal,
     )
@@ -386,6 +429,14 @@ def _describe_transfer(transfer: Transfer, book: AddressBook) -> HistoryRow:
     payment = Payment(line.title, evm_chain(chain_id), transfer.recipient, line.name, signed=signed, fee=fee)
     note = "" if transfer.fills_gap else transfer.description
     return HistoryRow(transfer, reverse("admin:transfer", args=[transfer.pk]), line.status, [payment], note)
+
+
+def _describe_bitcoin_transfer(transfer: BitcoinTransfer, book: AddressBook) -> HistoryRow:
+    (line,), url = describe_transfers([transfer], book), reverse("admin:transfer", args=[transfer.pk])
+    payment = Payment(
+        line.title, line.chain, line.recipient, line.name, signed=MINUS + line.title, fee=line.fee
+    )
+    return HistoryRow(transfer, url, line.status, [payment], transfer.description)
 
 
 def _describe_request(request: TssRequest, payments: list[Payment]) -> HistoryRow:

@@ -9,13 +9,20 @@ from django.db.models import Prefetch
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect
 from chains.decoders.registry import parse_transaction
+from quorate.bitcoin.models import BitcoinAttempt, BitcoinDeposit, BitcoinTransfer
+from quorate.bitcoin.provider import configured_networks
 from quorate.dashboard.display.labels import label_for
 from quorate.deposits.models import Deposit, DepositState
 from quorate.payments.models import Attempt, AttemptState, Transfer, TransferState
 from tss.documents import parse_intent
 from tss.models import RequestType, State, TssRequest
+from tss.notes import NO_DETAILS
 from wire.codec.canonical_json import CanonicalError
 from wire.codec.fields import WireError
+
+AnyTransfer = Transfer | BitcoinTransfer
+AnyAttempt = Attempt | BitcoinAttempt
+AnyDeposit = Deposit | BitcoinDeposit
 
 
 @dataclass(frozen=True)
@@ -64,7 +71,9 @@ DEPOSIT_STATUSES: dict[str, Status] = {
 }
 
 
-def deposit_status(deposit: Deposit) -> Status:
+def deposit_status(deposit: AnyDeposit) -> Status:
+    if isinstance(deposit, BitcoinDeposit):
+        return DEPOSIT_STATUSES[deposit.state]
     if deposit.hold_reason:
         return Status("Held", "unsent", f"Do not credit it. {deposit.get_hold_reason_display()}")
     if deposit.is_final and deposit.state == DepositState.MINED:
@@ -72,13 +81,27 @@ def deposit_status(deposit: Deposit) -> Status:
     return DEPOSIT_STATUSES[deposit.state]
 
 
-def prefetch_transfers() -> "Prefetch[str]":
-    """Return the prefetch that lets `request_status` work on a list of requests without further queries."""
+def prefetch_transfers() -> "list[Prefetch[str]]":
+    """Return the prefetches that let `request_status` work on a list of requests without more queries."""
     attempts = Attempt.objects.select_related("transfer__account").defer("unsigned", "signed")
-    return Prefetch("transfer_attempts", attempts)
+    bitcoin = BitcoinAttempt.objects.select_related("transfer__account").defer("unsigned", "signed")
+    return [
+        Prefetch("transfer_attempts", attempts),
+        *([Prefetch("bitcoin_attempts", bitcoin)] if configured_networks() else []),
+    ]
 
 
-def transfer_status(transfer: Transfer) -> Status:
+def list_attempts(request: TssRequest) -> list[AnyAttempt]:
+    """Return the attempts that a request signs. That of a Bitcoin transfer always has details in its note."""
+    attempts: list[AnyAttempt] = [*request.transfer_attempts.all()]
+    return (
+        attempts
+        if attempts or request.note_details in ("", NO_DETAILS)
+        else [*request.bitcoin_attempts.all()]
+    )
+
+
+def transfer_status(transfer: AnyTransfer) -> Status:
     """Return the status of a transfer. Prefetch `attempts` for a list."""
     if transfer.held:
         return _HELD
@@ -94,7 +117,7 @@ def transfer_status(transfer: Transfer) -> Status:
 def request_status(request: TssRequest) -> Status:
     """Return the state of a request or, once it has signed a payment, what became of the payment."""
     if request.type == RequestType.SIGN and request.state == State.SUCCEEDED:
-        counts = Counter(map(signed_attempt_status, request.transfer_attempts.all()))
+        counts = Counter(map(signed_attempt_status, list_attempts(request)))
         if len(counts) > 1:
             label = ", ".join(f"{count} {status.label.lower()}" for status, count in counts.items())
             return Status(label, "unsent", "Each transfer has its own state.")
@@ -105,7 +128,7 @@ def request_status(request: TssRequest) -> Status:
     return Status(label_for(request.state), request.state.lower())
 
 
-def signed_attempt_status(attempt: Attempt) -> Status:
+def signed_attempt_status(attempt: AnyAttempt) -> Status:
     """Return the status of a transfer whose attempt is signed, even if no worker has recorded that yet."""
     if attempt.transfer.held:
         return _HELD
@@ -114,8 +137,9 @@ def signed_attempt_status(attempt: Attempt) -> Status:
     return _state_status(attempt.transfer)
 
 
-def _state_status(transfer: Transfer) -> Status:
-    return _UNKNOWN_OUTCOME if transfer.needs_settlement else TRANSFER_STATUSES[transfer.state]
+def _state_status(transfer: AnyTransfer) -> Status:
+    is_unknown = isinstance(transfer, Transfer) and transfer.needs_settlement
+    return _UNKNOWN_OUTCOME if is_unknown else TRANSFER_STATUSES[transfer.state]
 
 
 @lru_cache(maxsize=2048)

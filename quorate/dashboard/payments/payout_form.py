@@ -1,12 +1,18 @@
 """The form for batch payouts: the rows of a CSV file become transfers under one approval."""
 
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
+from chains.bitcoin.transfers import MAX_PAYMENTS
+from quorate.bitcoin.payout_csv import parse_outputs
 from quorate.dashboard.forms.base import form_view
+from quorate.dashboard.forms.networks import read_network
+from quorate.dashboard.forms.typed_fields import ExternalIdField
+from quorate.dashboard.payments.bitcoin_transfer_form import BitcoinTransferForm, preview_or_pay
 from quorate.dashboard.payments.pay_form import (
     TransferForm,
     chain_label,
@@ -26,10 +32,11 @@ from quorate.payments.evm.preparation import MAX_ROWS
 from quorate.payments.models import Transfer
 from vaults.errors import ServiceError
 from vaults.models import Vault
+from wire.policy.address_book import AddressBook
 
 
-class PayoutForm(TransferForm):
-    """The form for uploading or pasting a payout file.
+class PayoutFileForm(forms.Form):
+    """The fields for uploading or pasting a payout file.
 
     An uploaded file is copied into `rows` as text, because the submission after the preview sends no file.
     """
@@ -56,35 +63,68 @@ class PayoutForm(TransferForm):
         required=False,
         choices=(("", "Detect it from the amounts"), (".", "Point (1,250.50)"), (",", "Comma (1.250,50)")),
     )
-    chain = forms.TypedChoiceField(label="Chain", coerce=int)
-    field_order = ("file", "rows", "decimal_mark", "chain", "account", "description")
 
-    def __init__(self, post_data: Any, files: Any, vault: Vault, from_index: int | None = None) -> None:
-        self._file_problem = ""
-        self._rows: list[PayoutRow] = []
+    _file_problem = ""
+
+    def copy_file(self, post_data: Any, files: Any) -> Any:
+        """Return the data to bind the form to."""
         if post_data is not None and "file" in files:
             post_data = post_data.copy()
             try:
                 post_data["rows"] = decode_csv(files["file"].read(MAX_FILE_SIZE + 1), MAX_FILE_SIZE)
             except CsvFileError as error:
                 self._file_problem = str(error)
-        super().__init__(post_data, vault, from_index)
+        return post_data
+
+    def parse_file(self, parse: Callable[..., list[Any]], book: AddressBook, network: object) -> list[Any]:
+        """Return the parsed rows, or none if the form has an error."""
+        if self.errors.keys() & {"rows", "chain", "decimal_mark"}:
+            return []
+        if self._file_problem or not self.cleaned_data["rows"].strip():
+            self.add_error(
+                "file", self._file_problem or "Choose a CSV file with payments, or paste its rows."
+            )
+            return []
+        try:
+            return parse(self.cleaned_data["rows"], book, network, self.cleaned_data["decimal_mark"])
+        except CsvFileError as error:
+            self.add_error("rows", forms.ValidationError(list(error.problems)))
+            return []
+
+
+class BitcoinPayoutForm(PayoutFileForm, BitcoinTransferForm):
+    external_id = ExternalIdField(
+        help_text="Your id of the whole file, such as payroll-june. It is paid only once.", required=False
+    )
+    field_order = ("file", "rows", "decimal_mark", "external_id", "description")
+
+    def __init__(self, post_data: Any, files: Any, vault: Vault, network: str) -> None:
+        BitcoinTransferForm.__init__(self, self.copy_file(post_data, files), vault, network)
+        self.fields["rows"].widget.attrs["placeholder"] = "recipient,amount"
+        self.fields["file"].help_text = (
+            f"The header must name the columns recipient and amount, for up to {MAX_PAYMENTS} rows. A "
+            "recipient is an address, or a name in the address book. Amounts are in BTC."
+        )
+
+    def clean(self) -> dict[str, Any]:
+        self.payments = self.parse_file(parse_outputs, self.book, self.network)
+        return self.cleaned_data
+
+
+class PayoutForm(PayoutFileForm, TransferForm):
+    chain = forms.TypedChoiceField(label="Chain", coerce=int)
+    field_order = ("file", "rows", "decimal_mark", "chain", "account", "description")
+
+    def __init__(self, post_data: Any, files: Any, vault: Vault, from_index: int | None = None) -> None:
+        TransferForm.__init__(self, self.copy_file(post_data, files), vault, from_index)
+        self._rows: list[PayoutRow] = []
         self.set_choices("chain", [(id, chain_label(id)) for id in payable_chains(self.book)])
         self.fields["nonce"].label = "Nonce of the first row"
 
     def clean(self) -> dict[str, Any]:
         values = self.cleaned_data
-        if self.errors.keys() & {"rows", "chain", "decimal_mark"}:
-            return values
-        if self._file_problem or not values["rows"].strip():
-            self.add_error(
-                "file", self._file_problem or "Choose a CSV file with payments, or paste its rows."
-            )
-            return values
-        try:
-            self._rows = parse_payouts(values["rows"], self.book, values["chain"], values["decimal_mark"])
-        except CsvFileError as error:
-            self.add_error("rows", forms.ValidationError(list(error.problems)))
+        self._rows = self.parse_file(parse_payouts, self.book, values.get("chain"))
+        if not self._rows:
             return values
         orders = [
             replace(row.order, external_id=row.order.external_id or f"{self.one_time_id}-{position}")
@@ -115,13 +155,16 @@ class PayoutForm(TransferForm):
 
 @form_view
 def pay_batch(request: HttpRequest, vault_id: str) -> HttpResponse:
-    """Create one transfer for each row of a CSV file, and one Sign request for all of them."""
+    """Create one Sign request for all payments in a CSV file."""
     ctx, vault = require_vault_member(request, vault_id)
     if refusal := refuse_signing_form(ctx, vault, needs_ecdsa=True):
         return refusal
+    title = f"Batch payout from {vault.name}"
+    if network := read_network(request):
+        return preview_or_pay(ctx, BitcoinPayoutForm(ctx.post_data, request.FILES, vault, network), title)
     return preview_or_transfer(
         ctx,
         PayoutForm(ctx.post_data, request.FILES, vault, read_from_index(request)),
-        title=f"Batch payout from {vault.name}",
+        title=title,
         lead=f"One approval covers up to {MAX_ROWS} payments on one EVM chain.",
     )

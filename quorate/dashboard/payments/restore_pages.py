@@ -1,9 +1,12 @@
 """The page of what is open after a restore of the database, and the form for a held transfer."""
 
 from django import forms
+from django.db.models import Q
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
+from quorate.bitcoin.accounts import select_accounts
+from quorate.bitcoin.addresses import read_state
 from quorate.dashboard.forms.base import (
     as_form_errors,
     check_recent_login,
@@ -11,12 +14,13 @@ from quorate.dashboard.forms.base import (
     get_or_404,
     require_member,
 )
+from quorate.dashboard.payments.fee_bump_forms import prepare_replacement
 from quorate.dashboard.payments.transfer_details import describe_transfers
-from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
+from quorate.dashboard.payments.transfer_pages import get_transfer_or_404, select_unmined_bitcoin
 from quorate.dashboard.permissions import get_viewer
 from quorate.deposits.models import Deposit, DepositState, HoldReason
-from quorate.payments.evm import addresses, queue, replacement
-from quorate.payments.evm.restore import release
+from quorate.payments.drivers import get_driver
+from quorate.payments.evm import addresses, queue
 from quorate.payments.models import OPEN_STATES
 from quorate.payments.restore import ending, progress, rebuild
 from quorate.payments.restore.held import can_be_released
@@ -64,6 +68,8 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
     transfers = queue.with_attempts(transfers if is_open else transfers.filter(held=True)).select_related(
         "account"
     )
+    bitcoin = select_unmined_bitcoin(vault).filter(Q() if is_open else Q(held=True))
+    counters = addresses.read_state(vault), *map(read_state, select_accounts([vault]))
     deposits = Deposit.objects.filter(
         vault=vault, state=DepositState.MINED, hold_reason=HoldReason.UNKNOWN_TRANSFER
     )
@@ -76,10 +82,12 @@ def restore_page(request: HttpRequest, vault_id: str) -> HttpResponse:
         is_open=is_open,
         quorums=progress.list_quorums(restore) if restore and is_open else (),
         reported=rebuild.select_reported(vault).count(),
-        transfer_count=transfers.count(),
-        lines=describe_transfers(transfers[:_SHOWN_ROWS], policies.current_policy(vault).book),
+        transfer_count=transfers.count() + bitcoin.count(),
+        lines=describe_transfers(
+            [*transfers[:_SHOWN_ROWS], *bitcoin[:_SHOWN_ROWS]], policies.current_policy(vault).book
+        ),
         deposits=deposits.order_by("mined_at")[:_SHOWN_ROWS],
-        allocation=addresses.read_state(vault),
+        is_allocation_stopped=any(each.problem for each in counters),
         can_end=ctx.member.role == Role.ADMIN,
         button="End the state",
         needs_recent=True,
@@ -96,10 +104,9 @@ def decide_held(request: HttpRequest, transfer_id: str) -> HttpResponse:
             if not transfer.held:
                 raise wrong_state("The transfer is not held.")
             if form.cleaned_data["decision"] == "cancel":
-                prepared = replacement.prepare_replacement(transfer, cancels=True)
-                replacement.replace_transfer(prepared, actor=ctx.actor)
+                prepare_replacement(transfer, cancels=True)(actor=ctx.actor)
             elif can_be_released(transfer):
-                release.release_transfers([transfer], ctx.actor, transfer.description)
+                get_driver(transfer).release([transfer], ctx.actor, transfer.description, None)
             else:
                 raise wrong_state(
                     "The transfer's cancellation was signed, so it can only be cancelled again."
@@ -110,8 +117,9 @@ def decide_held(request: HttpRequest, transfer_id: str) -> HttpResponse:
     return ctx.render_form(
         form,
         title="Resume or cancel a held transfer",
-        lead="Look the transfer up in your own records first. It keeps its nonce, so it pays at most once.",
-        about=f"{line.title} to {line.name or transfer.recipient} on {line.chain}{own_id}.",
+        lead=f"Look the transfer up in your own records first. It keeps its {transfer.conflict_key[0]}, so "
+        "it pays at most once.",
+        about=f"{line.title} to {line.name or line.recipient} on {line.chain}{own_id}.",
         caution=transfer.state_reason,
         button="Confirm",
         back=page,

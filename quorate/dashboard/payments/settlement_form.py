@@ -1,7 +1,7 @@
 """The form in which an administrator settles a payment whose outcome is unknown."""
 
 from django import forms
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 
 from quorate.dashboard.forms.base import as_form_errors, check_recent_login, form_view, require_member
@@ -9,6 +9,7 @@ from quorate.dashboard.payments import transfer_details
 from quorate.dashboard.payments.transfer_pages import get_transfer_or_404
 from quorate.dashboard.permissions import get_viewer
 from quorate.payments.evm.settlement import settle_transfer
+from quorate.payments.models import Transfer
 from vaults import policies
 
 
@@ -31,6 +32,8 @@ class SettlementForm(forms.Form):
 @form_view
 def settle(request: HttpRequest, transfer_id: str) -> HttpResponse:
     transfer = get_transfer_or_404(get_viewer(request), transfer_id)  # type: ignore[arg-type]
+    if not isinstance(transfer, Transfer):
+        raise Http404("transfer")
     ctx = require_member(request, transfer.organisation_id)
     form, page = SettlementForm(ctx.post_data), reverse("admin:transfer", args=[transfer.pk])
     if form.is_valid() and check_recent_login(request, form):

@@ -3,21 +3,24 @@
 from collections import Counter
 from dataclasses import dataclass
 from itertools import groupby
-from typing import Any
+from typing import Any, cast
 from uuid import UUID
 
 from django.core.paginator import Page, Paginator
 from django.db.models import OuterRef, QuerySet
-from django.http import HttpRequest, JsonResponse
+from django.http import Http404, HttpRequest, JsonResponse
 from django.urls import reverse
 
 from chains.amounts import format_decimal
 from chains.evm_networks import evm_chain
+from quorate.bitcoin.models import BitcoinAttempt, BitcoinTransfer, NetworkCursor
+from quorate.bitcoin.representation import format_rate
 from quorate.dashboard import actions
-from quorate.dashboard.forms.base import get_or_404
 from quorate.dashboard.payments import transfer_details
+from quorate.dashboard.payments.payment_status import AnyAttempt, AnyTransfer
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.views import TemplateAndContext, live_update_response
+from quorate.payments.drivers import list_drivers
 from quorate.payments.evm.selectors import has_attempt
 from quorate.payments.models import OPEN_STATES, Account, Transfer, TransferState
 from tss import freezes
@@ -25,6 +28,7 @@ from tss.models import State
 from tss.reports.explanation import explain_request
 from vaults import policies
 from vaults.models import Vault
+from vaults.selectors import parse_id
 from wire.policy.address_book import AddressBook
 from wire.typed_input import chain_name
 
@@ -51,7 +55,11 @@ class AccountQueue:
     def is_blocked(self) -> bool:
         """Return whether the queue is held up. A single transfer that awaits approval delays nothing."""
         first, nonce = self.lines[0].transfer, self.account.blocked_nonce
-        is_normal = (self.size, first.nonce, first.state) == (1, nonce, TransferState.AWAITING_APPROVAL)
+        is_normal = (self.size, first.conflict_key[1], first.state) == (
+            1,
+            nonce,
+            TransferState.AWAITING_APPROVAL,
+        )
         return nonce is not None and not is_normal
 
 
@@ -71,14 +79,24 @@ def transfer_live(request: HttpRequest, viewer: Viewer, transfer_id: str) -> Jso
     return live_update_response(request, transfer.state, context["line"].status.label, context, ("transfer",))
 
 
-def get_transfer_or_404(viewer: Viewer, transfer_id: str) -> Transfer:
+def get_transfer_or_404(viewer: Viewer, transfer_id: str) -> AnyTransfer:
     """Return the transfer with this id. Raises Http404 if it does not exist or the viewer may not see it."""
-    rows = Transfer.objects.select_related("account", "vault").prefetch_related("attempts__request")
-    return get_or_404(viewer.filter_visible(rows, "organisation"), transfer_id, "transfer")
+    for driver in list_drivers():
+        rows = driver.transfers.select_related("account", "vault").prefetch_related("attempts__request")
+        if found := viewer.filter_visible(rows, "organisation").filter(pk=parse_id(transfer_id)).first():
+            return cast(AnyTransfer, found)
+    raise Http404("transfer")
 
 
-def _transfer_context(viewer: Viewer, transfer: Transfer) -> dict[str, Any]:
-    (line,) = transfer_details.describe_transfers([transfer], policies.current_policy(transfer.vault).book)
+def _transfer_context(viewer: Viewer, transfer: AnyTransfer) -> dict[str, Any]:
+    (line,) = transfer_details.describe_transfers(
+        [transfer], book := policies.current_policy(transfer.vault).book
+    )
+    if isinstance(transfer, Transfer):
+        outputs, error = [], transfer.account.provider_error
+    else:
+        outputs = list(transfer_details.describe_outputs(transfer, book))
+        error = "".join(each.error for each in NetworkCursor.objects.filter(pk=transfer.account.network))
     attempts, is_unmined = list(transfer.attempts.all()), transfer_details.is_unmined(transfer)
     return {
         "transfer": transfer,
@@ -90,8 +108,21 @@ def _transfer_context(viewer: Viewer, transfer: Transfer) -> dict[str, Any]:
         # A transfer has no state of its own for a request that is approved and waits for a node.
         "waits": [explain_request(each.request) for each in attempts if each.request.state == State.APPROVED],
         "acts": actions.transfer_actions(viewer, transfer),
-        "attempts": [(each, format_decimal(each.transaction.gas_price, _GWEI_DECIMALS)) for each in attempts],
+        "attempts": [(each, _describe_price(each)) for each in attempts],
+        "outputs": outputs,
+        "provider_error": error,
     }
+
+
+def _describe_price(attempt: AnyAttempt) -> str:
+    if isinstance(attempt, BitcoinAttempt):
+        return f"{format_rate(attempt.fee_rate)} sat/vB"
+    return f"at most {format_decimal(attempt.transaction.gas_price, _GWEI_DECIMALS)} gwei per gas"
+
+
+def select_unmined_bitcoin(vault: Vault) -> "QuerySet[BitcoinTransfer]":
+    rows = BitcoinTransfer.objects.filter(account__vault=vault, state__in=OPEN_STATES, outcome="")
+    return rows.order_by("created_at").prefetch_related("account", "attempts")
 
 
 def select_queued(vault: Vault) -> "QuerySet[Transfer]":
@@ -107,7 +138,8 @@ def is_crowded(vault: Vault) -> bool:
 
 def count_signed(vault: Vault) -> int:
     """Return how many of the queued transfers that a page reads are signed."""
-    return sum(state != TransferState.AWAITING_APPROVAL for state in _list_oldest(vault, "state"))
+    bitcoin = select_unmined_bitcoin(vault).exclude(state=TransferState.AWAITING_APPROVAL).count()
+    return bitcoin + sum(state != TransferState.AWAITING_APPROVAL for state in _list_oldest(vault, "state"))
 
 
 def find_queued_accounts(vault: Vault, page: str | None) -> "Page[int]":
@@ -152,3 +184,7 @@ def load_queues(
             )
         )
     return sorted(queues, key=lambda each: account_ids.index(each.account.pk))
+
+
+def describe_waiting_bitcoin(vault: Vault, book: AddressBook) -> list[transfer_details.TransferLine]:
+    return transfer_details.describe_transfers(select_unmined_bitcoin(vault)[:_QUEUE_SIZE], book)

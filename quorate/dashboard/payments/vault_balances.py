@@ -5,12 +5,19 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import Any
 
-from django.db.models import Q
+from django.db.models import Q, Sum
 from django.http import Http404
 
 from chains.amounts import MAX_DECIMALS, format_decimal
+from chains.bitcoin.transfers import DECIMALS
 from chains.evm_networks import evm_chain
+from quorate.bitcoin.accounts import select_accounts
+from quorate.bitcoin.models import Coin, NetworkCursor
+from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
+from quorate.bitcoin.provider import configured_networks
+from quorate.bitcoin.representation import serialize_total
 from quorate.dashboard.display.amounts import shorten
 from quorate.dashboard.overview.prices import Prices, Worth
 from quorate.dashboard.payments import transfer_pages
@@ -21,14 +28,20 @@ from quorate.payments.evm import accounts, balance_cache, queue
 from quorate.payments.evm.balance_cache import Holding
 from quorate.payments.evm.provider import configured_chains
 from quorate.payments.models import BalanceSnapshot
-from vaults.models import Vault
-from wire.typed_input import chain_name
+from vaults.models import Curve, Vault
+from wire.typed_input import chain_name, parse_amount
 
 # Maps (chain id, address) to the most that queued transfers can spend, by token contract.
 _Reserved = Mapping[tuple[int, str], Counter[str]]
 
 # This stands for all watched addresses that a snapshot does not have.
 _OTHERS = "Other addresses"
+_BITCOIN_PARTS = {
+    "reserved": "reserved for waiting payments",
+    "pending_change": "of that returns as change",
+    "pending": "awaiting confirmation",
+    "other_types": "spendable only with a PSBT",
+}
 
 
 @dataclass(frozen=True)
@@ -45,6 +58,8 @@ class BalanceLine:
     available: str = ""
     addresses: tuple[tuple[str, str], ...] = ()
     worth: Worth | None = None
+    # These describe the other parts of a Bitcoin balance that are not available.
+    notes: Sequence[str] = ()
 
 
 @dataclass(frozen=True)
@@ -60,6 +75,8 @@ class VaultBalances:
     # So many transfers are queued that the lines leave out what they reserve.
     is_crowded: bool = False
     worth: Worth | None = None
+    # This has each Bitcoin network's name and the state of its scan.
+    scans: Sequence[tuple[str, Mapping[str, Any]]] = ()
 
 
 @dataclass(frozen=True)
@@ -75,13 +92,19 @@ class VaultTotal:
         return [f"{shorten(amount)} {symbol}" for symbol, amount in self.sums.items()]
 
 
+def has_balances(vault: Vault) -> bool:
+    """Return whether the vault has addresses on a connected network. Prefetch `root_keys`."""
+    has_key = any(key.curve == Curve.SECP256K1 for key in vault.root_keys.all())
+    return has_key and bool(configured_chains() or configured_networks())
+
+
 def load_balances(vault: Vault, address: str, max_age: timedelta) -> VaultBalances | None:
     """Return the cached balances, and wake a worker if they are older than `max_age`. Prefetch `root_keys`.
 
     Returns None if the vault has no chain with an RPC provider. `address` is "" for all addresses. Raises
     Http404 for an address whose balances are not cached.
     """
-    if not balance_cache.has_balances(vault):
+    if not has_balances(vault):
         return None
     snapshots = list(balance_cache.select_snapshots().filter(vault=vault))
     balance_cache.request_refresh(vault, snapshots, max_age)
@@ -91,23 +114,53 @@ def load_balances(vault: Vault, address: str, max_age: timedelta) -> VaultBalanc
     _add_other_addresses(snapshots)
     by_chain = {snapshot.chain_id: snapshot for snapshot in snapshots}
     prices = Prices([vault])
+    lines = [line for snapshot in snapshots for line in _describe_chain(snapshot, address, reserved, prices)]
+    sums, networks = _total(snapshots).sums, [] if address else configured_networks()
+    scans: dict[str, Mapping[str, Any]] = {
+        each["network"]: each
+        for each in NetworkCursor.objects.filter(pk__in=networks).values("network", "error")
+    }
+    for account in select_accounts([vault]).filter(network__in=networks):
+        scans[account.network] = total = serialize_total(account)
+        amount = {get_coin(account.network).symbol: parse_amount(total["balance"], MAX_DECIMALS, ".")}
+        sums.update(amount)
+        lines.append(_describe_bitcoin(total, prices.appraise(amount)))
     return VaultBalances(
-        [line for snapshot in snapshots for line in _describe_chain(snapshot, address, reserved, prices)],
+        lines,
         [(chain_name(evm_chain(chain_id)), by_chain.get(chain_id)) for chain_id in configured_chains()],
         address,
         is_crowded,
-        None if address else prices.appraise(_total(snapshots).sums),
+        None if address else prices.appraise(sums),
+        [(NETWORK_NAMES[each], scans.get(each, {})) for each in networks],
     )
 
 
+def _describe_bitcoin(total: Mapping[str, Any], worth: Worth | None) -> BalanceLine:
+    symbol, name = get_coin(total["network"]).symbol, NETWORK_NAMES[total["network"]]
+    notes = [f"{total[part]} {text}" for part, text in _BITCOIN_PARTS.items() if total[part] != "0"]
+    return BalanceLine(symbol, name, total["balance"], available=total["available"], worth=worth, notes=notes)
+
+
 def load_totals(vaults: Sequence[Vault]) -> dict[uuid.UUID, VaultTotal]:
-    """Return the totals of the vaults that have snapshots, by vault id."""
+    """Return the totals of the vaults whose balances have been read, by vault id."""
     rows = list(balance_cache.select_snapshots().filter(vault__in=vaults).exclude(checked_at=None))
     _add_other_addresses(rows)
     snapshots = defaultdict(list)
     for snapshot in rows:
         snapshots[snapshot.vault_id].append(snapshot)
-    return {vault_id: _total(each) for vault_id, each in snapshots.items()}
+    totals = {vault_id: _total(each) for vault_id, each in snapshots.items()}
+    cursors = NetworkCursor.objects.in_bulk(configured_networks())
+    read = select_accounts([each for each in vaults if each.pk in totals or not configured_chains()])
+    coins = Coin.objects.filter(account__in=read, spent_by=None, awaits_rescan=False)
+    amounts = dict(coins.values_list("account").annotate(Sum("amount")))
+    for account in read:
+        total, cursor = totals.get(account.vault_id) or _total([]), cursors[account.network]
+        total.sums[get_coin(account.network).symbol] += amounts.get(account.pk, 0) * 10 ** (
+            MAX_DECIMALS - DECIMALS
+        )
+        read_at = min(filter(None, (total.read_at, cursor.caught_up_at)), default=None)
+        totals[account.vault_id] = VaultTotal(+total.sums, read_at, total.failed or bool(cursor.error))
+    return totals
 
 
 def _add_other_addresses(snapshots: Sequence[BalanceSnapshot]) -> None:

@@ -114,7 +114,8 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
     return {
         "status": status,
         "transfers": transfers,
-        "is_broadcast": request.transfer_attempts.exclude(broadcast_at=None).exists() if transfers else False,
+        "is_broadcast": transfers
+        and any(each.broadcast_at for each in payment_status.list_attempts(request)),
         "is_live": is_open or (transfers is not None and transfers.is_moving),
         "say": f"{status.label}. {status.meaning}" if status.meaning else explanation["summary"],
         "tss_request": request,

@@ -2,6 +2,7 @@
 
 import secrets
 from typing import Any
+from uuid import UUID
 
 from django import forms
 from django.http import HttpRequest, HttpResponse
@@ -52,6 +53,14 @@ class PaymentForm(SignRequestForm):
         """Make the form's next submission a new payment."""
         data: Any = self.data
         data["token"] = secrets.token_hex(16)
+
+    def explain_reuse(self, transfer_id: UUID) -> str:
+        """Return the message for a token that another transfer has, and renew the token."""
+        self.renew_token()
+        return (
+            f"This form was already submitted with other values, as transfer {transfer_id}. Cancel that "
+            "transfer if it was a mistake. To make this payment in addition, press Review again."
+        )
 
     @property
     def one_time_id(self) -> str:

@@ -3,18 +3,28 @@
 A deposit has no request, so it is not in the index. Its own columns are searched instead.
 """
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
 from django import forms
 from django.db.models import Q, QuerySet
 
+from chains.bitcoin.transfers import DECIMALS
 from foundation.runtime.trigram_index import contains_text
+from quorate.bitcoin.models import BitcoinAccount, BitcoinAddress, BitcoinDeposit
+from quorate.bitcoin.naming import list_scripts
 from quorate.dashboard.forms.date_range import in_period
+from quorate.dashboard.payments.payment_status import AnyDeposit
 from quorate.dashboard.permissions import Viewer
 from quorate.dashboard.search.distinct_values import distinct_values
-from quorate.dashboard.search.query import find_named_addresses, parse_evm_address, parse_evm_hash
+from quorate.dashboard.search.query import (
+    find_named_addresses,
+    parse_evm_address,
+    parse_evm_hash,
+    parse_identifier,
+)
 from quorate.deposits.evm.selectors import received_by
 from quorate.deposits.models import Deposit
 from quorate.payments.models import WatchedAddress
@@ -26,21 +36,24 @@ from wire.user_input import UserInputError
 _SHOWN = 10
 
 
-def search_deposits(viewer: Viewer, filters: forms.Form) -> list[Deposit]:
+def search_deposits(viewer: Viewer, filters: forms.Form) -> list[AnyDeposit]:
     """Return the newest deposits that match the request list's text, unless it filters by state or type."""
     values = {name: value for name, value in filters.cleaned_data.items() if value}
     if filters.errors or "text" not in values or values.keys() & {"stands", "type"}:
         return []
     rows = viewer.filter_visible(Deposit.objects.all(), "organisation")
     addresses = viewer.filter_visible(WatchedAddress.objects.all(), "vault__organisation")
+    accounts = viewer.filter_visible(BitcoinAccount.objects.all(), "vault__organisation")
     if "vault" in values:
+        accounts = accounts.filter(vault=values["vault"])
         rows, addresses = rows.filter(vault=values["vault"]), addresses.filter(vault=values["vault"])
     # The index that has the newest deposits first serves one organisation at a time.
     everyone = distinct_values(Deposit.objects.all(), "organisation_id")
     owners = list(everyone if viewer.is_superuser else viewer.organisations)
-    queries = (
+    queries: list[QuerySet[Any]] = [
         each.filter(organisation=key) for each in match_deposits(rows, addresses, values) for key in owners
-    )
+    ]
+    queries += match_bitcoin_deposits(list(accounts), values)
     found = {row for query in queries for row in query.order_by("-mined_at", "-id")[:_SHOWN]}
     return sorted(found, key=lambda row: (row.mined_at, row.pk), reverse=True)[:_SHOWN]
 
@@ -61,6 +74,34 @@ def match_deposits(
     if "text" not in values:
         return [rows]
     return [rows.filter(condition) for condition in _match_text(values["text"], addresses, book)]
+
+
+def match_bitcoin_deposits(
+    accounts: Sequence[BitcoinAccount], values: Mapping[str, Any]
+) -> list["QuerySet[BitcoinDeposit]"]:
+    """Return a query for each way in which a deposit of these accounts can match, like `match_deposits`."""
+    networks = {each.network for each in accounts}
+    rows = BitcoinDeposit.objects.filter(vault__in={each.vault_id for each in accounts}, network__in=networks)
+    rows = rows.filter(in_period("mined_at", values)).prefetch_related("address__account")
+    if not (text := values.get("text")):
+        return [rows]
+    addresses = BitcoinAddress.objects.filter(match_bitcoin_address(text), account__in=accounts)
+    conditions = [
+        received_by(addresses),
+        Q(transaction_hash=parse_identifier(text).lower()) | Q(pk__in=[parse_id(text)]),
+    ]
+    for reading in set(typed_input.amount_readings(re.sub("(?i)( test)? btc$", "", text)).values()):
+        with suppress(UserInputError):
+            conditions.append(Q(amount=typed_input.parse_amount(reading, DECIMALS)))
+    return [*map(rows.filter, conditions)]
+
+
+def match_bitcoin_address(text: str) -> Q:
+    return (
+        Q(external_id=text)
+        | contains_text("label", text)
+        | Q(script__in=list_scripts(parse_identifier(text)))
+    )
 
 
 def _match_text(text: str, addresses: "QuerySet[WatchedAddress]", book: AddressBook) -> Iterator[Q]:

@@ -99,17 +99,17 @@ def find_named_addresses(book: AddressBook, text: str) -> set[str]:
 
 def parse_evm_address(text: str) -> str:
     """Return the EVM address in a pasted text or link with its checksum, or "" if there is none."""
-    found = re.fullmatch("0x([0-9a-f]{40})", _parse_identifier(text).lower())
+    found = re.fullmatch("0x([0-9a-f]{40})", parse_identifier(text).lower())
     return evm_checksum_address(bytes.fromhex(found[1])) if found else ""
 
 
 def parse_evm_hash(text: str) -> str:
     """Return the EVM transaction hash in a pasted text or link in lower case, or "" if there is none."""
-    found = re.fullmatch("0x[0-9a-f]{64}", _parse_identifier(text).lower())
+    found = re.fullmatch("0x[0-9a-f]{64}", parse_identifier(text).lower())
     return found[0] if found else ""
 
 
-def _parse_identifier(text: str) -> str:
+def parse_identifier(text: str) -> str:
     """Return the address or hash in a pasted address, payment link or explorer link, or else the text."""
     link = _EXPLORER_LINK.fullmatch(text)
     return link[1] if link else _parse_address(text) or text

@@ -93,7 +93,7 @@ def search_requests(viewer: Viewer, query: QueryDict) -> RequestSearchPage:
             newest_first(viewer, each).values_list("pk", flat=True) for each in match_requests(rows, text)
         )
         rows = rows.filter(pk__in={key for keys in matches for key in keys[: PAGE_SIZE + 1]})
-    page_rows = list(newest_first(viewer, rows).prefetch_related(prefetch_transfers())[: PAGE_SIZE + 1])
+    page_rows = list(newest_first(viewer, rows).prefetch_related(*prefetch_transfers())[: PAGE_SIZE + 1])
     return RequestSearchPage(
         filters,
         page_rows[:PAGE_SIZE],

@@ -9,7 +9,8 @@ import re
 from collections.abc import Iterable, Iterator
 from hashlib import sha256
 
-from chains.addresses import evm_checksum_address
+from chains.address_validation import bitcoin_script
+from chains.addresses import REGTEST, TESTNET, bitcoin_script_address, evm_checksum_address
 from chains.amounts import format_decimal
 from chains.bitcoin.spend import BitcoinSpend
 from chains.bitcoin.transaction import BitcoinTransaction
@@ -137,6 +138,9 @@ def _address_terms(
     """Yield each address that is not empty, and its name in the address book."""
     for address in filter(None, addresses):
         yield identifier_term(strip_channel(address.removeprefix(TOKEN_ACCOUNT_LABEL)))
+        # The decoder spells the addresses of all test networks with tb1.
+        if address.startswith("tb1"):
+            yield identifier_term(bitcoin_script_address(bitcoin_script(address, TESTNET), REGTEST))
         if recipient := book.find_recipient(chain, address, token, memos):
             yield from word_terms(recipient.name)
             # On Solana, the transaction names the recipient's token account instead of this address.

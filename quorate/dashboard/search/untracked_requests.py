@@ -11,12 +11,19 @@ from django.db.models import OuterRef, Q
 from django.utils import timezone
 
 from quorate.dashboard.models import SearchProgress, SearchTerm
+from quorate.payments.drivers import list_drivers
 from quorate.payments.evm.selectors import has_attempt
 from tss.models import RequestType, TssRequest
 
 _REQUESTS_PER_STEP = 2000
 # A request's transaction has been committed by this time after the time in its id.
 _COMMIT_MARGIN = timedelta(minutes=10)
+
+
+def has_transfer(**lookups: object) -> Q:
+    """Return the condition that a request has such an attempt, on any kind of network."""
+    found = (has_attempt(each.attempts, request=OuterRef("pk"), **lookups) for each in list_drivers())
+    return Q(*found, _connector=Q.OR)
 
 
 def mark_next_requests(progress: SearchProgress) -> bool:
@@ -26,7 +33,7 @@ def mark_next_requests(progress: SearchProgress) -> bool:
     ids = list(rows.filter(pk__lt=end).values_list("pk", flat=True)[:_REQUESTS_PER_STEP])
     if not ids:
         return False
-    found = rows.filter(~has_attempt(request=OuterRef("pk")), pk__lte=ids[-1], type=RequestType.SIGN)
+    found = rows.filter(~has_transfer(), pk__lte=ids[-1], type=RequestType.SIGN)
     terms = [SearchTerm(request_id=pk, term=_term(vault)) for pk, vault in found.values_list("pk", "vault")]
     SearchTerm.objects.bulk_create(terms, ignore_conflicts=True)
     unchanged = SearchProgress.objects.filter(marked_request_id=progress.marked_request_id)

@@ -10,7 +10,9 @@ from typing import Any
 from django.db.models import Exists, OuterRef, Q
 
 from mpc.session import MAX_PAIRED
-from quorate.payments.models import OPEN_STATES, AddressCounter, Transfer, VaultRestore
+from quorate.bitcoin.accounts import select_accounts
+from quorate.payments.drivers import list_drivers
+from quorate.payments.models import OPEN_STATES, AddressCounter, VaultRestore
 from tss.nodes import backup_status
 from tss.reports.lockouts import Requesters, Roster
 from tss.reports.readiness import GroupReadiness, load_readiness
@@ -186,12 +188,15 @@ def assess(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
 
 def _assess_restores(vaults: Sequence[Vault]) -> dict[uuid.UUID, Health]:
     """Return what a restore of the database has left open, in one query."""
-    held = Transfer.objects.filter(vault=OuterRef("vault"), state__in=OPEN_STATES, outcome="", held=True)
-    stopped = AddressCounter.objects.filter(vault=OuterRef("vault"), database_identity="")
-    rows = VaultRestore.objects.filter(vault__in=vaults).annotate(has_held=Exists(held)).order_by("pk")
+    own = Q(vault=OuterRef("vault"))
+    is_held = own & Q(state__in=OPEN_STATES, outcome="", held=True)
+    held = Q(*(Exists(each.transfers.filter(is_held)) for each in list_drivers()), _connector=Q.OR)
+    stopped = Exists(AddressCounter.objects.filter(own, database_identity=""))
+    bitcoin = Exists(select_accounts(vaults).filter(own, database_identity=""))
+    rows = VaultRestore.objects.filter(vault__in=vaults).annotate(has_held=held).order_by("pk")
     return {
         each.vault_id: (HELD if each.has_held else NO_ALLOCATION) if each.ended_at else RESTORED
-        for each in rows.filter(Q(ended_at=None) | Q(has_held=True) | Exists(stopped))
+        for each in rows.filter(Q(ended_at=None) | Q(has_held=True) | stopped | bitcoin)
     }
 
 

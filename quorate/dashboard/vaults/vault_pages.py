@@ -123,6 +123,7 @@ def transactions(request: HttpRequest, viewer: Viewer, vault_id: str) -> Templat
     return "dashboard/vault_transactions.html", {
         **_tab_context(viewer, vault, "transactions"),
         "queues": transfer_pages.load_queues(viewer, vault, book, list(queued)),
+        "waiting_bitcoin": transfer_pages.describe_waiting_bitcoin(vault, book),
         "queue_page": queued,
         "is_crowded": bool(queued) and transfer_pages.is_crowded(vault),
         "export_query": urlencode({"vault": vault.pk, **period}),
@@ -153,6 +154,7 @@ def receive(request: HttpRequest, viewer: Viewer, vault_id: str) -> TemplateAndC
     return "dashboard/vault_receive.html", {
         **_tab_context(viewer, vault, "receive"),
         "addresses": deposit_addresses.context(vault, request.GET),
+        "bitcoin": list(watched_addresses.list_bitcoin(viewer, vault, request.GET)),
         "watched": watched_addresses.context(viewer, vault, request.GET),
     }
 

@@ -10,7 +10,6 @@ from foundation.app_settings import app_settings
 from quorate.deposits.models import AddressBalance, ChainCursor, Deposit, DepositState, TraceGap
 from quorate.payments.evm.balances import list_balance_assets
 from quorate.payments.evm.provider import configured_chains
-from quorate.payments.models import WatchedAddress
 from vaults import policies
 from vaults.models import Organisation, Vault
 
@@ -28,7 +27,7 @@ def select_deposits(organisation: Organisation) -> "QuerySet[Deposit]":
     return Deposit.objects.filter(organisation=organisation).select_related("address")
 
 
-def received_by(addresses: "QuerySet[WatchedAddress]") -> Q:
+def received_by(addresses: "QuerySet[Any]") -> Q:
     """Return the condition that one of these addresses has received a deposit.
 
     With ids instead of a join, the planner can tell a customer's address from one with most of the deposits.

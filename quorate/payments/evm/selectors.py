@@ -1,8 +1,9 @@
 """Queries for transfers."""
 
 from datetime import timedelta
+from typing import Any
 
-from django.db.models import Q, QuerySet, Subquery, Value
+from django.db.models import Manager, Q, QuerySet, Subquery, Value
 from django.db.models.functions import Coalesce
 from django.utils import timezone
 
@@ -28,12 +29,12 @@ def get_transfer(*, organisation: Organisation, transfer_id: str) -> Transfer:
     return transfer
 
 
-def has_attempt(**lookups: object) -> Q:
+def has_attempt(table: "Manager[Any]" = Attempt.objects, **lookups: object) -> Q:
     """Return the condition that such an attempt exists, which takes one index lookup for each outer row.
 
     The planner turns EXISTS into a join, for which it may read the attempts of all finished transfers.
     """
-    attempts = Attempt.objects.filter(**lookups).order_by().values(found=Value(True))
+    attempts = table.filter(**lookups).order_by().values(found=Value(True))
     return Q(Coalesce(Subquery(attempts[:1]), False))
 
 

@@ -1,0 +1,31 @@
+"""The parser of payout files. All rows become one transfer, so a row has no id or note of its own."""
+
+from chains.bitcoin.transaction import TxOutput
+from chains.bitcoin.transfers import MAX_PAYMENTS
+from quorate.bitcoin.naming import get_coin
+from quorate.bitcoin.representation import format_btc
+from quorate.payments.csv_reader import CsvLayout, CsvRow, parse_csv_amount
+from quorate.payments.payout_rows import PAYMENT_HEADINGS, blame_column, parse_rows
+from quorate.payments.recipients import RecipientDirectory
+from wire.codec.fields import WireError
+from wire.policy.address_book import AddressBook
+from wire.signing.bitcoin_request import parse_payment
+from wire.typed_input import parse_address
+
+_LAYOUT = CsvLayout(PAYMENT_HEADINGS, required=("to", "amount"))
+
+
+def parse_outputs(text: str, book: AddressBook, network: str, decimal_mark: str = "") -> list[TxOutput]:
+    """Parse the payments in a file. Raises `CsvFileError` with the faults of all rows."""
+    recipients, coin = RecipientDirectory(book), get_coin(network)
+
+    def parse(row: CsvRow, mark: str) -> TxOutput:
+        if row.cells.get("asset", "BTC").upper() not in ("BTC", coin.symbol.upper()):
+            raise WireError("asset", "must be BTC")
+        with blame_column("to"):
+            address = parse_address(recipients.resolve(row.cells["to"], coin.chain), coin.chain)
+        with blame_column("amount"):
+            amount = parse_csv_amount(row.cells["amount"], coin.decimals, mark)
+        return parse_payment(network, address, format_btc(amount))
+
+    return parse_rows(text, _LAYOUT, MAX_PAYMENTS, decimal_mark, parse)

@@ -1,0 +1,52 @@
+"""A statement follows the coins through payments, reorgs and rescans."""
+
+import pytest
+
+from quorate.bitcoin.models import BitcoinDayTotals
+from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE
+
+PERIOD = "first_day=2000-01-01&last_day=2999-01-01"
+
+
+def read_lines(bitcoin):
+    """Return the lines that are not zero, after comparing them with the movements and the balance."""
+    (network,) = bitcoin.api.get(f"{bitcoin.path}/statement", f"{PERIOD}&network={NETWORK}").json["networks"]
+    (asset,), movements = network["assets"], bitcoin.read("statement/movements", PERIOD)
+    lines = {name: int(each["amount_base_units"]) for name, each in asset.items() if isinstance(each, dict)}
+    assert lines.pop("closing") == sum(int(each["amount_base_units"]) for each in movements)
+    assert (asset["asset"], asset["closing"]["amount"]) == ("test BTC", bitcoin.total("balance"))
+    return {name: amount for name, amount in lines.items() if amount}
+
+
+@pytest.mark.paired
+@pytest.mark.embedded
+def test_the_lines_add_up_to_the_coins(bitcoin):
+    foreign = bitcoin.node.pay({PAYEE: BTC})
+    _, other = bitcoin.fund("1", "3")
+    outputs = [
+        {"to": PAYEE, "amount": "0.5"},
+        {"to": bitcoin.allocate("ann").json["address"], "amount": "0.25"},
+    ]
+    transfer = bitcoin.send(to=None, amount=None, outputs=outputs, external_id="june")
+    bitcoin.mine()
+    expected = {"receipts": 4 * BTC, "payments": -BTC // 2, "fees": -transfer.attempts.get().fee}
+    expected |= {"internal_in": BTC // 4, "internal_out": -BTC // 4}
+    assert read_lines(bitcoin) == expected
+    payment = bitcoin.read("statement/movements", PERIOD)[2]
+    assert (payment["counterparty"], payment["external_id"]) == (PAYEE, "june")
+
+    bitcoin.spend_elsewhere([other, f"{foreign}:0"], [(PAYEE, 3.9)])
+    assert read_lines(bitcoin) == expected | {"unexplained": -3 * BTC}
+    assert (
+        BitcoinDayTotals.objects.latest("through").through
+        == bitcoin.account.transactions.latest("mined_at").mined_at
+    )
+    bitcoin.node.reorg(1)
+    bitcoin.node.mempool.clear()
+    bitcoin.mine(2)
+    assert read_lines(bitcoin) == expected
+
+    bitcoin.api.post(f"{bitcoin.path}/deposits/rescan", {"network": NETWORK, "from_block": 5})
+    assert "rescan" in bitcoin.api.get(f"{bitcoin.path}/statement", PERIOD).json["error_message"]
+    bitcoin.follow()
+    assert read_lines(bitcoin) == expected
