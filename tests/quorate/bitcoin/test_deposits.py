@@ -29,6 +29,8 @@ from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.tss.simulation import SYSTEM
 from vaults.services import create_organisation
 
+pytestmark = pytest.mark.paired
+
 
 def manage(*arguments):
     call_command("bitcoin", *map(str, arguments), "--network", NETWORK, stdout=(output := StringIO()))

@@ -8,6 +8,8 @@ from tests.quorate.bitcoin.conftest import BTC, PAYEE, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
 
+pytestmark = pytest.mark.paired
+
 
 @pytest.fixture
 def bitcoin(site, monkeypatch):  # noqa: F811

@@ -18,6 +18,8 @@ from vaults.errors import ServiceError
 from vaults.models import Node
 from wire.intents.sign_batch import PSBT, SignBatch, SignPayload
 
+pytestmark = pytest.mark.paired
+
 
 def message(reply):
     return reply.json["error_message"]
