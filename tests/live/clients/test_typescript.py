@@ -64,6 +64,7 @@ def test_the_typescript_client_reaches_every_endpoint(project, exchange):
     run_script(project, "endpoints.ts", **exchange.environment)
 
 
+@pytest.mark.paired
 def test_the_typescript_client_pays_on_bitcoin(project, bitcoin):
     bitcoin.fund("1")
     key = generate_api_key(
