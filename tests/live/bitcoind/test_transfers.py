@@ -10,7 +10,6 @@ from tests.live.bitcoind.watch_only import read_wallet_balance
 from tests.quorate.bitcoin.conftest import BTC, Bitcoin
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
 
-pytestmark = pytest.mark.paired
 
 RULES = """
 version = 6
