@@ -2,7 +2,7 @@
 
 import json
 import re
-import tarfile
+import subprocess
 
 import pytest
 from click.testing import CliRunner
@@ -26,8 +26,7 @@ REFUSED = {
 @pytest.fixture(scope="module")
 def registry(tmp_path_factory):
     folder = tmp_path_factory.mktemp("registry")
-    with tarfile.open(require(REGISTRY_ARCHIVE)) as archive:
-        archive.extractall(folder, filter="data")
+    subprocess.run(["tar", "-xf", require(REGISTRY_ARCHIVE), "-C", folder], check=True)
     return folder
 
 

@@ -43,7 +43,7 @@ def _install():
                         f"{archive} does not have the pinned SHA-256 hash. Delete it and retry."
                     )
             with tarfile.open(archive) as files:
-                files.extractall(_FOLDER / "partial", filter="data")
+                files.extractall(_FOLDER / "partial")  # noqa: S202 - its hash is pinned
             (_FOLDER / "partial" / home.name).replace(home)
             archive.unlink()
     return home / "bin" / "kc.sh"

@@ -2,9 +2,7 @@
 
 import subprocess
 import sys
-import tarfile
 from contextlib import closing
-from io import BytesIO
 
 import pytest
 
@@ -231,8 +229,8 @@ def test_1025_wallets_need_format_2_and_release_0_2_0_can_read_1024(tmp_path, ca
     )
     if archive.returncode:
         pytest.skip("this checkout does not have the history of release 0.2.0")
-    with tarfile.open(fileobj=BytesIO(archive.stdout)) as files:
-        files.extractall(tmp_path / "old", filter="data")
+    (tmp_path / "old").mkdir()
+    subprocess.run(["tar", "-x", "-C", tmp_path / "old"], input=archive.stdout, check=True)
     signer, password = tmp_path / "signer", password_option(tmp_path)
 
     def run_old(folder, *arguments):
