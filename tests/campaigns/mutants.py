@@ -66,6 +66,7 @@ def main(arguments: list[str]) -> int:
         metavar="N",
         help="only N mutants, drawn from all groups that are not exhaustive",
     )
+    parser.add_argument("--exhaustive", action="store_true", help="the groups that are marked exhaustive")
     parser.add_argument("--seed", type=int, help="which sample to draw (default: 1)")
     parser.add_argument("--minutes", type=float, default=60.0, help="how long to go on (default: 60)")
     parser.add_argument("--only", default="", metavar="REGEX", help="only changes that it finds")
@@ -88,6 +89,10 @@ def main(arguments: list[str]) -> int:
         parser.error("--sample must be at least 1")
     if options.seed is not None and options.sample is None:
         parser.error("--seed needs --sample")
+    if options.exhaustive:
+        if options.modules or options.sample:
+            parser.error("--exhaustive takes neither modules nor --sample")
+        options.modules = [each for each in MODULES if each not in _SAMPLED]
     seed = 1 if options.seed is None else options.seed
     selected = _select(options.modules or list(MODULES), options.sample, seed)
     if not selected:

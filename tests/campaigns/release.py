@@ -1,0 +1,114 @@
+"""Run every test that a release needs: the demo, bin/test and the campaigns.
+
+A step that has passed on the current commit is not repeated, so the same command resumes after an
+interruption. All steps run even if one fails. Their output and the results are in var/release-tests/.
+"""
+
+import argparse
+import json
+import re
+import shlex
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+from bin._bootstrap import ROOT
+from bin._campaign import CAMPAIGNS
+
+# These campaigns find the most faults, so they come first.
+_FIRST = ("stories", "long-stories", "upgrade", "package")
+STEPS = [
+    "bin/quickstart --exit",
+    "bin/test",
+    *(
+        f"bin/campaign {name} {arguments}".strip()
+        for name in dict.fromkeys((*_FIRST, *CAMPAIGNS))
+        for arguments in CAMPAIGNS[name].get("release", [""])
+    ),
+]
+
+
+class Refusal(Exception):
+    """A result would not belong to a commit."""
+
+
+def main(arguments: list[str], steps: Sequence[str] = STEPS, root: Path = ROOT) -> int:
+    """Return 0 if every step has passed, 1 if one has not, and 2 if the checkout cannot be tested."""
+    parser = argparse.ArgumentParser(prog="bin/campaign release-tests", description=__doc__)
+    parser.add_argument("--list", action="store_true", help="show the results so far, and run nothing")
+    parser.add_argument(
+        "--since", default="HEAD", metavar="COMMIT", help="keep the results of this commit and of later ones"
+    )
+    options = parser.parse_args(arguments)
+    record = root / "var/release-tests/passed.json"
+    passed = json.loads(record.read_text()) if record.exists() else {}
+    try:
+        commit = _clean_commit(root)
+        accepted = _commits_since(root, options.since)
+        for step in () if options.list else steps:
+            if passed.get(step) not in accepted:
+                passed[step] = commit if _run(step, root, record.parent) else None
+                if _clean_commit(root) != commit:
+                    raise Refusal(f"The commit changed during `{step}`, so its result was not kept.")
+                partial = record.with_suffix(".partial")
+                partial.write_text(json.dumps(passed, indent=1))
+                partial.replace(record)
+    except Refusal as error:
+        print(error, file=sys.stderr)
+        return 2
+    except KeyboardInterrupt:
+        print("The run was interrupted. The same command resumes it.", file=sys.stderr)
+        return 130
+    done = [step for step in steps if passed.get(step) in accepted]
+    for step in steps:
+        missing = "FAILED" if passed.get(step, "") is None else "not run"
+        print(f"{f'passed at {passed[step][:8]}' if step in done else missing:20}{step}")
+    print(f"{len(done)} of {len(steps)} steps have passed.")
+    return int(len(done) < len(steps))
+
+
+def _run(step: str, root: Path, folder: Path) -> bool:
+    folder.mkdir(parents=True, exist_ok=True)
+    log, began = folder / (re.sub(r"\W+", "-", step) + ".log"), time.monotonic()
+    print(f"Running {step}, with its output in {log.relative_to(root)} ...", flush=True)
+    with log.open("w") as output:
+        process = subprocess.Popen(
+            shlex.split(step), cwd=root, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+        )
+        try:
+            code = process.wait()
+        finally:
+            # After an interruption, the step needs time to stop its servers.
+            process.terminate()
+            process.wait()
+    print(f"It {'FAILED' if code else 'passed'} after {time.monotonic() - began:.0f} s.", flush=True)
+    return code == 0
+
+
+def _clean_commit(root: Path) -> str:
+    # The mutation campaign saves its own results in this tracked file.
+    if changes := _git(root, "status", "--porcelain", "--", ".", ":!tests/campaigns/settled.json"):
+        raise Refusal(f"Results belong to a commit, so commit or remove these changes:\n{changes}")
+    return _git(root, "rev-parse", "HEAD")
+
+
+def _commits_since(root: Path, name: str) -> set[str]:
+    first = _git(root, "rev-parse", "--verify", "--end-of-options", f"{name}^{{commit}}")
+    if _git(root, "merge-base", first, "HEAD") != first:
+        raise Refusal(f"`{name}` is not an ancestor of the current commit.")
+    return {first, *_git(root, "rev-list", "--ancestry-path", f"{first}..HEAD").split()}
+
+
+def _git(root: Path, *arguments: str) -> str:
+    done = subprocess.run(["git", *arguments], cwd=root, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise Refusal(f"`git {' '.join(arguments)}` failed: {done.stderr.strip()}")
+    return done.stdout.rstrip()
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    sys.exit(main(sys.argv[1:]))

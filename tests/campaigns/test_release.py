@@ -1,0 +1,82 @@
+"""`bin/campaign release-tests` resumes, and never counts a result for code that did not produce it."""
+
+import re
+import subprocess
+
+import pytest
+
+from bin._campaign import CAMPAIGNS
+from product import ROOT
+from tests.campaigns.release import STEPS, main
+
+COMMIT = "git commit --allow-empty -m Change"
+
+
+class Checkout:
+    """A repository with the steps a, b and c. Each records its run, and then runs var/NAME if that exists."""
+
+    def __init__(self, root):
+        self.root = root
+        (root / "step").write_text("printf $1 >> var/ran; [ ! -e var/$1 ] || . var/$1")
+        self.shell("git init; git config user.name Test; git config user.email test@example.com")
+        self.shell(f"mkdir var; echo var > .gitignore; git add .; {COMMIT}")
+
+    def shell(self, script):
+        subprocess.run(["sh", "-ec", script], cwd=self.root, check=True, capture_output=True)
+
+    def run(self, *arguments):
+        (self.root / "var/ran").write_text("")
+        code = main([*arguments], [f"sh step {name}" for name in "abc"], self.root)
+        return code, (self.root / "var/ran").read_text()
+
+
+@pytest.fixture
+def checkout(tmp_path):
+    return Checkout(tmp_path)
+
+
+def test_only_the_steps_that_have_not_passed_are_repeated(checkout, capsys):
+    assert checkout.run("--list") == (1, "")
+    checkout.shell("echo 'exit 3' > var/b")
+    assert checkout.run() == (1, "abc")
+    assert re.search("FAILED +sh step b", capsys.readouterr().out)
+    checkout.shell("rm var/b")
+    assert checkout.run() == (0, "b")
+    assert checkout.run() == (0, "")
+
+
+def test_a_new_commit_repeats_everything_unless_older_results_are_accepted(checkout):
+    checkout.run()
+    checkout.shell(COMMIT)
+    assert checkout.run("--since", "HEAD~") == (0, "")
+    checkout.shell("echo 'exit 1' > var/b")
+    assert checkout.run() == (1, "abc")
+    assert checkout.run("--since", "HEAD~") == (1, "b")
+    checkout.shell("git tag later; git checkout HEAD~")
+    assert checkout.run("--since", "later") == checkout.run("--since", "unknown") == (2, "")
+
+
+def test_uncommitted_changes_are_refused(checkout):
+    checkout.shell("touch new.py")
+    assert checkout.run() == (2, "")
+
+
+@pytest.mark.parametrize("change", ["touch new.py", COMMIT])
+def test_a_step_during_which_the_code_changed_is_repeated(checkout, change):
+    checkout.shell(f"git tag tested; echo '{change}' > var/b")
+    assert checkout.run() == (2, "ab")
+    checkout.shell("rm -f var/b new.py; git checkout tested")
+    assert checkout.run() == (0, "bc")
+
+
+def test_every_file_with_campaign_tests_belongs_to_a_step():
+    scripts = [CAMPAIGNS[step.split()[1]]["run"] for step in STEPS if step.startswith("bin/campaign")]
+    paths = tuple(re.findall(r"tests/[\w./]+", re.sub(r"--ignore[= ]\S+", "", " ".join(scripts))))
+    marked = re.compile(r"^[^\"]*pytest\.mark\.campaign", re.MULTILINE)
+    files = [
+        str(path.relative_to(ROOT))
+        for path in (ROOT / "tests").rglob("test_*.py")
+        if any(marked.match(line) for line in path.read_text().splitlines() if "mark.campaign" in line)
+    ]
+    assert files
+    assert [file for file in files if not file.startswith(paths)] == []
