@@ -152,6 +152,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     # Every selection that leaves out the stories must also leave out the long stories.
     if item.get_closest_marker("long_story"):
         item.add_marker("story")
+    if item.get_closest_marker("security") and any(map(item.get_closest_marker, ("campaign", "long_story"))):
+        raise pytest.UsageError(f"{item.nodeid} tests a security fix, so CI must run it.")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

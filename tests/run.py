@@ -1,7 +1,7 @@
 """bin/test: lint, types, migrations, the manual, and the tests on real Postgres and Redis.
 
-`bin/test [--quick] [pytest arguments]`. --quick skips tests that are marked slow. With pytest arguments, only
-the selected tests run, including those marked variation, which are otherwise left out.
+With pytest arguments or --changed, only the selected tests run, including those marked variation, which are
+otherwise left out.
 
 `bin/campaign stories` runs this program with --stories: it runs the tests marked story or variation, and runs
 the tests marked embedded again on SQLite. It leaves out the tests marked long_story, which
@@ -25,10 +25,11 @@ from pathlib import Path
 import psutil
 
 from bin._bootstrap import ROOT
-from tests import shared_files
+from tests import changed, shared_files
 from tests.lanes import Lane, Stage, StageResult, run
-from tests.services import ServiceError, provide_postgres, provide_redis
+from tests.services import ServiceError
 from tests.services.migrated_database import DUMP_VARIABLE
+from tests.services.plugin import start_services
 
 TEST_SETTINGS, EMBEDDED_SETTINGS = "config.settings.test", "config.settings.embedded"
 # More workers than processors would not pay off, because each collects all tests and builds its fixtures.
@@ -42,6 +43,15 @@ STORIES = {
     "stories": "(story or variation) and not long_story and not campaign",
     "long-stories": "long_story and not campaign",
 }
+# The tests of the node and its libraries.
+NODE = ("tests/chains", "tests/mpc", "tests/signers", "tests/verifier", "tests/wire")
+# The pytest arguments of each part, which together select every test once. The part "checks" has no tests.
+PARTS = {
+    "checks": [],
+    "node": [*NODE],
+    "coordinator": [f"--ignore={each}" for each in (*NODE, LIVE)],
+    "live": [LIVE, "--numprocesses=0"],
+}
 # The client environments, which only the live tests use.
 CLIENTS = ("cobo-waas2", "node", "differential")
 # The free memory that is required, in bytes. A run uses about a quarter of it.
@@ -50,13 +60,7 @@ _ROOM = 8 << 30
 
 def main(arguments: list[str]) -> int:
     """Run the stages. Return 0 if all passed, 1 if one failed, and 2 if the services are unavailable."""
-    parser = argparse.ArgumentParser(prog="bin/test", description=__doc__, allow_abbrev=False)
-    parser.add_argument("--quick", action="store_true", help="lint, types and the tests not marked slow")
-    for name in STORIES:
-        parser.add_argument(
-            f"--{name}", dest="campaign", action="store_const", const=name, help=argparse.SUPPRESS
-        )
-    options, chosen = parser.parse_known_args(arguments)
+    options, chosen = _parse(arguments)
     # Exit cleanly on SIGTERM too, so that the services below are stopped.
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
     # A shell starts background jobs with SIGINT ignored.
@@ -69,18 +73,15 @@ def main(arguments: list[str]) -> int:
                 # Postgres runs as another user.
                 Path(folder).chmod(0o711)
                 os.environ["TMPDIR"] = tempfile.tempdir = folder
+            services.enter_context(start_services())
             env = os.environ | {"DJANGO_SETTINGS_MODULE": TEST_SETTINGS}
             env["QUORATE_STATE"] = services.enter_context(tempfile.TemporaryDirectory(prefix="quorate-"))
-            if not env.get("DATABASE_URL"):
-                env["DATABASE_URL"] = services.enter_context(provide_postgres()).url
-                # A server from DATABASE_URL gets no dump, because it may be newer than the local pg_dump.
-                env[DUMP_VARIABLE] = f"{env['QUORATE_STATE']}/migrated.dump"
-            if not env.get("REDIS_URL"):
-                env["REDIS_URL"] = services.enter_context(provide_redis()).url
             skips = Path(env["QUORATE_STATE"]) / "missing-files.jsonl"
             env[shared_files.LOG_VARIABLE] = str(skips)
             if options.campaign:
                 lanes = _stories(env, options.campaign, chosen)
+            elif options.part:
+                lanes = _part(env, options.part)
             else:
                 lanes = _lanes(env, options.quick, chosen)
             results = run(lanes)
@@ -95,6 +96,38 @@ def main(arguments: list[str]) -> int:
     return _report(command, results, time.monotonic() - began, missing)
 
 
+def _parse(arguments: list[str]) -> tuple[argparse.Namespace, list[str]]:
+    """Return the options of this program, and the arguments for pytest."""
+    parser = argparse.ArgumentParser(prog="bin/test", description=__doc__, allow_abbrev=False)
+    parser.add_argument("--quick", action="store_true", help="the fast tests and the request lifecycle")
+    parser.add_argument("--changed", action="store_true", help="the tests that your changes can affect")
+    parser.add_argument("--base", metavar="COMMIT", help="what --changed compares with (default: main)")
+    parser.add_argument("--part", choices=PARTS, help="one part of bin/test, for parallel jobs")
+    for name in STORIES:
+        parser.add_argument(
+            f"--{name}", dest="campaign", action="store_const", const=name, help=argparse.SUPPRESS
+        )
+    options, chosen = parser.parse_known_args(arguments)
+    if options.base and not options.changed:
+        parser.error("--base needs --changed")
+    if options.part and (options.quick or options.changed or options.campaign or chosen):
+        parser.error("--part takes no other arguments")
+    if options.quick and options.campaign:
+        parser.error("the stories have no --quick")
+    if options.changed:
+        base = options.base or "main"
+        try:
+            files = changed.list_changes(base)
+        except changed.UnknownBase as error:
+            parser.error(str(error))
+        if not files:
+            parser.error(f"Nothing has changed since `{base}`. Name an earlier commit with --base.")
+        tests = changed.Selector().select(files)
+        print(f"Files changed since {base}: {len(files)}. Test files selected: {len(tests)}.", flush=True)
+        chosen += tests
+    return options, chosen
+
+
 def _memory_backed_folder() -> Path | None:
     """Return an in-memory folder for temporary files if it has room, because nodes sync at each commit."""
     shared = Path("/dev/shm")
@@ -107,30 +140,47 @@ def _memory_backed_folder() -> Path | None:
 
 
 def _lanes(env: dict[str, str], quick: bool, chosen: list[str]) -> list[Lane]:
-    tests = [*PYTEST, "-m", f"not slow and {EVERY_CHANGE}", *chosen] if quick else [*PYTEST, *chosen]
-    whole = not quick and not chosen
-    if whole:
-        tests += ["-m", EVERY_CHANGE, f"--ignore={LIVE}"]
-    main = [
+    beside = []
+    if quick:
+        tests = [Stage("pytest", [*PYTEST, "-m", f"not slow and {EVERY_CHANGE}", *chosen], env)]
+    elif chosen:
+        tests = [_install_clients(env), Stage("pytest", [*PYTEST, *chosen], env)]
+    else:
+        tests = [Stage("pytest", [*PYTEST, "-m", EVERY_CHANGE, f"--ignore={LIVE}"], env)]
+        beside = [
+            _install_clients(env),
+            Stage("pytest, live", ["-m", "pytest", "-m", EVERY_CHANGE, LIVE], env),
+        ]
+    return [Lane([*_linters(env), *tests]), Lane(_slow_checks(env), quiet=True), Lane(beside, quiet=True)]
+
+
+def _part(env: dict[str, str], name: str) -> list[Lane]:
+    if name == "checks":
+        return [Lane([*_linters(env), *_slow_checks(env)])]
+    tests = Stage(f"pytest, {name}", [*PYTEST, "-m", EVERY_CHANGE, *PARTS[name]], env)
+    return [Lane([_install_clients(env), tests])]
+
+
+def _linters(env: dict[str, str]) -> list[Stage]:
+    return [
         Stage("ruff check", ["-m", "ruff", "check", "."], env),
         Stage("ruff format", ["-m", "ruff", "format", "--check", "."], env),
         Stage("import rules", [str(Path(sys.executable).with_name("lint-imports")), "--no-cache"], env),
-        Stage("pytest", tests, env),
     ]
+
+
+def _slow_checks(env: dict[str, str]) -> list[Stage]:
     # QUORATE_STATE is a temporary folder outside the checkout.
     manual = f"{env['QUORATE_STATE']}/manual"
-    code = [
+    return [
         Stage("mypy", ["-m", "mypy"], env),
         Stage("migrations", ["manage.py", "makemigrations", "--check", "--dry-run"], env),
         Stage("mkdocs", ["-m", "mkdocs", "build", "--strict", "--site-dir", manual], env),
     ]
-    clients = Stage("environments of clients", ["-m", "bin._bootstrap", *CLIENTS], env)
-    if whole:
-        beside = [clients, Stage("pytest, live", ["-m", "pytest", "-m", EVERY_CHANGE, LIVE], env)]
-    else:
-        beside = []
-        main[:0] = [] if quick else [clients]
-    return [Lane(main), Lane(code, quiet=True), Lane(beside, quiet=True)]
+
+
+def _install_clients(env: dict[str, str]) -> Stage:
+    return Stage("environments of clients", ["-m", "bin._bootstrap", *CLIENTS], env)
 
 
 def _stories(env: dict[str, str], campaign: str, chosen: list[str]) -> list[Lane]:
@@ -168,7 +218,9 @@ def _report(command: str, results: dict[str, StageResult], seconds: float, missi
         print(f"\n{shared_files.explain(missing)}\n")
     failed = [name for name, (passed, _) in results.items() if not passed]
     verdict = f"failed: {', '.join(failed)}" if failed else "every stage passed"
-    print(f"{command}: {verdict} ({seconds:.0f} s)", flush=True)
+    times = os.times()
+    used = times.children_user + times.children_system
+    print(f"{command}: {verdict} ({seconds:.0f} s, and {used:.0f} s of processor time)", flush=True)
     return 1 if failed else 0
 
 

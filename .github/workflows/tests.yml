@@ -12,6 +12,17 @@ permissions:
 
 jobs:
   tests:
+    name: ${{ matrix.command }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # Together, these commands run the same checks and tests as .ci/run.
+        command:
+          - bin/test --part checks
+          - bin/test --part node
+          - bin/test --part coordinator
+          - bin/test --part live
+          - bin/campaign stories
     runs-on: ubuntu-24.04
     # The tests install Postgres, Redis and browsers under Debian's package names.
     container:
@@ -28,12 +39,12 @@ jobs:
           # The checkout belongs to the runner's user, and the container runs as root.
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
           git config --system --add safe.directory "$GITHUB_WORKSPACE/.git"
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           # The compatibility tests run the code of earlier releases.
           fetch-depth: 0
           persist-credentials: false
-      # The tests of a file that cannot be fetched are skipped, and .ci/run names the file.
+      # The tests of a file that cannot be fetched are skipped, and the run names the file.
       - run: bin/fetch-vectors
         continue-on-error: true
-      - run: .ci/run
+      - run: ${{ matrix.command }}

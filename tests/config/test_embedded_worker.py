@@ -16,8 +16,8 @@ SCRIPT = """
 import threading, time
 import django
 django.setup()
-from django.core.management import call_command
-call_command("migrate", verbosity=0)
+from quickstart.site_setup import prepare_database
+prepare_database()
 from config import embedded_worker
 from foundation.runtime import heartbeats
 from tests.tss.simulation import SimulatedCoordinator, reload_request

@@ -19,7 +19,7 @@ from foundation.audit.sequencer import CHAIN_LOCK
 from foundation.runtime import thread_pool
 from quickstart.processes import ProcessSupervisor, python_command
 from tests.foundation.db.other_sessions import other_session
-from tests.services import provide_postgres
+from tests.services import migrated_database, provide_postgres
 from tests.services.server import free_port
 from tests.services.tcp_link import link_to
 
@@ -131,6 +131,7 @@ def test_a_primary_without_its_synchronous_standby_is_not_ready(tmp_path):
             "DATABASE_URL": f"{server.url}?options=-c%20synchronous_commit%3Don",
             "REDIS_URL": f"redis://127.0.0.1:{free_port()}/0",
         }
+        migrated_database.restore(server.url)
         subprocess.run(
             python_command("manage.py", "migrate", "-v", "0"), env=os.environ | environment, check=True
         )
