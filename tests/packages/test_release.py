@@ -35,7 +35,7 @@ def release(tmp_path_factory):
     return build_release(clone)
 
 
-@pytest.mark.long_story
+@pytest.mark.story
 def test_a_build_in_another_folder_at_another_time_has_the_same_hashes(release, tmp_path):
     clone = tmp_path / "another folder"
     run("git", "clone", "--quiet", "--shared", ROOT, clone)

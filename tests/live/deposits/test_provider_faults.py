@@ -35,7 +35,6 @@ FAULTS = {
 }
 
 
-@pytest.mark.long_story
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_scan_waits_while_the_provider_returns_an_incomplete_block(exchange, fault):
     exchange.call("issue", 10**6)
