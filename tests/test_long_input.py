@@ -26,6 +26,8 @@ from wire.codec.canonical_json import CanonicalError, parse_json
 from wire.policy.address_book import AddressBook
 from wire.user_input import MAX_TYPED_LENGTH, UserInputError, normalize, password_forms
 
+pytestmark = pytest.mark.security
+
 FORMS = ("NFC", "NFD", "NFKC", "NFKD")
 ACCENTS = "a" + "\u0301" * 1000 + "\u0316" * 1000
 # U+0F73 and U+FF9E are not combining marks, but they decompose into such marks.

@@ -81,6 +81,7 @@ def test_only_the_same_key_with_the_same_external_id_is_the_requester_of_a_repla
     assert (replacement.external_id, verify_forwarded_request(world, replacement)) == ("inv-17", None)
 
 
+@pytest.mark.security
 @pytest.mark.paired
 def test_a_replacement_signs_what_the_client_sent_and_not_what_the_coordinator_returned(world):
     first = world.client().vault("Treasury").sign(evm=PAYMENT, idempotency_key="inv-17")

@@ -205,6 +205,7 @@ def lying(monkeypatch):
     )
 
 
+@pytest.mark.security
 @pytest.mark.usefixtures("lying")
 def test_a_replacement_signs_only_the_external_id_that_the_caller_gave(world, vault):
     created = vault.transfer(**PAYMENT)

@@ -101,6 +101,7 @@ def test_r3_listed_addresses_and_the_default_sender_are_checked():
             method()
 
 
+@pytest.mark.security
 def test_the_coordinator_cannot_choose_the_vault_or_the_path_that_is_signed():
     other = VAULT | {"vault_id": "other"}
     page = {"data": [VAULT | {"vault_id": "other/transfers#"}], "pagination": {"after": ""}}

@@ -73,6 +73,7 @@ def test_web_processes_that_start_slowly_are_not_killed(web):
     assert log.read_text().count("Started server process") == 2
 
 
+@pytest.mark.security
 def test_wrong_logins_lock_out_only_their_own_client(web):
     port, _ = web
     statuses = [try_wrong_code(port, GATEWAY, "192.0.2.1") for _ in range(MAX_ATTEMPTS_PER_IP + 1)]

@@ -47,6 +47,7 @@ def test_the_ingress_routes_everything_except_readiness_and_metrics():
     assert hidden == {"/readyz", "/metrics"}
 
 
+@pytest.mark.security
 @pytest.mark.story
 @pytest.mark.slow
 def test_the_signer_enrols_without_its_code_in_any_argument(tmp_path):

@@ -37,6 +37,7 @@ def trace(call: Call) -> list[tuple[str, int, list[int]]]:
     return lines
 
 
+@pytest.mark.security
 @pytest.mark.slow
 @pytest.mark.parametrize("step", STEPS)
 def test_no_branch_or_python_integer_depends_on_a_secret(step: str) -> None:

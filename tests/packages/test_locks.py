@@ -63,6 +63,7 @@ def registry():
         server.shutdown()
 
 
+@pytest.mark.security
 @pytest.mark.story
 @pytest.mark.slow
 def test_locking_ignores_versions_that_are_less_than_seven_days_old(registry, tmp_path):

@@ -35,6 +35,7 @@ def release(tmp_path_factory):
     return build_release(clone)
 
 
+@pytest.mark.security
 @pytest.mark.story
 def test_a_build_in_another_folder_at_another_time_has_the_same_hashes(release, tmp_path):
     clone = tmp_path / "another folder"
@@ -72,6 +73,7 @@ def test_the_source_archive_has_the_code_of_the_wheel(release):
         ] == []
 
 
+@pytest.mark.security
 @pytest.mark.story
 def test_the_sbom_has_the_wheel_and_every_locked_dependency(release):
     sbom = json.loads((release / f"{NAME}.cdx.json").read_text())

@@ -36,6 +36,7 @@ def test_no_key_is_found_at_a_hardened_path_or_one_longer_than_eight_steps() -> 
     assert KeyFinder(ROOT).find_key(PAYEE.data, [(84, 0, HARDENED)]) is None
 
 
+@pytest.mark.security
 @pytest.mark.parametrize(
     ("path", "amount", "is_change"),
     [

@@ -201,6 +201,7 @@ def test_a_wallets_default_hardened_path_is_corrected(kind, assumed_purpose):
     assert add_key_paths(corrected, ROOT) == corrected
 
 
+@pytest.mark.security
 def test_a_hardened_path_does_not_turn_a_payment_into_change():
     psbt = payment(ROOT, [Coin(BTC)], [Coin(BTC // 2, place="1/0")])
     psbt.outputs[0].script_pubkey = PAYEE

@@ -89,6 +89,7 @@ def is_forbidden(effects):
 # Solana
 
 
+@pytest.mark.security
 @pytest.mark.parametrize(
     ("accounts", "tail"), [(b"", b""), (b"", b"\0"), (b"\1", b""), (b"\0\1", b"\xff" * 9)]
 )
@@ -153,6 +154,7 @@ def test_a_psbt_with_test_and_main_paths_is_refused_but_a_stored_one_opens(coins
 # Cosmos
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("hash", ["sha256", "keccak256"])
 def test_an_amino_payment_is_decoded_with_its_memo_and_fee(hash):
     message = amino(memo="a<b", timeout_height="7").replace(b"<", b"\\u003c")
@@ -202,6 +204,7 @@ def test_a_cosmos_login_and_other_json_are_decoded_as_text():
 # Permits
 
 
+@pytest.mark.security
 def test_a_permit_time_of_zero_is_not_decoded_as_expired():
     document = permit2(5, 0)
     assert typed_data_effects(document)[0].until is None
@@ -242,6 +245,7 @@ TAKEOVERS = {
 }
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("content", TAKEOVERS.values(), ids=TAKEOVERS)
 def test_a_safe_takeover_is_forbidden_in_every_encoding_and_wrapper(content):
     for form in other_forms(content):

@@ -37,6 +37,7 @@ def double_calls(exchange):
     ]
 
 
+@pytest.mark.security
 def test_a_payment_that_a_trace_repeats_is_held_and_holds_up_nothing_else(exchange):
     double_calls(exchange)
     exchange.call("forward", value=ETHER)
@@ -269,6 +270,7 @@ def test_a_token_may_round_by_a_few_negligible_base_units(exchange, amount, exce
     assert states(exchange) == [state]
 
 
+@pytest.mark.security
 @pytest.mark.variation
 def test_on_zksync_only_the_events_of_the_coin_contract_are_payments(exchange, monkeypatch):
     monkeypatch.setitem(networks.RULES, 1, rules := networks.RULES[324])

@@ -50,6 +50,7 @@ def assert_held(exchange, reason):
     assert exchange.deposits("state", "hold_reason") == [("Confirmed", None), ("Mined", reason)]
 
 
+@pytest.mark.security
 def test_a_failed_payment_that_is_reported_as_paid_covers_nothing(exchange):
     pay(exchange, UNLISTED_TOKEN)
     alter_receipts(exchange, lambda _: {"status": "0x1"})
@@ -89,6 +90,7 @@ def test_a_token_transfer_that_moved_nothing_covers_nothing(exchange, is_in_own_
     assert_held(exchange, "unreadable" if is_in_own_receipt else "balance_too_low")
 
 
+@pytest.mark.security
 @pytest.mark.variation
 @pytest.mark.parametrize("place", ["next block", "later pass", "earlier block"])
 def test_a_repeated_transaction_covers_nothing(exchange, without_root, place):

@@ -35,6 +35,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_scan_waits_while_the_provider_returns_an_incomplete_block(exchange, fault):
     exchange.call("issue", 10**6)
@@ -174,6 +175,7 @@ def test_a_method_that_the_provider_lacks_is_not_asked_for_each_block(exchange):
     assert [exchange.calls[method] for method in TRACE_METHODS] == [3, 3]
 
 
+@pytest.mark.security
 def test_a_traced_call_that_repeats_its_transaction_is_not_counted_twice(exchange):
     exchange.distortions[TRACE_METHODS[0]] = lambda rows, _: [
         {"result": row["result"] | {"calls": [row["result"]]}} for row in rows

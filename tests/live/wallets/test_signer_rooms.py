@@ -39,6 +39,7 @@ def test_a_room_stays_joinable_after_the_signer_has_left_and_the_token_has_expir
         assert phone.device.join(each, DeviceParams("late")).signature
 
 
+@pytest.mark.security
 def test_only_version_1_of_the_rules_allows_the_old_ecdsa(coordinator, monkeypatch, request):
     phone, sign = Phone(coordinator), signing.sign
     wallet_id = phone.create("EVM")

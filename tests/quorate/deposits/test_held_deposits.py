@@ -79,6 +79,7 @@ def test_an_api_key_cannot_settle_a_deposit(held):
         settle_deposit(actor=actor, deposit=held, version=held.version, arrived=True, note="")
 
 
+@pytest.mark.security
 def test_an_amount_with_wrong_decimals_cannot_be_confirmed(ada, held):
     Deposit.objects.update(hold_reason="wrong_decimals")
     assert "power of ten" in settle(ada, held, "confirm").text

@@ -4,6 +4,7 @@ import asyncio
 from dataclasses import replace
 from datetime import timedelta
 
+import pytest
 from django.utils import timezone
 
 from quorate.waas import embedded_issuer
@@ -11,6 +12,8 @@ from quorate.waas.models import Ceremony, Wallet
 from quorate.waas.services import environments, outcomes
 from tests.quorate.relay.parties import RoomParty
 from tests.quorate.waas.wallet_environment import ACTOR, status_and_code
+
+pytestmark = pytest.mark.security
 
 WAITS = (422, "wallet_service_connection_error")
 

@@ -10,6 +10,8 @@ from tests.signers.node_records import code_after_sync
 from tests.signers.notifications import NotificationInbox
 from tests.signers.world import GROUP
 
+pytestmark = pytest.mark.security
+
 PHONE, KEY = (Authenticator().credential(name) for name in ("phone", "key"))
 
 

@@ -52,6 +52,7 @@ def epochs_on(world, monkeypatch):
     return run
 
 
+@pytest.mark.security
 def test_a_laptops_last_share_goes_after_seven_days(world, epochs_on):
     assert epochs_on(-1) == {1}
     world.run(world.ask.reshare("bcd"))

@@ -11,6 +11,8 @@ from tests.signers.checks.client_requests import AUTO, PAYMENT, Transfers
 from tests.signers.holder_actions import change_policy, reject, write_policies
 from tests.signers.world import DAY, GROUP, VAULT, now_ms
 
+pytestmark = pytest.mark.security
+
 
 @pytest.fixture
 def rotates(keyed, tmp_path, monkeypatch):

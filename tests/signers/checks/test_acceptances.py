@@ -9,7 +9,7 @@ from tests.signers.holder_actions import change_policy, freeze, record_old_accep
 from tests.signers.node_records import code_after_sync, stored_record
 from tests.signers.proved_vaults import NEW, announce, complete
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.security]
 
 
 def accept(world, request):

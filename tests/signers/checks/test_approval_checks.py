@@ -71,6 +71,7 @@ def start_refresh(vault: VaultHistory, refresh: Proposal, origin: str, policy: L
     node.checks.check_start(record, StartOrder("00" * 32, 1, vault.ids("ab"), documents), policy)
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("origin", [RULE, PASSKEY, CODE])
 def test_r35_an_approval_returns_to_the_holder_if_the_rule_has_become_stricter(
     vault: VaultHistory, origin: str
@@ -85,6 +86,7 @@ def test_r35_an_approval_returns_to_the_holder_if_the_rule_has_become_stricter(
     assert requests.decision_origin(refresh.intent.digest().hex(), vault.id("a")) == RULE
 
 
+@pytest.mark.security
 def test_r35_a_rules_approval_is_refused_once_a_version_1_rule_has_become_stricter(
     vault: VaultHistory,
 ) -> None:
@@ -121,6 +123,7 @@ def test_r13_a_withdrawn_approval_does_not_count_when_it_is_presented_again(vaul
     )
 
 
+@pytest.mark.security
 def test_r6_the_approval_of_a_replaced_node_does_not_count(vault: VaultHistory) -> None:
     vault.members["a"].store.anchors.revoke(VAULT, vault.id("b"))
     sign = vault.decide(vault.sign(), "a", "b")

@@ -13,7 +13,7 @@ from tests.signers.world import DAY, now_ms
 
 __all__ = ["template", "vault"]
 
-pytestmark = pytest.mark.paired
+pytestmark = [pytest.mark.paired, pytest.mark.security]
 
 # An ordinary transaction of these tests has a fee of up to 0.00084 ETH.
 TWO_FEES = 'fees_per_day = { ETH = "0.00168" }\n'

@@ -36,6 +36,8 @@ from tests.wire.signed_requests import ApiClient
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.votes.approval import REJECT, NodeApproval
 
+pytestmark = pytest.mark.security
+
 
 @pytest.fixture
 def transfers(keyed):

@@ -9,7 +9,7 @@ from tests.signers.builders import now_ms
 from tests.signers.checks.governance_steps import approve_on_node, verify, withdraw
 from tests.signers.vault_history import MAIN, SIGNING, VaultHistory
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.security]
 
 
 def main_after(vault: VaultHistory, name: str, promotion) -> str:

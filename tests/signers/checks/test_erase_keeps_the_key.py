@@ -31,7 +31,7 @@ from wire.intents.intent import HistoryLink
 from wire.policy.required_approvals import required_votes
 
 __all__ = ["unproved", "world"]
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.security]
 
 
 def promote(world):

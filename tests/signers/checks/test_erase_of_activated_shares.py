@@ -12,6 +12,8 @@ from tests.signers.history_node import HistoryNode
 from tests.wire.history.entry_builders import erase, first_key, new_group, recover, reshare
 from wire.intents.intent import HistoryLink
 
+pytestmark = pytest.mark.security
+
 ROOT = first_key(history=HistoryLink())
 SIGNING, SPARE = new_group(ROOT, ROOT, "signing", "de"), new_group(ROOT, ROOT, "spare", "fg", "recovery")
 RECOVERY, REFRESH = recover(ROOT, SPARE, ROOT, "acx"), reshare(ROOT, ROOT)

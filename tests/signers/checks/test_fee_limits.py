@@ -31,6 +31,8 @@ from tests.wire.builders import intent
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 from wire.policy.fee_limits import DEFAULT_FEES
 
+pytestmark = pytest.mark.security
+
 PAYROLL = {"to": ["payroll"]}
 
 

@@ -199,6 +199,7 @@ def test_r39_a_recovery_group_settles_although_a_withheld_erase_of_it_has_lapsed
     assert code_after_sync(world, world.ask.recovery_into(NEW, "xy", SPARE, history=link), "f") == ""
 
 
+@pytest.mark.security
 @pytest.mark.variation
 def test_r39_a_second_group_with_the_same_id_is_a_conflict_in_which_other_groups_still_sign(world):
     with Withholding(world, "abfg") as withheld:

@@ -34,7 +34,7 @@ from wire.intents.intent import RetiredSets
 
 __all__ = ["unproved", "world"]
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.security]
 
 OTHER_VAULT = "11111111-9f43-4c5b-8a6f-6a1f64a6a002"
 

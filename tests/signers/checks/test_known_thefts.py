@@ -162,6 +162,7 @@ def test_a_holder_is_warned_of_a_new_owner_of_a_safe(keyed: World) -> None:
     assert "THIS CHANGES WHO CONTROLS A SAFE" in shown
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("version", [1, 2])
 def test_no_automatic_rule_changes_the_owners_of_a_safe(version: int) -> None:
     rule = {"types": ["Sign"], "vaults": ["*"], "action": "auto", "bare_digests": True}

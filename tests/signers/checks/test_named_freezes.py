@@ -14,6 +14,8 @@ from wire.codec.fields import WireError
 from wire.intents.intent import NAMED_FREEZES_SINCE, Intent
 from wire.votes.freeze import SignedFreeze
 
+pytestmark = pytest.mark.security
+
 
 def frozen_by(world: World, name: str):
     freeze(world, name)

@@ -52,6 +52,7 @@ def auto_paying_world(keyed: World) -> World:
     return keyed
 
 
+@pytest.mark.security
 @pytest.mark.parametrize(
     "book",
     [AddressBook(), AddressBook((NamedRecipient("payroll", "chain 10", PAYEE_TEXT),))],
@@ -110,6 +111,7 @@ def test_r12_a_change_ends_a_signature_that_the_coordinator_holds_back(keyed: Wo
     assert request.state != SUCCEEDED
 
 
+@pytest.mark.security
 @pytest.mark.slow
 @pytest.mark.parametrize(("original_main", "signs"), [("retired", ""), ("signing", ASK)])
 @pytest.mark.usefixtures("both_kinds")

@@ -12,6 +12,8 @@ from tests.signers.node_records import renderings, stored_record
 from tests.wire.batch_builders import evm_batch
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 
+pytestmark = pytest.mark.security
+
 AUTO = f'{RULE}requesters = ["*"]\naction = "auto"\n'
 RULES = (
     f'version = 3\n{AUTO}to = ["payroll"]\nper_day = {{ ETH = "50" }}\n{AUTO}per_day = {{ ETH = "2.1" }}\n'

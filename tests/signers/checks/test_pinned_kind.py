@@ -28,7 +28,7 @@ from wire.intents.intent import LiftedFreeze
 from wire.votes.freeze import SignedFreeze
 
 __all__ = ["unproved", "world"]
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.security]
 
 
 def kind(world, name):

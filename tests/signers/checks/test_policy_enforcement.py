@@ -49,6 +49,7 @@ def test_a_statement_that_another_group_is_retired_does_not_close_an_enforcement
     assert TOO_FEW in find_enforcement_gaps(statement("alice"), [HELD], [ROSTER], [other])
 
 
+@pytest.mark.security
 def test_r1_the_statement_of_a_service_signer_does_not_count() -> None:
     roster = replace(ROSTER, holders=(card("alice"), card("bob", kind="service"), card("carol")))
     assert find_enforcement_gaps(statement("alice"), [], [roster], [statement("bob")]) == [TOO_FEW]

@@ -48,6 +48,7 @@ def test_r38_every_holder_follows_a_change_that_the_main_group_has_proved(world)
     assert world.run(world.ask.sign(TEXT, SIGNING)).state == SUCCEEDED
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("proved_by", ["", "a"])
 def test_r38_identity_keys_of_current_holders_change_no_policy(world, proved_by):
     change = change_policy(world, erase_grace=1)
@@ -69,6 +70,7 @@ def test_r38_a_proof_counts_only_for_its_own_request(world):
     assert code_after_sync(world, world.ask.sign(TEXT, SIGNING), "s") == "bad_decree"
 
 
+@pytest.mark.security
 @pytest.mark.variation
 @pytest.mark.parametrize("link", ["with a link", "without a link"])
 def test_r38_a_node_that_slept_is_not_deceived_by_former_holders(world, link):
@@ -167,6 +169,7 @@ def test_a_stored_entry_that_somebody_edited_does_not_count(world):
 # Recovery and erasure
 
 
+@pytest.mark.security
 @pytest.mark.variation
 def test_r39_the_date_of_a_recovery_does_not_matter(world):
     dated = world.nodes["a"].anchor(VAULT).main_since - 1
@@ -220,6 +223,7 @@ def test_r39_a_node_that_has_activated_a_set_refuses_another_attempt_of_the_requ
     assert "set_undecided" in logged_codes(world, "a")
 
 
+@pytest.mark.security
 def test_r28_a_removed_holder_that_slept_erases_its_share(world):
     world.names.remove("d")
     world.run(world.ask.reshare("abc", eligible=ids(world, "ab")))

@@ -10,6 +10,8 @@ from tests.signers.holder_actions import reject
 from tests.signers.node_records import renderings, stored_record
 from tests.signers.world import DAY, now_ms
 
+pytestmark = pytest.mark.security
+
 HALF = replace(PAYMENT, value=PAYMENT.value // 2)
 
 

@@ -29,6 +29,8 @@ from tests.wire.builders import intent
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 
+pytestmark = pytest.mark.security
+
 # Release 0.2.0 knows neither memos nor IBC addresses, and has a name on only one chain.
 _PAYEES = [each for each in library.BOOK.payees if "/" not in each.address and each.name != "Broker"]
 OLD_BOOK = AddressBook(

@@ -18,7 +18,7 @@ from wire.intents.intent import HistoryLink
 
 __all__ = ["world"]
 
-pytestmark = pytest.mark.paired
+pytestmark = [pytest.mark.paired, pytest.mark.security]
 
 EXAMPLE = (ROOT / "signers/checks/policy.example.toml").read_text("utf-8")
 OPTED_IN = EXAMPLE.replace("# allow_unproved_keys = false", "allow_unproved_keys = true")

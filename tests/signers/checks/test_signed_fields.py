@@ -27,7 +27,7 @@ from tests.wire.builders import intent
 from tests.wire.signed_requests import forwarded
 from wire.signing.fee_bump import build_replacement_batch
 
-pytestmark = pytest.mark.paired
+pytestmark = [pytest.mark.paired, pytest.mark.security]
 
 RULES = {3: AUTO, 4: AUTO.replace("version = 3", "version = 4")}
 

@@ -93,6 +93,7 @@ def test_a_former_member_has_no_vote(vault: VaultHistory) -> None:
     assert refusal_code(RefusalError, lambda: vault.start("a", proposal, "ab")) == "unknown_approver"
 
 
+@pytest.mark.security
 def test_a_replaced_node_has_no_vote_where_it_still_holds_a_share(vault: VaultHistory) -> None:
     """Node d, in both groups, was replaced in Main: its old share of the signing group decides nothing."""
     vault.run(vault.reshare("abd", 2), "ab")

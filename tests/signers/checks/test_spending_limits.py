@@ -78,6 +78,7 @@ def test_r35_a_solana_token_payment_matches_only_the_recipients_own_token_accoun
         assert verdict(batch, limits, book=book).startswith(verdict_of_it)
 
 
+@pytest.mark.security
 def test_r35_rent_goes_only_to_the_recipients_of_a_rule() -> None:
     book = AddressBook((NamedRecipient("payroll", "Solana", TWO),), (NamedToken("Solana", FOUR, "USDC", 6),))
     limits = {"to": ["payroll"], "most": {"USDC": "12500", "SOL": "0.01"}}
@@ -88,6 +89,7 @@ def test_r35_rent_goes_only_to_the_recipients_of_a_rule() -> None:
         assert verdict(batch, limits, book=book).startswith(expected)
 
 
+@pytest.mark.security
 def test_r35_every_paying_safe_must_be_in_the_address_book() -> None:
     book = replace(BOOK, payees=(*BOOK.payees, NamedRecipient("our Safe", "chain 1", SAFE_TEXT)))
     taken = safe_exec_call(int.from_bytes(USDC), abi_call("transferFrom(address,address,uint256)", TO, TO, 5))

@@ -46,6 +46,7 @@ def test_the_verdict_depends_on_the_snapshot_alone(keyed: World) -> None:
     keyed.reopen("a")
 
 
+@pytest.mark.security
 @pytest.mark.parametrize(
     ("batch", "action"),
     [
@@ -78,6 +79,7 @@ def with_service(tmp_path_factory):
     vault.close()
 
 
+@pytest.mark.security
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("propose", "approvals", "people"),
@@ -141,6 +143,7 @@ EVENTS = {
 }
 
 
+@pytest.mark.security
 @pytest.mark.slow
 @pytest.mark.parametrize("code", EVENTS)
 @pytest.mark.parametrize("share", ["signature share", "key share"])

@@ -22,6 +22,8 @@ from wire.intents.intent import EXPORT, SIGN
 from wire.summaries.changes import list_changes
 from wire.summaries.documents import ParsedDocuments
 
+pytestmark = pytest.mark.security
+
 ALARM = "WEAKENS PROTECTION"
 EVERYBODY = vault_policy().creators
 NO_EXPORT = {type: who for type, who in EVERYBODY.items() if type != EXPORT}

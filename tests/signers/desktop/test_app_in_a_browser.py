@@ -86,6 +86,7 @@ def test_the_app_joins_opens_again_quits_and_starts_at_login(computer, at, coord
     assert not re.search("ticket|quorate-backup-", log.read_text())
 
 
+@pytest.mark.security
 def test_the_app_sends_nothing_to_a_program_on_its_port_and_reports_a_missing_key_file(
     computer, at, coordinator
 ):

@@ -72,6 +72,7 @@ def test_the_text_is_never_an_option_a_script_or_markup(monkeypatch):
     assert list(toast.itertext()) == ["Quorate Signer", HOSTILE]
 
 
+@pytest.mark.security
 def test_a_notification_with_a_code_has_the_warnings_of_the_page(keyed, monkeypatch):
     inbox = NotificationInbox(keyed, monkeypatch)
     request_payment(keyed, 1)

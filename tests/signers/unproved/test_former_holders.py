@@ -14,7 +14,7 @@ from tests.signers.node_records import code_after_sync, description_of, logged_c
 from tests.signers.sign_requests import TEXT
 from tests.signers.world import DAY, GROUP, VAULT, World
 
-pytestmark = [pytest.mark.slow, pytest.mark.unproved]
+pytestmark = [pytest.mark.slow, pytest.mark.unproved, pytest.mark.security]
 
 OTHER_VAULT = "6d3f0c4e-9f43-4c5b-8a6f-6a1f64a6a003"
 

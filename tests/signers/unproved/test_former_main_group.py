@@ -18,6 +18,7 @@ from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT
 pytestmark = [pytest.mark.slow, pytest.mark.unproved]
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("source", [MAIN, SPARE])
 def test_r16_a_retired_main_group_neither_signs_nor_deals(vault, source):
     promote(vault, "retired", source)

@@ -18,7 +18,7 @@ from tests.signers.node_records import stored_record
 from tests.signers.proved_vaults import announce
 from tests.signers.vault_history import MAIN, SIGNING, SPARE, VAULT, VaultHistory
 
-pytestmark = [pytest.mark.slow, pytest.mark.unproved]
+pytestmark = [pytest.mark.slow, pytest.mark.unproved, pytest.mark.security]
 
 
 def change_policy(vault: VaultHistory, approvers: str = "ab", **changes):

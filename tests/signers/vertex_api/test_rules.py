@@ -222,6 +222,7 @@ def test_rotating_the_admin_key_invalidates_the_previous_one(database: NodeDatab
     assert admin.is_admin
 
 
+@pytest.mark.security
 def test_a_policy_that_is_replaced_and_deleted_during_a_request_still_applies(
     database, database_url, tmp_path, monkeypatch
 ):

@@ -135,6 +135,7 @@ def test_R18_a_sign_order_needs_the_users_message_and_an_allowed_operation(signe
     assert signer.refusal(sign_order("hello"), token(), "hello") == "operation_not_allowed"
 
 
+@pytest.mark.security
 def test_R32_a_wallet_belongs_to_the_subject_of_one_issuer(signer: Signer, tmp_path: Path) -> None:
     text = signer.rules_path.read_text()
     signer.rules_path.write_text(
@@ -149,6 +150,7 @@ def test_R32_a_wallet_belongs_to_the_subject_of_one_issuer(signer: Signer, tmp_p
     signer.ask(order(), token())
 
 
+@pytest.mark.security
 def test_version_2_treats_a_threshold_of_client_shares_as_an_export(
     signer: Signer, caplog: pytest.LogCaptureFixture
 ) -> None:

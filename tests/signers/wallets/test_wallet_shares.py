@@ -19,6 +19,8 @@ from tests.signers.rooms.relays import LyingRelay
 from wire.ceremonies.envelope import ROUND_MESSAGE, Envelope
 from wire.wallets.wallet_order import RoomInvitation, WalletOperation, WalletOrder
 
+pytestmark = pytest.mark.security
+
 __all__ = ["relay"]
 
 

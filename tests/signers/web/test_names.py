@@ -22,6 +22,7 @@ def start_pairing(world, holder, *others):
     return holder.get("/pairing")[1]
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("name", ["c", "C", "\u0441", "This  node"])
 def test_a_new_node_is_listed_and_pinned_under_a_name_of_its_own(keyed, holder, name):
     page = start_pairing(keyed, holder, new := stranger(name), entry_of("other", keyed.card("c")))
@@ -39,6 +40,7 @@ def test_the_date_cannot_be_used_to_repeat_a_name(keyed):
     assert len({pins.get(node_id, key).label for node_id in pins.labels()}) == 5
 
 
+@pytest.mark.security
 def test_equal_labels_of_an_older_release_differ_in_a_request(keyed, holder):
     store, key = keyed.store("a"), keyed.nodes["a"].data_key
     pin = replace(store.pins.get(keyed.node_id("c"), key), label="b", pinned_at=now_ms())

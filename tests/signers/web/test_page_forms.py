@@ -46,6 +46,7 @@ def swap_and_confirm(world: World, browser: Browser, path: str, read: object, sw
     return statuses
 
 
+@pytest.mark.security
 @pytest.mark.slow
 def test_r6_the_form_pins_only_the_anchor_whose_fingerprint_was_shown(
     world: World, browser: Browser, make_world
@@ -62,6 +63,7 @@ def test_r6_the_form_pins_only_the_anchor_whose_fingerprint_was_shown(
     assert world.nodes["a"].anchor(VAULT) == holders.nodes["p"].anchor(VAULT)
 
 
+@pytest.mark.security
 @pytest.mark.parametrize(("name", "kind"), [("bob", "service"), ("service-1", "api")])
 def test_r5_the_form_pins_only_the_name_and_kind_that_were_shown(
     world: World, browser: Browser, name, kind
@@ -76,6 +78,7 @@ def test_r5_the_form_pins_only_the_name_and_kind_that_were_shown(
     assert (pin.label, pin.kind) == ("service-1", "service")
 
 
+@pytest.mark.security
 def test_r10_an_approval_is_refused_if_a_warning_appeared_after_the_page_was_loaded(
     keyed: World, holder: Browser
 ) -> None:

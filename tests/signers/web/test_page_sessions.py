@@ -28,6 +28,7 @@ def is_open(browser: Browser, **headers: str) -> bool:
     return browser.get("/", **headers)[0].status == 200
 
 
+@pytest.mark.security
 def test_a_session_needs_its_own_path_and_its_own_cookie(browsers) -> None:
     (first, token), (second, other_token) = browsers
     assert token != other_token
@@ -80,6 +81,7 @@ def test_an_error_in_one_page_does_not_end_the_server(world: World, browsers, mo
     assert browser.get("/vaults")[0].status == 200
 
 
+@pytest.mark.security
 @pytest.mark.slow
 @pytest.mark.story
 def test_a_browser_sends_nothing_to_another_port_and_follows_links_to_the_page(world: World) -> None:

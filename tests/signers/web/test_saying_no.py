@@ -32,6 +32,7 @@ __all__ = ["holder"]
 YEAR_MS = 365 * 86_400_000
 
 
+@pytest.mark.security
 def test_every_way_to_say_no_works_while_no_call_to_the_coordinator_returns(keyed):
     rejected, withdrawn, frozen = requests = [text_to_sign(keyed, text) for text in "123"]
     for request in requests:

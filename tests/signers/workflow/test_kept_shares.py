@@ -49,6 +49,7 @@ def waiting(keyed):
     return keyed
 
 
+@pytest.mark.security
 def test_a_pause_keeps_the_share_on_that_node_until_the_holder_resumes(both_kinds, keyed):
     erasures(keyed, "pause", VAULT)
     rotate(keyed)
@@ -72,6 +73,7 @@ def test_a_pause_that_comes_at_the_last_moment_counts(keyed, monkeypatch):
     assert held_epochs(keyed, "a") == [1, 2]
 
 
+@pytest.mark.security
 def test_only_the_holders_own_freeze_keeps_the_share_and_only_while_it_lasts(keyed):
     freeze(keyed, "a")
     keyed.nodes["b"].updates.accept_freeze(*keyed.store("a").freezes.active(VAULT))
@@ -109,6 +111,7 @@ def test_automatic_backups_keep_a_share_for_as_long_as_the_node_does(keyed):
     assert not retention.find_needed_shares(keyed.store("a"), keyed.folder, old, later, later)
 
 
+@pytest.mark.security
 def test_the_old_share_stays_until_t_people_have_saved_the_new_one(waiting):
     path = save_backup(waiting, "b")
     assert [each.epoch for each in file_format.read(path).sets()] == [2]

@@ -8,6 +8,8 @@ from tests.signers.node_records import code_after_sync
 from tests.signers.sign_requests import ECDSA, sign
 from tests.signers.world import World
 
+pytestmark = pytest.mark.security
+
 
 def test_version_1_is_refused_if_the_request_requires_newer_nodes(keyed: World) -> None:
     request = keyed.ask.sign(ECDSA, protocol=SIGN_ECDSA_1, min_software="0.2.0")

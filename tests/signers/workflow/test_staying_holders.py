@@ -24,7 +24,7 @@ from wire.intents.intent import HistoryLink
 
 __all__ = ["world"]
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.security]
 
 AUTO_REFRESH = '[[rule]]\ntypes = ["Refresh"]\nvaults = ["*"]\naction = "auto"\n[[rule]]'
 DEALINGS = {

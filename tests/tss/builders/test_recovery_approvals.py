@@ -7,6 +7,8 @@ from tests.tss.real_vaults import coordinator, current_main_group
 from vaults.errors import ServiceError
 from vaults.models import Group
 
+pytestmark = pytest.mark.security
+
 __all__ = ["coordinator"]
 
 

@@ -29,6 +29,7 @@ def dora(coordinator):
     return signer
 
 
+@pytest.mark.security
 def test_a_replaced_node_does_not_count_and_can_be_retired_once_it_has_left(keyed):
     (alice, bob, lost), [spare] = keyed.signers, keyed.join("Spare")
     report_version("0.4.0", lost)
@@ -52,6 +53,7 @@ def test_a_replaced_node_does_not_count_and_can_be_retired_once_it_has_left(keye
     assert lost.row.retired_at
 
 
+@pytest.mark.security
 def test_a_wallet_signer_counts_only_as_a_holder_and_cannot_be_retired(coordinator, dora):
     create_environment(actor=SYSTEM, organisation=coordinator.organisation, name="App", signer=dora.row)
     assert intent(coordinator.request()).history is not None

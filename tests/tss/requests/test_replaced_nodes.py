@@ -2,6 +2,8 @@
 
 import uuid
 
+import pytest
+
 from tests.tss.history.sides import BATCH
 from tests.tss.simulation import SYSTEM, reload_request
 from tss.ceremonies import startup
@@ -24,6 +26,7 @@ def undo_replacement(keyed):
     recheck_requests(keyed.vault)
 
 
+@pytest.mark.security
 def test_an_approved_request_awaits_approval_again_while_an_approver_is_replaced(keyed, monkeypatch):
     monkeypatch.setattr(startup, "start_approved", lambda _: None)  # The start is left to a worker.
     request = keyed.approved(type="Sign", batch=BATCH)

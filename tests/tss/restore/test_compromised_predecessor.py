@@ -34,7 +34,7 @@ from wire.intents.intent import IntentRequester
 
 __all__ = ["any_vault", "unproved_vault"]
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.security]
 
 
 def refresh(coordinator):

@@ -254,6 +254,7 @@ def test_the_members_page_makes_the_same_queries_for_more_members(coordinator, a
     assert count_queries() == before
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("kind", ["invitation", "recovery"])
 def test_only_links_from_before_an_account_became_a_superuser_end(coordinator, ada, kind):
     code, user = shown_code(invite(ada, coordinator, email="")), User.objects.get(username="ben")
@@ -269,6 +270,7 @@ def test_only_links_from_before_an_account_became_a_superuser_end(coordinator, a
     assert accept(later).status_code == 302
 
 
+@pytest.mark.security
 @pytest.mark.parametrize("kind", ["invitation", "recovery"])
 def test_an_unused_link_ends_when_the_account_gains_a_role_in_another_organisation(coordinator, ada, kind):
     code, user = shown_code(invite(ada, coordinator, email="")), User.objects.get(username="ben")

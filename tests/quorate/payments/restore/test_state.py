@@ -84,6 +84,7 @@ def test_the_chain_shows_a_lost_signature_before_any_node_is_awake(site):
     assert site.states() == {"paid": "Confirmed"}
 
 
+@pytest.mark.security
 def test_later_commits_do_not_hide_lost_ones_and_streams_cross_the_gap(site):
     site.back_up()
     site.cancel(site.pipeline.create())

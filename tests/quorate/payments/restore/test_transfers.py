@@ -28,7 +28,7 @@ from tss.services import expire_overdue
 from vaults.models import Node
 from wire.signing.signed_request import verify
 
-pytestmark = pytest.mark.paired
+pytestmark = [pytest.mark.paired, pytest.mark.security]
 
 
 def test_paid_transfers_come_back_and_are_not_paid_again(site):
