@@ -17,13 +17,21 @@ _GLOBAL = (
     "requirements/",
     "bin/_bootstrap.py",
     "bin/_common.sh",
+    "tests/__init__.py",
     "tests/services/plugin.py",
 )
 # The coordinator's tests get their settings and routes from `config` without importing it.
 _COORDINATOR = ("client", "config", "foundation", "quorate", "tss", "vaults")
 # These tests compare all code with the manual, the public interface and the rules for the layout.
-_ALWAYS = ("tests/interface", "tests/test_import_cycles.py", "tests/test_layout.py", "tests/test_manual.py")
-_NOT_MIRRORED = {"bin": "tests/packages", "quickstart": "tests/live/quickstart"}
+_ALWAYS = (
+    "tests/interface",
+    "tests/test_error_reference.py",
+    "tests/test_import_cycles.py",
+    "tests/test_limits.py",
+    "tests/test_layout.py",
+    "tests/test_manual.py",
+)
+_NOT_MIRRORED = {"bin": "tests/packages", "quorate": "tests/packages", "quickstart": "tests/live/quickstart"}
 # The TypeScript packages are tested only against real processes.
 _TYPESCRIPT = {"client/wallet/": "tests/live/browser_wallet", "client/typescript/": "tests/live/clients"}
 _ROOT_CONFTEST = "tests.conftest"
@@ -71,13 +79,13 @@ class Selector:
         readers = self._naming(file if path.suffix == ".py" else path.name)
         if path.parts[0] == "tests":
             folder = next(each for each in path.parents if any((ROOT / each).glob("test_*.py")))
-            return {str(folder), *self._users_of(readers)}
+            return {str(folder), *self._users_of(readers | self._naming(_module_of(path)))}
         # The root conftest imports some source modules only to make them cheaper.
         importers = {each for each in self._importers(_module_of(path)) if each.startswith("tests.")}
         found = self._users_of(readers | importers, without=_ROOT_CONFTEST)
         found |= {tests for source, tests in _TYPESCRIPT.items() if file.startswith(source)}
         package = _package_of(".".join(path.parts))
-        dependents = {_package_of(each) for each in self._downstream(path)} - {"tests", "quickstart", "bin"}
+        dependents = {_package_of(each) for each in self._downstream(path)} - {"tests", *_NOT_MIRRORED}
         for name in {package, *dependents, *(_COORDINATOR if package == "config" else ())}:
             found.add(_NOT_MIRRORED.get(name, f"tests/{name.replace('.', '/')}"))
         return found
@@ -124,4 +132,4 @@ def _module_of(path: PurePosixPath) -> str:
 def _package_of(module: str) -> str:
     """Return the top-level package, or the Django app within `quorate`."""
     parts = module.split(".")
-    return ".".join(parts[: 2 if parts[0] == "quorate" else 1])
+    return ".".join(parts[: 2 if parts[0] == "quorate" and ROOT.joinpath(*parts[:2]).is_dir() else 1])

@@ -114,7 +114,11 @@ def _parse(arguments: list[str]) -> tuple[argparse.Namespace, list[str]]:
         parser.error("--part takes no other arguments")
     if options.quick and options.campaign:
         parser.error("the stories have no --quick")
+    if (options.quick or options.campaign) and any(each.startswith("-m") for each in chosen):
+        parser.error("-m would replace this run's own markers. Use -k, or bin/test -m")
     if options.changed:
+        if any(each.startswith("tests/") for each in chosen):
+            parser.error("--changed selects the test files itself")
         base = options.base or "main"
         try:
             files = changed.list_changes(base)
@@ -124,6 +128,8 @@ def _parse(arguments: list[str]) -> tuple[argparse.Namespace, list[str]]:
             parser.error(f"Nothing has changed since `{base}`. Name an earlier commit with --base.")
         tests = changed.Selector().select(files)
         print(f"Files changed since {base}: {len(files)}. Test files selected: {len(tests)}.", flush=True)
+        if not options.campaign:
+            print("Their stories run with: bin/campaign stories --changed", flush=True)
         chosen += tests
     return options, chosen
 
@@ -158,7 +164,7 @@ def _part(env: dict[str, str], name: str) -> list[Lane]:
     if name == "checks":
         return [Lane([*_linters(env), *_slow_checks(env)])]
     tests = Stage(f"pytest, {name}", [*PYTEST, "-m", EVERY_CHANGE, *PARTS[name]], env)
-    return [Lane([_install_clients(env), tests])]
+    return [Lane([_install_clients(env), tests] if name == "live" else [tests])]
 
 
 def _linters(env: dict[str, str]) -> list[Stage]:

@@ -30,6 +30,7 @@ def files_in(folder):
         ("tss/migrations/9999_new.py", "tss quorate/payments", "mpc chains"),
         ("mpc/session.py", "mpc wire signers tss", "kubernetes"),
         ("wire/deleted_module.py", "wire signers tss", "mpc"),
+        ("quorate/cli.py", "packages", "mpc"),
         ("config/urls.py", "config tss vaults quorate", "mpc"),
         ("client/wallet/src/client.ts", "live/browser_wallet", "mpc tss"),
         ("tests/tss/conftest.py", "tss", "mpc"),

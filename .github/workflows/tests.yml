@@ -23,6 +23,7 @@ jobs:
           - bin/test --part coordinator
           - bin/test --part live
           - bin/campaign stories
+    timeout-minutes: 90
     runs-on: ubuntu-24.04
     # The tests install Postgres, Redis and browsers under Debian's package names.
     container:

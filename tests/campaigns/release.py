@@ -5,7 +5,9 @@ interruption. All steps run even if one fails. Their output and the results are 
 """
 
 import argparse
+import fcntl
 import json
+import os
 import re
 import shlex
 import signal
@@ -17,6 +19,8 @@ from pathlib import Path
 
 from bin._bootstrap import ROOT
 from bin._campaign import CAMPAIGNS
+from bin._vectors import FILES
+from tests import shared_files
 
 # These campaigns find the most faults, so they come first.
 _FIRST = ("stories", "long-stories", "upgrade", "package")
@@ -29,10 +33,15 @@ STEPS = [
         for arguments in CAMPAIGNS[name].get("release", [""])
     ),
 ]
+_REQUIRED_FILES = (*FILES, "released")
+# These variables select or shrink tests.
+_OVERRIDES = re.compile(
+    r"PYTEST_ADDOPTS|WALLET_(REPEATS|SEED|USERS)|QUORATE_(CHAOS|DIFFERENTIAL|FUZZ|HOSTILE|RACE|RESTORE)_.*"
+)
 
 
 class Refusal(Exception):
-    """A result would not belong to a commit."""
+    """The checkout or the environment would make a result worthless."""
 
 
 def main(arguments: list[str], steps: Sequence[str] = STEPS, root: Path = ROOT) -> int:
@@ -44,11 +53,52 @@ def main(arguments: list[str], steps: Sequence[str] = STEPS, root: Path = ROOT) 
     )
     options = parser.parse_args(arguments)
     record = root / "var/release-tests/passed.json"
-    passed = json.loads(record.read_text()) if record.exists() else {}
     try:
-        commit = _clean_commit(root)
         accepted = _commits_since(root, options.since)
-        for step in () if options.list else steps:
+        if not options.list:
+            _check_environment()
+            _resume(steps, accepted, root, record)
+    except Refusal as error:
+        print(error, file=sys.stderr)
+        return 2
+    except KeyboardInterrupt:
+        print("The run was interrupted. The same command resumes it.", file=sys.stderr)
+        return 130
+    passed = _read(record)
+    done = [step for step in steps if passed.get(step) in accepted]
+    for step in steps:
+        missing = "last run FAILED" if passed.get(step, "") is None else "not run"
+        print(f"{f'passed at {passed[step][:8]}' if step in done else missing:20}{step}")
+    print(f"{len(done)} of {len(steps)} steps have passed.")
+    return int(len(done) < len(steps))
+
+
+def _check_environment() -> None:
+    if names := sorted(filter(_OVERRIDES.fullmatch, os.environ)):
+        raise Refusal(f"A release needs the whole tests, so unset {', '.join(names)}.")
+    for name in _REQUIRED_FILES:
+        if not (shared_files.FOLDER / name).exists():
+            advice = shared_files.SOURCES[name.partition("/")[0]]
+            raise Refusal(
+                f"Tests would be skipped, because {shared_files.FOLDER / name} is missing. {advice}"
+            )
+
+
+def _read(record: Path) -> dict[str, str | None]:
+    """Return the commit at which each step passed, or None if its last run failed."""
+    return json.loads(record.read_text()) if record.exists() else {}
+
+
+def _resume(steps: Sequence[str], accepted: set[str], root: Path, record: Path) -> None:
+    commit = _clean_commit(root)
+    record.parent.mkdir(parents=True, exist_ok=True)
+    with record.with_suffix(".lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise Refusal("The release tests are already running in this checkout.") from None
+        passed = _read(record)
+        for step in steps:
             if passed.get(step) not in accepted:
                 passed[step] = commit if _run(step, root, record.parent) else None
                 if _clean_commit(root) != commit:
@@ -56,34 +106,27 @@ def main(arguments: list[str], steps: Sequence[str] = STEPS, root: Path = ROOT) 
                 partial = record.with_suffix(".partial")
                 partial.write_text(json.dumps(passed, indent=1))
                 partial.replace(record)
-    except Refusal as error:
-        print(error, file=sys.stderr)
-        return 2
-    except KeyboardInterrupt:
-        print("The run was interrupted. The same command resumes it.", file=sys.stderr)
-        return 130
-    done = [step for step in steps if passed.get(step) in accepted]
-    for step in steps:
-        missing = "FAILED" if passed.get(step, "") is None else "not run"
-        print(f"{f'passed at {passed[step][:8]}' if step in done else missing:20}{step}")
-    print(f"{len(done)} of {len(steps)} steps have passed.")
-    return int(len(done) < len(steps))
 
 
 def _run(step: str, root: Path, folder: Path) -> bool:
-    folder.mkdir(parents=True, exist_ok=True)
     log, began = folder / (re.sub(r"\W+", "-", step) + ".log"), time.monotonic()
     print(f"Running {step}, with its output in {log.relative_to(root)} ...", flush=True)
     with log.open("w") as output:
         process = subprocess.Popen(
-            shlex.split(step), cwd=root, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+            shlex.split(step),
+            cwd=root,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            process_group=0,
         )
         try:
             code = process.wait()
-        finally:
-            # After an interruption, the step needs time to stop its servers.
-            process.terminate()
+        except KeyboardInterrupt:
+            # Each process of the step gets one signal, and the time to stop its servers.
+            os.killpg(process.pid, signal.SIGINT)
             process.wait()
+            raise
     print(f"It {'FAILED' if code else 'passed'} after {time.monotonic() - began:.0f} s.", flush=True)
     return code == 0
 
@@ -110,5 +153,7 @@ def _git(root: Path, *arguments: str) -> str:
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, signal.default_int_handler)
     sys.exit(main(sys.argv[1:]))

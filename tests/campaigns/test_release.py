@@ -1,5 +1,7 @@
 """`bin/campaign release-tests` resumes, and never counts a result for code that did not produce it."""
 
+import fcntl
+import os
 import re
 import subprocess
 
@@ -7,6 +9,7 @@ import pytest
 
 from bin._campaign import CAMPAIGNS
 from product import ROOT
+from tests.campaigns import release
 from tests.campaigns.release import STEPS, main
 
 COMMIT = "git commit --allow-empty -m Change"
@@ -31,7 +34,10 @@ class Checkout:
 
 
 @pytest.fixture
-def checkout(tmp_path):
+def checkout(tmp_path, monkeypatch):
+    monkeypatch.setattr(release, "_REQUIRED_FILES", ())
+    for name in filter(release._OVERRIDES.fullmatch, list(os.environ)):
+        monkeypatch.delenv(name)
     return Checkout(tmp_path)
 
 
@@ -59,6 +65,22 @@ def test_a_new_commit_repeats_everything_unless_older_results_are_accepted(check
 def test_uncommitted_changes_are_refused(checkout):
     checkout.shell("touch new.py")
     assert checkout.run() == (2, "")
+
+
+def test_a_run_that_would_shrink_or_skip_tests_is_refused(checkout, monkeypatch, capsys):
+    monkeypatch.setattr(release, "_REQUIRED_FILES", ["vectors/missing.json"])
+    assert checkout.run() == (2, "")
+    assert "bin/fetch-vectors" in capsys.readouterr().err
+    monkeypatch.setenv("QUORATE_RESTORE_SEEDS", "4")
+    assert checkout.run() == (2, "")
+    assert "unset QUORATE_RESTORE_SEEDS" in capsys.readouterr().err
+
+
+def test_a_second_run_at_the_same_time_is_refused(checkout):
+    checkout.shell("mkdir var/release-tests")
+    with (checkout.root / "var/release-tests/passed.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        assert checkout.run() == (2, "")
 
 
 @pytest.mark.parametrize("change", ["touch new.py", COMMIT])

@@ -16,6 +16,7 @@ from tests.services.server import free_port
 pytestmark = pytest.mark.story
 
 GATEWAY, OTHER_CONTAINER = "127.0.0.2", "127.0.0.3"
+PREPARE = "import django, quickstart.site_setup as demo; django.setup(); demo.prepare_database()"
 # This delays the start of each web process by more than uvicorn allows by default.
 BUSY_HOST = """\
 import sys, time
@@ -38,7 +39,7 @@ def web(tmp_path_factory):
         "PYTHONPATH": str(folder),
         "FORWARDED_ALLOW_IPS": web["environment"]["FORWARDED_ALLOW_IPS"],
     }
-    subprocess.run(python_command("manage.py", "migrate", "-v0"), cwd=ROOT, env=environment, check=True)
+    subprocess.run(python_command("-c", PREPARE), cwd=ROOT, env=environment, check=True)
     processes = ProcessSupervisor(folder / "logs")
     try:
         child = processes.start(

@@ -12,7 +12,7 @@ import urllib3
 from product import ROOT
 from tests.config.settings.environments import VALID_ENVIRONMENT
 from tests.packages.building import plain_environment, run
-from tests.services import provide_redis
+from tests.services import migrated_database, provide_redis
 from tests.services.databases import temporary_database
 from tests.services.server import free_port
 
@@ -70,9 +70,10 @@ def test_the_coordinator_runs_from_a_folder_that_has_its_own_config_module(tmp_p
     (tmp_path / "config.py").write_text("raise SystemExit('this is not the coordinator')")
     port = free_port()
     with ExitStack() as stack:
+        migrated_database.restore(database_url := stack.enter_context(temporary_database()))
         file = write_settings_file(
             tmp_path / "site.env",
-            DATABASE_URL=stack.enter_context(temporary_database()),
+            DATABASE_URL=database_url,
             REDIS_URL=stack.enter_context(provide_redis()).url,
             ALLOWED_HOSTS="localhost",
         )

@@ -18,8 +18,13 @@ from tests.services.databases import temporary_database
 # The path of the dump. Without this variable, each database is migrated.
 DUMP_VARIABLE = "QUORATE_TEST_DUMP"
 _FOLDER = CACHE / "migrated"
-# Besides the migrations, the result depends on the release, the installed apps and the version of Django.
-_OTHER_SOURCES = ("product.py", "config/settings/base.py", "requirements/run.txt")
+# Besides the migrations, the result depends on the release, the apps, Django and its command.
+_OTHER_SOURCES = (
+    "product.py",
+    "config/settings/base.py",
+    "requirements/run.txt",
+    "vaults/management/commands/migrate.py",
+)
 _IMPORT = re.compile(r"^(?:from|import) ([\w.]+)(?: import (\w+))?", re.MULTILINE)
 
 

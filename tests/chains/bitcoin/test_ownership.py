@@ -3,7 +3,7 @@
 import pytest
 
 from chains.bitcoin import script
-from chains.bitcoin.change_outputs import MAX_INDEX, find_change, legacy_change
+from chains.bitcoin.change_outputs import find_change, legacy_change
 from chains.bitcoin.key_finder import P2TR, P2WPKH, KeyFinder, ScriptKey
 from chains.bitcoin.spend import BitcoinSpend
 from chains.decoders.effects import PaymentEffect, UnknownEffect
@@ -40,9 +40,9 @@ def test_no_key_is_found_at_a_hardened_path_or_one_longer_than_eight_steps() -> 
 @pytest.mark.parametrize(
     ("path", "amount", "is_change"),
     [
-        pytest.param((84, 0, 0, 1, MAX_INDEX - 1), BTC, True, id="last watched index"),
+        pytest.param((84, 0, 0, 1, 999), BTC, True, id="last watched index"),
         pytest.param((86, 0, 0, 1, 0), BTC, True, id="standard account without an input"),
-        pytest.param((84, 0, 0, 1, MAX_INDEX), BTC, False, id="unwatched index"),
+        pytest.param((84, 0, 0, 1, 1000), BTC, False, id="unwatched index"),
         pytest.param((84, 0, 0, 2, 0), BTC, False, id="unwatched branch"),
         pytest.param((84, 1, 0, 1, 0), BTC, False, id="other network"),
         pytest.param((84, 0, 7, 1, 0), 600, True, id="what the account contributed"),

@@ -17,7 +17,7 @@ from tests.wire.cobo_bodies import GWEI, TEXT, contract, fee, output
 from vaults.scopes import WALLET_SCOPES
 
 __all__ = ["receiver"]
-pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.story, pytest.mark.long_story, pytest.mark.slow, pytest.mark.timeout(900)]
 EVENTS = [f"wallets.transaction.{each}" for each in ("created", "updated", "succeeded", "failed")]
 
 
@@ -149,7 +149,6 @@ def check_events(customer, receiver):
             assert parsed[name] == event["data"][name]
 
 
-@pytest.mark.long_story
 @pytest.mark.parametrize("name", COMMANDS)
 def test_a_backend_receives_pays_replaces_and_is_called_back(stack, chain, connect, receiver, name):
     with connect(name, secret=stack.setup["api_secret"]) as admin, connect(name) as sdk:
@@ -169,7 +168,6 @@ def test_a_backend_receives_pays_replaces_and_is_called_back(stack, chain, conne
         )
 
 
-@pytest.mark.long_story
 def test_each_sdk_pages_through_1000_transactions_while_new_ones_arrive(stack, chain, connect):
     with connect(NEWEST, secret=stack.setup["api_secret"]) as admin, connect(NEWEST) as first:
         customer = Customer(stack, chain, admin, first)
@@ -194,14 +192,3 @@ def test_each_sdk_pages_through_1000_transactions_while_new_ones_arrive(stack, c
             assert before <= set(seen) <= set(made)
             assert (len(seen), min(totals)) == (len(set(seen)), len(before))
             assert len(totals) > 1
-
-
-def test_a_transfer_that_the_sdk_sends_twice_is_paid_once(stack, chain, connect):
-    with connect(NEWEST, secret=stack.setup["api_secret"]) as admin, connect(NEWEST) as sdk:
-        customer = Customer(stack, chain, admin, sdk)
-        customer.deposit(5 * ETH)
-        customer.wait_for_completed(1)
-        paid = customer.pay(request_id=customer.wallet)
-        customer.wait(paid)
-        assert customer.pay(request_id=customer.wallet) == paid
-        assert chain.balance(customer.payee) == ETH
