@@ -6,7 +6,10 @@ unset PYTHONDONTWRITEBYTECODE
 # Python 3.14 is tried after the older versions, because coincurve has no wheel for it (see bin/_coincurve.py).
 find_python() {
     found=""
-    for name in python3.13 python3.12 python3.11 python3.14 python3 python; do
+    set -- python3.13 python3.12 python3.11 python3.14 python3 python
+    # CI prefers the distribution's Python, on which the installation guide runs. Debian's is also optimised.
+    [ "${CI:-}" != true ] || set -- /usr/bin/python3 "$@"
+    for name; do
         version=$("$name" -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null </dev/null) || continue
         case $version in
             3.11 | 3.12 | 3.13 | 3.14) PYTHON=$name; return 0 ;;
