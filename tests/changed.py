@@ -85,20 +85,16 @@ class Selector:
         found = self._users_of(readers | importers, without=_ROOT_CONFTEST)
         found |= {tests for source, tests in _TYPESCRIPT.items() if file.startswith(source)}
         package = _package_of(".".join(path.parts))
-        dependents = {_package_of(each) for each in self._downstream(path)} - {"tests", *_NOT_MIRRORED}
-        for name in {package, *dependents, *(_COORDINATOR if package == "config" else ())}:
-            found.add(_NOT_MIRRORED.get(name, f"tests/{name.replace('.', '/')}"))
-        return found
+        found.add(_NOT_MIRRORED.get(package, f"tests/{package.replace('.', '/')}"))
+        return found | {f"tests/{name.replace('.', '/')}" for name in self._packages_above(package)}
 
-    def _downstream(self, path: PurePosixPath) -> set[str]:
-        """Return the modules above the file. A template, migration or deleted file counts as its package."""
-        module = _module_of(path)
-        if module in self._modules and "migrations" not in path.parts and path.stem != "__init__":
-            return self._graph.find_downstream_modules(module)
-        package = _package_of(module)
+    def _packages_above(self, package: str) -> set[str]:
+        """Compare whole packages, because Django finds routes, templates and tasks without an import."""
         if package not in self._modules:
             return set()
-        return self._graph.find_downstream_modules(package, as_package=True)
+        modules = self._graph.find_downstream_modules(package, as_package=True)
+        above = {_package_of(each) for each in modules} - {"tests", *_NOT_MIRRORED}
+        return above.union(_COORDINATOR) if package == "config" else above
 
     def _importers(self, module: str) -> set[str]:
         return self._graph.find_modules_that_directly_import(module) if module in self._modules else set()

@@ -28,7 +28,7 @@ def files_in(folder):
         ("quorate/dashboard/templates/any-page.html", "quorate/dashboard", "mpc signers tss"),
         ("tss/requests/lifecycle.py", "tss quorate/payments quorate/dashboard", "mpc chains"),
         ("tss/migrations/9999_new.py", "tss quorate/payments", "mpc chains"),
-        ("mpc/session.py", "mpc wire signers tss", "kubernetes"),
+        ("mpc/session.py", "mpc wire signers tss", ""),
         ("wire/deleted_module.py", "wire signers tss", "mpc"),
         ("quorate/cli.py", "packages", "mpc"),
         ("config/urls.py", "config tss vaults quorate", "mpc"),
