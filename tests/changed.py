@@ -20,7 +20,7 @@ _GLOBAL = (
     "tests/__init__.py",
     "tests/services/plugin.py",
 )
-# The coordinator's tests get their settings and routes from `config` without importing it.
+# `config` installs these packages by name, and their tests get its settings and routes without an import.
 _COORDINATOR = ("client", "config", "foundation", "quorate", "tss", "vaults")
 # These tests compare all code with the manual, the public interface and the rules for the layout.
 _ALWAYS = (
@@ -94,6 +94,8 @@ class Selector:
             return set()
         modules = self._graph.find_downstream_modules(package, as_package=True)
         above = {_package_of(each) for each in modules} - {"tests", *_NOT_MIRRORED}
+        if package.partition(".")[0] in _COORDINATOR:
+            above.add("config")
         return above.union(_COORDINATOR) if package == "config" else above
 
     def _importers(self, module: str) -> set[str]:
