@@ -40,6 +40,8 @@ not_in_nav: |
   /operations.md
   /packages.md
   /recovery.md
+  /reference/protocol.md
+  /reference/vault-history.md
   /settings.md
   /vertex-api.md
   /wallets.md
@@ -92,6 +94,7 @@ nav:
       - console/reviewing.md
       - console/search.md
       - console/key-changes.md
+      - console/auditing.md
   - Holding a key share:
       - holders/download.md
       - holders/verifying-releases.md
