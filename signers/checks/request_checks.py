@@ -125,7 +125,8 @@ class RequestChecks:
     ) -> CheckedRequest:
         """Return the request with the verdict on what the node knows now. Raises RefusalError."""
         snapshot = take_snapshot(self._store, self._data_key, request, policy)
-        snapshot = replace(snapshot, fits_notification=fits_notification)
+        if not fits_notification:
+            snapshot = replace(snapshot, fits_notification=False)
         return replace(request, verdict=verdict.decide(request, snapshot))
 
     def confirm(self, request: CheckedRequest, policy: LocalPolicy) -> None:

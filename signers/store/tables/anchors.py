@@ -10,6 +10,7 @@ from functools import lru_cache
 
 from mpc.certificate import Certificate
 from signers.errors import NodeError, RefusalError
+from signers.store.engine.cache import RevisionCache
 from signers.store.engine.change_journal import ChangeJournal
 from signers.store.engine.database import NodeDatabase, Row
 from signers.store.engine.encryption import DataKey
@@ -65,6 +66,7 @@ class AnchorStore(Table):
     def __init__(self, database: NodeDatabase) -> None:
         super().__init__(database)
         self._additions = ChangeJournal(database, "anchors")
+        self._verified = RevisionCache[AnchorRecord | None](database)
         # These are the ids of the vaults that this process has updated since
         # `signers/workflow/history/policy_sync.py` last read them.
         self.changed: set[str] = set()
@@ -74,6 +76,9 @@ class AnchorStore(Table):
 
         Raises RefusalError anchor_tampered.
         """
+        return self._verified.get((vault_id, data_key), lambda: self._load_verified(vault_id, data_key))
+
+    def _load_verified(self, vault_id: str, data_key: DataKey) -> AnchorRecord | None:
         rows = self._rows(f"SELECT {_COLUMNS}, mac FROM anchors WHERE vault_id = ?", vault_id)  # noqa: S608
         if not rows:
             return None
