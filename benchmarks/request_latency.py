@@ -1,89 +1,130 @@
-"""Benchmark of a KeyGen's latency from its last approval to Success, with real processes on one machine.
+"""Benchmark of KeyGen, KeyGenFromKeyGroup and Recovery, with one real node process for each holder.
 
-    .venv/bin/python -m benchmarks.request_latency [--runs 20] [--threshold 2] [--participants 3]
+    .venv/bin/python -m benchmarks.request_latency [--holders 3 10 32] [--runs 3]
 
-It uses Postgres and Redis, and prints the median, minimum and 95th percentile of the total and of its parts:
+A run creates a vault's key, shares it with a Recovery group of the same size, and replaces a Main holder from
+that group. The groups differ in two holders, every threshold is a majority, and nodes approve automatically.
 
-* queue: from the last approval to the start of the ceremony.
-* compute: the time that the busiest node spends in the protocol.
-* network: the remaining time until the last message, for four rounds and their storage.
-* finish: from the last message to Success, while the certificate is built, verified and published.
+The elapsed time runs from the request's creation to Success. All nodes share this machine's cores, so one
+node's processor time says more about separate machines. It runs until the nodes are idle, and so includes the
+ECDSA setup that continues after Success. The benchmark runs only on Linux.
 """
 
 import argparse
-import sqlite3
-import statistics
+import sys
 import time
-from typing import Any
+from collections.abc import Callable, Iterator
+from functools import partial
 
 import psycopg
 
+from benchmarks.checkouts import describe
 from benchmarks.coordinator import benchmark_stack
+from benchmarks.sign_cost import cpu_milliseconds, running_processes
+from quickstart.nodes import DemoNode, in_parallel
+from signers.workflow.sync.sync_schedule import QUIET_S
 from tests.live.stack import Stack
 
-QUERY = """
-SELECT extract(epoch FROM max(a.received_at)), extract(epoch FROM c.started_at),
-       extract(epoch FROM c.progress_at), extract(epoch FROM r.updated_at)
-FROM tss_tssrequest r
-JOIN tss_approval a ON a.request_id = r.id
-JOIN tss_ceremony c ON c.request_id = r.id
-WHERE r.id = %s GROUP BY c.started_at, c.progress_at, r.updated_at
+_CREATE_CODES = """
+import django, sys
+django.setup()
+from vaults import services
+from vaults.actors import Actor
+from vaults.models import Organisation
+actor, organisation = Actor.system("benchmark"), Organisation.objects.get()
+for name in sys.argv[1:]:
+    print(services.create_enrolment_code(actor=actor, organisation=organisation, name=name))
 """
-STATE = "SELECT state FROM tss_tssrequest WHERE id = %s"
-OPEN_STATES = ("AwaitingApproval", "Approved", "Running")
+_OUTCOME = """
+SELECT state, state_reason, extract(epoch FROM updated_at - created_at) FROM tss_tssrequest
+WHERE id = %s AND state NOT IN ('AwaitingApproval', 'Approved', 'Running')
+"""
+# The nodes are idle when together they use less than _IDLE_MS of processor time in _IDLE_S. That is longer
+# than a node waits before it finishes its ECDSA setup.
+_IDLE_S, _IDLE_MS = 2 * QUIET_S, 150
+_POLL_S = 0.25
+
+# The seconds that one request took, by the name of the measure.
+Sample = dict[str, float]
 
 
 def main() -> None:
     """Start the services, run the ceremonies and print the results."""
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("--runs", type=int, default=20)
-    parser.add_argument("--threshold", type=int, default=2)
-    parser.add_argument("--participants", type=int, default=3, choices=(2, 3, 4, 5))
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("--holders", nargs="+", type=int, default=[3, 10, 32])
+    parser.add_argument("--runs", type=int, default=3)
     options = parser.parse_args()
-    with benchmark_stack() as stack, psycopg.connect(stack.database_url, autocommit=True) as connection:
-        samples = [_sample(stack, connection, run, options) for run in range(options.runs + 2)][2:]
-    scheme = f"{options.threshold} of {options.participants}"
-    print(f"KeyGen {scheme}, {options.runs} runs after 2 warm-ups, milliseconds")
-    print(f"{'':34}{'median':>9}{'min':>9}{'p95':>9}")
-    for position, name in enumerate(
-        ("last approval -> Success", "  queue", "  compute", "  network", "  finish")
-    ):
-        values = sorted(sample[position] * 1000 for sample in samples)
-        p95 = values[min(len(values) - 1, round(0.95 * len(values)))]
-        print(f"{name:34}{statistics.median(values):9.1f}{values[0]:9.1f}{p95:9.1f}")
+    with benchmark_stack() as stack:
+        for holders in sorted(options.holders):
+            names, threshold = _provide_nodes(stack, holders + 2), holders // 2 + 1
+            runs = [dict(_run(stack, names, threshold, number)) for number in range(options.runs)]
+            for request_type, measures in runs[0].items():
+                print(f"{request_type}, {threshold} of {holders}, seconds")
+                for name in measures:
+                    values = [run[request_type][name] for run in runs]
+                    print(f"  {name:30} {describe(values, digits=2)}", flush=True)
 
 
-def _sample(
-    stack: Stack, connection: "psycopg.Connection[Any]", run: int, options: argparse.Namespace
-) -> tuple[float, ...]:
-    """Run one KeyGen, and return its total, queue, compute, network and finish times in seconds."""
-    names = ["alice", "bob", "carol", "dave", "erin"][: options.participants]
-    vault_id = stack.vault(f"run {run}")
-    request_id = stack.key_gen(vault_id, stack.group(vault_id, names, options.threshold))
+def _provide_nodes(stack: Stack, count: int) -> list[str]:
+    """Return the names of `count` running nodes that have pinned each other."""
+    names = [name for name in stack.nodes if name != "service"]
+    added = [f"holder{number}" for number in range(len(names), count)]
+    if added:
+        for name, code in zip(added, stack.python("-c", _CREATE_CODES, *added).split(), strict=True):
+            node = stack.nodes[name] = DemoNode(name, stack.folder / "nodes" / name)
+            stack.node_ids[name] = node.create(
+                coordinator=stack.site_url, code=code, service=False, action="auto"
+            )
+        nodes = list(stack.nodes.values())
+        in_parallel(lambda node: node.pin(nodes), nodes)
+        for name in added:
+            stack.start_node(name)
+    _wait_for_idle_nodes()
+    return [*names, *added][:count]
+
+
+def _run(stack: Stack, names: list[str], threshold: int, number: int) -> Iterator[tuple[str, Sample]]:
+    """Yield the three requests of a new vault. The last node of `names` replaces the first."""
+    vault_id = stack.vault(f"{len(names) - 2} holders, run {number}")
+    main_group = stack.group(vault_id, names[:-2], threshold)
+    yield "KeyGen", _measure(stack, partial(stack.key_gen, vault_id, main_group))
+
+    def reshare(request_type: str, target: str, source: str) -> tuple[str, Sample]:
+        return request_type, _measure(stack, partial(stack.reshare, request_type, vault_id, target, source))
+
+    stack.pin_anchor(vault_id, names[-2:])
+    recovery_group = stack.group(vault_id, names[2:], threshold, "RecoveryGroup")
+    yield reshare("KeyGenFromKeyGroup", recovery_group, main_group)
+    stack.replace(vault_id, main_group, names[0], names[-1])
+    yield reshare("Recovery", main_group, recovery_group)
+
+
+def _measure(stack: Stack, create_request: Callable[[], str]) -> Sample:
     # Poll the database, because frequent API requests would slow down the coordinator.
-    while (state := _row(connection, STATE, request_id)[0]) in OPEN_STATES:
-        time.sleep(0.02)
+    with psycopg.connect(stack.database_url, autocommit=True) as connection:
+        before, request_id = running_processes(), create_request()
+        while not (outcome := connection.execute(_OUTCOME, [request_id]).fetchone()):
+            time.sleep(_POLL_S)
+    state, reason, elapsed = outcome
     if state != "Succeeded":
-        raise SystemExit(f"The request ended in the state {state}.")
-    approved, opened, complete, succeeded = map(float, _row(connection, QUERY, request_id))
-    compute = max(_compute_seconds(stack, name) for name in names)
-    network = complete - opened - compute
-    return succeeded - approved, opened - approved, compute, network, succeeded - complete
+        raise SystemExit(f"The request ended in the state {state}: {reason}")
+    _wait_for_idle_nodes()
+    busiest_ms = max(
+        process.milliseconds - before[pid].milliseconds
+        for pid, process in running_processes().items()
+        if process.kind == "nodes" and pid in before
+    )
+    sample = {"elapsed": float(elapsed), "processor of the busiest node": busiest_ms / 1000}
+    print(", ".join(f"{name} {seconds:.2f} s" for name, seconds in sample.items()), file=sys.stderr)
+    return sample
 
 
-def _row(connection: "psycopg.Connection[Any]", query: str, request_id: str) -> tuple[Any, ...]:
-    rows: list[tuple[Any, ...]] = connection.execute(query, [request_id]).fetchall()
-    return rows[0]
-
-
-def _compute_seconds(stack: Stack, name: str) -> float:
-    with sqlite3.connect(f"file:{stack.nodes[name].folder / 'node.sqlite3'}?mode=ro", uri=True) as connection:
-        row = connection.execute(
-            "SELECT compute_us FROM sessions ORDER BY started_at DESC LIMIT 1"
-        ).fetchone()
-    return float(row[0]) / 1e6
+def _wait_for_idle_nodes() -> None:
+    while True:
+        before = cpu_milliseconds()["nodes"]
+        time.sleep(_IDLE_S)
+        if cpu_milliseconds()["nodes"] - before < _IDLE_MS:
+            return
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """Benchmark of the CPU time per signature, by kind of process, and of how it grows with scale.
 
-    .venv/bin/python -m benchmarks.sign_cost [--seconds 20] [--schemes ed25519 ecdsa] [--growth]
+    .venv/bin/python -m benchmarks.sign_cost [--seconds 5] [--runs 3] [--schemes ed25519 ecdsa] [--growth]
         [--requests 1000000]
 
 Eight callers request one message at a time. The key is 2-of-3, and every node approves automatically.
@@ -26,6 +26,7 @@ from urllib.parse import urlsplit
 
 from nacl.signing import SigningKey
 
+from benchmarks.checkouts import describe
 from benchmarks.coordinator import benchmark_stack
 from benchmarks.footprint import count_connections, resident_megabytes
 from benchmarks.sign_throughput import HOLDERS, run
@@ -71,7 +72,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--seconds", type=float, default=20)
+    parser.add_argument("--seconds", type=float, default=5)
+    parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--schemes", nargs="+", default=["ed25519", "ecdsa"])
     parser.add_argument("--growth", action="store_true")
     parser.add_argument("--requests", type=int, default=REQUESTS)
@@ -81,9 +83,15 @@ def main() -> None:
 
         def measure(name: str, callers: int = CALLERS) -> None:
             for scheme in options.schemes:
-                _measure(stack, vault_id, scheme, options.seconds, callers, name)
+                run(stack, vault_id, scheme, 1, 3, callers)
+                runs = [
+                    _measure(stack, vault_id, scheme, options.seconds, callers) for _ in range(options.runs)
+                ]
+                print(f"{scheme}, {name}, ms a signature")
+                for part in runs[0]:
+                    print(f"  {part:18} {describe([each[part] for each in runs])}", flush=True)
 
-        measure("")
+        measure(f"{CALLERS} callers")
         if options.growth:
             measure(f"{MORE_CALLERS} callers", MORE_CALLERS)
             with _listening(stack, NODES):
@@ -111,22 +119,23 @@ def _fill(stack: Stack, requests: int) -> None:
         stack.processes.restart(name)
 
 
-def _measure(stack: Stack, vault_id: str, scheme: str, seconds: float, callers: int, name: str) -> None:
-    run(stack, vault_id, scheme, 1, 3, callers)
-    before, earlier = cpu_milliseconds(), _processes()
+def _measure(stack: Stack, vault_id: str, scheme: str, seconds: float, callers: int) -> dict[str, float]:
+    """Return the CPU milliseconds per signature: in total, by kind of process and in the busiest node."""
+    before, earlier = cpu_milliseconds(), running_processes()
     made = len(run(stack, vault_id, scheme, 1, seconds, callers).requests)
-    by_kind = {kind: (spent - before[kind]) / made for kind, spent in cpu_milliseconds().items()}
-    parts = ", ".join(f"{kind} {spent:.0f}" for kind, spent in sorted(by_kind.items()) if spent >= 0.5)
-    nodes = {pid: each for pid, each in _processes().items() if each.kind == "nodes" and pid in earlier}
-    busiest = max(each.milliseconds - earlier[pid].milliseconds for pid, each in nodes.items()) / made
-    total = f"{sum(by_kind.values()):5.0f} ms a signature"
-    print(f"{scheme:8} {name:18} {total}: {parts}; the busiest node {busiest:.0f}", flush=True)
+    by_kind = {kind: (spent - before[kind]) / made for kind, spent in sorted(cpu_milliseconds().items())}
+    busiest = max(
+        each.milliseconds - earlier[pid].milliseconds
+        for pid, each in running_processes().items()
+        if each.kind == "nodes" and pid in earlier
+    )
+    return {"total": sum(by_kind.values()), **by_kind, "the busiest node": busiest / made}
 
 
 def _print_footprint(stack: Stack) -> None:
     ports = [urlsplit(url).port or 0 for url in (stack.database_url, stack.redis_url, stack.site_url)]
     by_kind = defaultdict[str, list[list[float]]](list)
-    for pid, process in _processes().items():
+    for pid, process in running_processes().items():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The process has exited.
             row = [resident_megabytes(pid), *(count_connections(pid, port) for port in ports)]
             by_kind[process.kind].append(row)
@@ -139,12 +148,12 @@ def _print_footprint(stack: Stack) -> None:
 def cpu_milliseconds() -> Mapping[str, float]:
     """Return the CPU milliseconds used so far by this process and its descendants, by kind of process."""
     spent = defaultdict[str, float](float)
-    for process in _processes().values():
+    for process in running_processes().values():
         spent[process.kind] += process.milliseconds
     return spent
 
 
-def _processes() -> dict[int, Process]:
+def running_processes() -> dict[int, Process]:
     """Return this process and its descendants by their ids."""
     children, lines = defaultdict[int, list[int]](list), dict[int, tuple[str, float]]()
     for folder in Path("/proc").glob("[0-9]*"):

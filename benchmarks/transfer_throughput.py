@@ -1,9 +1,9 @@
 """Benchmark of transfers per minute from one account, with real processes, Postgres, Redis and anvil.
 
     python3 -m bin._bootstrap run node differential
-    .venv/bin/python -m benchmarks.transfer_throughput [--transfers 200] [--web-processes 2]
+    .venv/bin/python -m benchmarks.transfer_throughput [--transfers 200] [--runs 3] [--web-processes 2]
 
-All transfers are submitted at once, each on its own connection. The key is 2-of-3, and the nodes approve by a
+A run submits its transfers at once, each on its own connection. The key is 2-of-3, and the nodes approve by a
 rule with spending limits. anvil mines a block each second. The time runs from the first request until the API
 reports the last transfer as confirmed, at a depth of one block. The benchmark then checks on the chain that
 every transfer was paid exactly once.
@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from benchmarks.checkouts import describe
 from benchmarks.coordinator import benchmark_stack
 from tests.live.chaos.treasury import COIN, Treasury, base_units
 from tests.live.differential.anvil import anvil
@@ -30,9 +31,11 @@ def main() -> None:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--transfers", type=int, default=200)
+    parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--web-processes", type=int, default=2)
     options = parser.parse_args()
-    recipients = [f"0x{'7' * 30}{number:010x}" for number in range(options.transfers)]
+    recipients = [f"0x{'7' * 30}{number:010x}" for number in range(options.runs * options.transfers)]
+    rates = []
     with (
         tempfile.TemporaryDirectory() as folder,
         anvil(Path(folder) / "anvil.log") as chain,
@@ -42,10 +45,12 @@ def main() -> None:
     ):
         treasury = Treasury.create(stack, chain, accounts=1)
         chain.ask("evm_setIntervalMining", 1)
-        accepted_s, seconds = run(treasury, recipients)
+        for number in range(options.runs):
+            accepted_s, seconds = run(treasury, recipients[number :: options.runs])
+            print(f"The transfers were accepted in {accepted_s:.1f} s and mined in {seconds:.1f} s.")
+            rates.append(60 * options.transfers / seconds)
         verify(treasury, recipients)
-    print(f"{len(recipients)} transfers were accepted in {accepted_s:.1f} s and mined in {seconds:.1f} s.")
-    print(f"{60 * len(recipients) / seconds:.0f} transfers/min, each paid exactly once")
+    print(f"{describe(rates)} transfers/min, each paid exactly once")
 
 
 def run(treasury: Treasury, recipients: list[str]) -> tuple[float, float]:

@@ -3,7 +3,7 @@
     .venv/bin/python -m benchmarks.webhook_throughput [--runs 3] [--seconds 60] [--endpoints 20]
 
 It uses a durable Postgres, Redis, one Celery worker started as in docs/operators/install.md, and one receiver
-process on loopback. More events than a run can deliver are stored before the worker starts, and the worker is
+process on loopback. More events than the runs deliver are stored before the worker starts, and the worker is
 notified once per endpoint. The result is the median rate at the receiver, counted from the first delivery.
 Each delivery is signed in three ways and logged.
 """
@@ -35,13 +35,14 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=60)
     parser.add_argument("--endpoints", type=int, default=20)
     options = parser.parse_args()
-    rates = [_run(options.seconds, options.endpoints) for _ in range(options.runs)]
+    rates = _measure(options.runs, options.seconds, options.endpoints)
     print(f"one worker process, {options.endpoints} endpoints, {options.seconds} s a run")
     print(f"deliveries a second: {', '.join(f'{rate:.0f}' for rate in rates)}")
     print(f"median: {statistics.median(rates):.0f}")
 
 
-def _run(seconds: int, endpoints: int) -> float:
+def _measure(runs: int, seconds: int, endpoints: int) -> list[float]:
+    rates, supply = [], runs * seconds * SUPPLY
     with provide_postgres(durable=True) as postgres, provide_redis() as redis, TemporaryDirectory() as folder:
         environment = {
             "DJANGO_SETTINGS_MODULE": "config.settings.production",
@@ -57,7 +58,7 @@ def _run(seconds: int, endpoints: int) -> float:
         port = context.Queue()
         receiver = context.Process(target=_receive, args=(port, arrived, done), daemon=True)
         receiver.start()
-        setup = context.Process(target=_store, args=(environment, port.get(), endpoints, seconds * SUPPLY))
+        setup = context.Process(target=_store, args=(environment, port.get(), endpoints, supply))
         setup.start()
         setup.join()
         if setup.exitcode != 0:
@@ -71,17 +72,18 @@ def _run(seconds: int, endpoints: int) -> float:
             while arrived.value == 0:
                 processes.check()
                 time.sleep(0.01)
-            began, before = time.monotonic(), arrived.value
-            time.sleep(seconds)
-            rate: float = (arrived.value - before) / (time.monotonic() - began)
-            if arrived.value >= seconds * SUPPLY:
+            for _ in range(runs):
+                began, before = time.monotonic(), arrived.value
+                time.sleep(seconds)
+                rates.append((arrived.value - before) / (time.monotonic() - began))
+            if arrived.value >= supply:
                 raise SystemExit("All events were delivered before the run ended. Increase SUPPLY.")
             processes.check()
         finally:
             processes.stop()
             done.set()
             receiver.join()
-    return rate
+    return rates
 
 
 def _store(environment: dict[str, str], port: int, endpoints: int, deliveries: int) -> None:
