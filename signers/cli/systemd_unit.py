@@ -19,6 +19,7 @@ from signers.store.engine import encryption
 from signers.store.engine.opening import DATABASE_FILE, ensure_private_folder
 
 _SYSTEM_UNIT_FOLDER = Path("/etc/systemd/system")
+_LINGER_FOLDER = Path("/var/lib/systemd/linger")
 
 
 @click.command()
@@ -111,7 +112,7 @@ def unit(
             " proxy or a private CA, put the variables in a file with mode 600, and run `unit` with"
             " --environment-file."
         )
-    commands = _start_commands(name, as_root, page)
+    commands = _start_commands(name, context.state.owner(), as_root, page)
     if start:
         _run_commands(commands, context.format_command(command))
         click.echo(f"Started {name}.")
@@ -186,13 +187,14 @@ def _create_password_file(path: Path) -> None:
     encryption.write_private_text(path, generate_password())
 
 
-def _start_commands(name: str, as_root: bool, page: bool) -> list[tuple[str, ...]]:
+def _start_commands(name: str, user: str, as_root: bool, page: bool) -> list[tuple[str, ...]]:
     """Return the commands that enable and restart the units."""
     systemctl = ("systemctl",) if as_root else ("systemctl", "--user")
     units = (f"{name}.service", f"{name}-backup.timer", *([f"{name}-page.service"] if page else []))
+    # Without lingering, a user's units stop when the user logs out. Without polkit, only root can enable it.
+    lingers = as_root or os.path.exists(_LINGER_FOLDER / user)
     return [
-        # Without lingering, a user's units stop when the user logs out.
-        *([] if as_root else [("loginctl", "enable-linger")]),
+        *([] if lingers else [("loginctl", "enable-linger")]),
         (*systemctl, "daemon-reload"),
         (*systemctl, "enable", *units),
         (*systemctl, "restart", *units),

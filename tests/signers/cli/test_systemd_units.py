@@ -18,7 +18,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from signers.backups import backup_restore, file_format
-from signers.cli import main
+from signers.cli import main, systemd_unit
 from signers.platforms import systemd_units
 from signers.store.engine.encryption import read_password_file, write_private_text
 from signers.workflow.node import open_store
@@ -198,3 +198,10 @@ def test_a_backup_is_made_when_the_shares_have_changed(world: World, tmp_path: P
     assert output.startswith("Wrote ")
     assert f"{second.name} is damaged (its checksum does not match)" in output
     assert second.exists()
+
+
+def test_a_user_does_not_enable_lingering_that_is_already_on(tmp_path, monkeypatch):
+    monkeypatch.setattr(systemd_unit, "_LINGER_FOLDER", tmp_path)
+    (tmp_path / "carol").touch()
+    for user, first in (("alice", "loginctl"), ("carol", "systemctl")):
+        assert systemd_unit._start_commands("node", user, as_root=False, page=False)[0][0] == first
