@@ -18,6 +18,8 @@ RECOVERY_SCRIPTS = ("verifier/quorate_recover.py", "verifier/quorate_verify.py")
 PACKAGE = ROOT.parent.name if ROOT.name == "tree" else ""
 # Whether this is the self-contained node that bin/bundle builds.
 IS_BUNDLE = hasattr(sys, "frozen")
+# The file by which bin/install marks its virtual environments.
+INSTALL_MARKER = "quorate-install.txt"
 
 # The local port of a node's permanently running web page. The coordinator's request pages link to it.
 NODE_PAGE_PORT = 47113
@@ -51,10 +53,12 @@ def command_line(program: str) -> tuple[str, ...]:
 def install_line(extra: str) -> str:
     """Return the command that installs an extra of `quorate-signer` into the running environment.
 
-    It names the interpreter, because a plain `pip` may belong to another environment.
+    A pip command names the interpreter, because a plain `pip` may belong to another environment.
     """
     if IS_BUNDLE:
-        return f"pipx install './signers[{extra}]' in a checkout, because the bundle has no extras"
+        return f"bin/install node --extra {extra} in a checkout, because the bundle has no extras"
+    if Path(sys.prefix, INSTALL_MARKER).exists():
+        return f"bin/install {'coordinator' if PACKAGE == 'quorate' else 'node'} --extra {extra}"
     return f"{sys.executable} -m pip install 'quorate-signer[{extra}]'"
 
 

@@ -137,16 +137,16 @@ def _make_environment(name: str) -> None:
     _make_venv(venv)
     _debian.print_progress(f"Installing {find_lock(name).relative_to(REQUIREMENTS.parent)} into {folder} ...")
     python = venv / "bin" / "python"
-    _pip([str(python), "-m", "pip"], "install", "--requirement", str(find_lock(name)))
+    run_pip([str(python), "-m", "pip"], "install", "--requirement", str(find_lock(name)))
     if name in ("run", "dev") and sys.version_info[:2] == (3, 14):
         _coincurve.install(python, REQUIREMENTS / "coincurve-py314.txt")
     if name == "dev":
         # Build isolation is off, because it would download build tools that are not locked.
         source = ["--no-binary=embit", "--no-build-isolation"]
         embit = find_lock("embit")
-        _pip([str(python), "-m", "pip"], "install", *source, "--requirement", str(embit))
+        run_pip([str(python), "-m", "pip"], "install", *source, "--requirement", str(embit))
         cosmic_ray = find_lock("cosmic-ray")
-        _pip([str(python), "-m", "pip"], "install", "--requirement", str(cosmic_ray))
+        run_pip([str(python), "-m", "pip"], "install", "--requirement", str(cosmic_ray))
     if name == "node":
         _node.install(venv, JAVASCRIPT[name])
     elif name in JAVASCRIPT:
@@ -189,14 +189,14 @@ def _locked_pip(venv: Path) -> Path:
     if not folder.exists():
         partial = folder.with_suffix(".new")
         shutil.rmtree(partial, ignore_errors=True)
-        pip = [str(venv / "bin" / "python"), str(_pip_wheel() / "pip")]
-        _pip(pip, "install", "--target", str(partial), "--requirement", str(lock))
+        pip = [str(venv / "bin" / "python"), str(find_pip_wheel() / "pip")]
+        run_pip(pip, "install", "--target", str(partial), "--requirement", str(lock))
         shutil.rmtree(partial / "bin", ignore_errors=True)
         partial.replace(folder)
     return folder
 
 
-def _pip_wheel() -> Path:
+def find_pip_wheel() -> Path:
     """Return a pip wheel: the one bundled with Python, or Debian's, which apt verifies."""
     shared = Path("usr/share/python-wheels")
     unpacked = CACHE / "debian-pip"
@@ -223,7 +223,7 @@ def _pip_wheel() -> Path:
     return found()[0]
 
 
-def _pip(pip: list[str], command: str, *arguments: str) -> None:
+def run_pip(pip: list[str], command: str, *arguments: str) -> None:
     """Run a pip command that accepts only wheels with a locked hash."""
     fixed = [
         "--quiet",

@@ -37,6 +37,7 @@ class SourceTreeHook(BuildHookInterface[Any]):
             str(project / "quorate" / "__init__.py"): "quorate_signer/__init__.py",
             str(signers / "__main__.py"): "quorate_signer/__main__.py",
             str(project / "LICENSE"): "quorate_signer/LICENSE",
+            str(project / "requirements/signer.txt"): f"{tree}/requirements/signer.txt",
             **{
                 str(project / name): f"{tree}/{name}"
                 for name in ("product.py", "mpc", "chains", "wire", "docs", "verifier")

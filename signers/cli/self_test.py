@@ -9,6 +9,7 @@ import click
 from signers.cli.context import CliContext, pass_context
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError, sanitize
+from signers.locked_versions import describe_differences
 from signers.platforms import files
 from signers.self_test import CHECKS, check_connection
 
@@ -37,6 +38,8 @@ def self_test(context: CliContext, coordinator: str) -> None:
             failed.append(name)
             finding = sanitize(str(error) or type(error).__name__)
         click.echo(f"{'FAILED' if name in failed else 'ok':<8}{name:<13}{finding}")
+    if differences := describe_differences("signer.txt"):
+        click.echo(f"warning dependencies {differences}")
     if failed:
         raise NodeError(
             "self_test_failed", f"keep no key shares on this computer until these pass: {', '.join(failed)}"

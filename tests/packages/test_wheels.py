@@ -43,7 +43,9 @@ def test_the_quorate_wheel_contains_exactly_the_product_files(wheels):
         if path.is_dir() and not path.name.startswith(".") and path.name not in {*NOT_SHIPPED, "quorate"}
     ]
     expected = set().union(
-        {"tree/manage.py", "tree/product.py", "tree/requirements/node.txt"}, *map(files, folders)
+        {"tree/manage.py", "tree/product.py"},
+        {f"tree/requirements/{name}.txt" for name in ("node", "run", "signer")},
+        *map(files, folders),
     )
     expected -= files(product.ROOT / "client" / "typescript") | files(product.ROOT / "client" / "wallet")
     names = {name for name in wheels["quorate"].namelist() if ".dist-info/" not in name}
@@ -58,7 +60,7 @@ def test_the_signer_wheel_contains_no_coordinator_code(wheels):
     names = {name for name in wheels["quorate-signer"].namelist() if ".dist-info/" not in name}
     assert {name.partition("/")[0] for name in names} == {"quorate_signer"}
     tree = {name.split("/")[2] for name in names if name.startswith("quorate_signer/tree/")}
-    assert tree == {"chains", "docs", "mpc", "product.py", "signers", "verifier", "wire"}
+    assert tree == {"chains", "docs", "mpc", "product.py", "requirements", "signers", "verifier", "wire"}
     missing = files(product.ROOT / "signers") - {name.removeprefix("quorate_signer/") for name in names}
     assert {name.removeprefix("tree/signers/") for name in missing} == {
         *("README.md", "pyproject.toml", "hatch_build.py"),  # make the package

@@ -72,7 +72,7 @@ def firefox() -> Programs:
 
 @cache
 def pipx() -> Programs:
-    """Locate pipx, with which the manual installs the packages."""
+    """Locate pipx, for the tests of installations that it made."""
     return _provide("pipx", "pipx", "PATH")
 
 
@@ -110,6 +110,12 @@ def buildah() -> Programs:
 def debootstrap() -> Programs:
     """Locate debootstrap, which installs a Debian system into a folder."""
     return _provide("debootstrap", "debootstrap", "PATH")
+
+
+@cache
+def qemu() -> Programs:
+    """Locate QEMU, which emulates an x86-64 machine."""
+    return _provide("qemu-system-x86_64", "qemu-system-x86", "PATH")
 
 
 @cache

@@ -13,7 +13,10 @@ HOLDERS = ("alice", "bob", "carol")
 
 
 def test_the_documented_setup_stays_within_its_command_limit():
-    assert sum(len(HOLDERS) if "signer" in each else 1 for each in documented_commands()) <= LIMIT
+    assert (
+        sum(len(HOLDERS) if re.search("signer|install node", each) else 1 for each in documented_commands())
+        <= LIMIT
+    )
 
 
 @pytest.mark.story

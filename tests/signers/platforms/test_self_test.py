@@ -41,3 +41,14 @@ def test_a_failed_check_is_reported_and_exits_with_status_1(
     result = signer(tmp_path, "self-test")
     assert result.exit_code == 1
     assert re.match(f"FAILED +{check} .*{finding}", result.output), result.output
+
+
+def test_a_version_that_is_not_locked_causes_only_a_warning(tmp_path, monkeypatch):
+    monkeypatch.setattr("signers.cli.self_test.CHECKS", {})
+    assert signer(tmp_path, "self-test").output == ""
+    (tmp_path / "segno-99.dist-info").mkdir()
+    (tmp_path / "segno-99.dist-info/METADATA").write_text("Name: segno\nVersion: 99\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    result = signer(tmp_path, "self-test")
+    assert result.exit_code == 0
+    assert re.match(r"warning .* not tested: segno 99 \(locked: [\d.]+\)\. .* bin/install", result.output)

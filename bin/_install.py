@@ -1,0 +1,180 @@
+"""The command `bin/install`, which installs or upgrades a program of this checkout with locked dependencies.
+
+pip, the build tools and every dependency are checked against the hashes in requirements/. The new virtual
+environment is built beside the old one, and takes its path when it works. The path never changes, because
+systemd units contain it.
+"""
+
+import argparse
+import fcntl
+import json
+import os
+import shutil
+import subprocess
+import sys
+import venv
+from importlib.metadata import distributions
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from bin._bootstrap import BootstrapError, find_lock, find_pip_wheel, run_pip
+from bin._debian import DebianError, print_progress
+from product import INSTALL_MARKER, ROOT, VERSION
+
+# The command, the source folder and the lock of each program.
+_PROGRAMS = {"coordinator": ("quorate", ROOT, "run"), "node": ("quorate-signer", ROOT / "signers", "signer")}
+# The node's extras, each with the package by which an upgrade recognises it.
+EXTRAS = {"api": "starlette", "apprise": "apprise", "postgres": "psycopg"}
+_PIPX_METADATA = "pipx_metadata.json"
+
+
+def main(arguments: list[str]) -> int:
+    """Run the command. Return 0, or 1 after printing the error."""
+    parser = argparse.ArgumentParser(
+        prog="bin/install",
+        description="Install or upgrade a program of this checkout, with the tested versions of its"
+        " dependencies. QUORATE_PYTHON chooses the Python interpreter.",
+    )
+    parser.add_argument("program", choices=_PROGRAMS)
+    parser.add_argument(
+        "--extra", action="append", choices=EXTRAS, default=[], help="add an extra, which upgrades then keep"
+    )
+    parser.add_argument(
+        "--prefix",
+        type=Path,
+        help="use PREFIX/bin and PREFIX/lib (default: the existing installation, or else /usr/local for root"
+        " and ~/.local for other users)",
+    )
+    options = parser.parse_args(arguments)
+    name = _PROGRAMS[options.program][0]
+    command = options.prefix.resolve() / "bin" / name if options.prefix else find_command(name)
+    try:
+        install(options.program, command, set(options.extra))
+    except PermissionError as error:
+        print_progress(f"Installation failed: {error}. Run the command as root, or choose another --prefix.")
+        return 1
+    except (BootstrapError, DebianError, OSError) as error:
+        print_progress(f"Installation failed: {error}")
+        return 1
+    if shutil.which(name) != str(command):
+        print(f"Add {command.parent} to the start of your PATH, or type the command's full path.")
+    return 0
+
+
+def find_command(name: str) -> Path:
+    """Return the path of the installed command `name`, or the path that a first installation gives it."""
+    personal = Path.home() / ".local/bin" / name
+    default = Path("/usr/local/bin", name) if os.geteuid() == 0 else personal
+    # pipx uses the personal folder for root too, and that folder is often not on PATH.
+    paths = (default, personal, shutil.which(name))
+    return next((Path(path).absolute() for path in paths if path and os.path.lexists(path)), default)
+
+
+def install(program: str, command: Path, extras: set[str]) -> None:
+    """Create or replace the environment behind `command`. A repeat completes an interrupted call."""
+    folder = _find_environment(command)
+    new, old = (folder.with_name(f".{folder.name}.{suffix}") for suffix in ("new", "old"))
+    for parent in (folder.parent, command.parent):
+        parent.mkdir(parents=True, exist_ok=True)
+    lock = os.open(folder.parent, os.O_RDONLY)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if old.exists() and not folder.exists():
+            old.rename(folder)
+        for leftover in filter(Path.exists, (new, old)):
+            shutil.rmtree(leftover)
+        previous = _list_packages(folder)
+        try:
+            _build(program, new, extras | {extra for extra, package in EXTRAS.items() if package in previous})
+            _prepare_move(new, folder)
+            # Otherwise a power cut could leave empty files in place of the previous installation.
+            os.sync()
+            if folder.exists():
+                folder.rename(old)
+            new.rename(folder)
+        finally:
+            shutil.rmtree(new, ignore_errors=True)
+        if not command.is_symlink():
+            command.symlink_to(folder / "bin" / command.name)
+        shutil.rmtree(old, ignore_errors=True)
+    finally:
+        os.close(lock)
+    print(f"Installed {command} {VERSION} in {folder}.")
+    if removed := previous - _list_packages(folder):
+        print(f"These packages are not in the lock files, and were removed: {', '.join(sorted(removed))}.")
+    if previous:
+        print("Processes that are still running need a restart. See docs/operators/upgrading.md.")
+
+
+def _find_environment(command: Path) -> Path:
+    """Return the environment's folder. Raises BootstrapError if it may contain somebody's own files."""
+    if os.path.lexists(command):
+        folder = command.resolve().parent.parent
+    else:
+        folder = command.parent.parent / "lib" / command.name
+    is_managed = any((folder / name).exists() for name in (INSTALL_MARKER, _PIPX_METADATA))
+    if (folder.exists() and not is_managed) or (command.exists() and not command.is_symlink()):
+        raise BootstrapError(
+            f"{command if command.exists() else folder} was not created by bin/install or pipx. Upgrade it"
+            " with pip (docs/operators/packages.md), remove it, or choose another --prefix."
+        )
+    return folder
+
+
+def _build(program: str, folder: Path, extras: set[str]) -> None:
+    """Create a virtual environment with the program in `folder`, and check that the program starts."""
+    if sys.version_info[:2] > (3, 13):
+        raise BootstrapError("The packages need Python 3.11 to 3.13. Set QUORATE_PYTHON to such a Python.")
+    name, source, lock = _PROGRAMS[program]
+    venv.create(folder, symlinks=True)
+    with TemporaryDirectory(prefix="tools-", dir=folder) as tools:
+        print_progress("Installing the locked build tools ...")
+        venv.create(tools, symlinks=True)
+        python = f"{tools}/bin/python"
+        run_pip([python, str(find_pip_wheel() / "pip")], "install", *_lock_options("pip", "package"))
+        print_progress("Installing the locked dependencies ...")
+        pip = [python, "-P", "-m", "pip", "--python", str(folder / "bin/python")]
+        locks = _lock_options("pip", lock, *(f"signer-{extra}" for extra in sorted(extras)))
+        # The services cannot write bytecode, so they would compile every module at each start.
+        run_pip(pip, "install", "--compile", "--no-warn-script-location", *locks)
+        print_progress(f"Building and installing {name} {VERSION} ...")
+        _run(python, "-B", "-P", "-m", "hatchling", "build", "-t", "wheel", "-d", tools, cwd=source)
+        _run(*pip, "install", "--no-index", "--no-deps", *Path(tools).glob("*.whl"))
+    _run(folder / "bin" / name, "--version")
+
+
+def _prepare_move(new: Path, folder: Path) -> None:
+    """Make the environment `new` valid at the path `folder`."""
+    for script in (new / "bin").iterdir():
+        if script.is_file() and not script.is_symlink():
+            script.write_bytes(script.read_bytes().replace(bytes(new), bytes(folder)))
+    (new / INSTALL_MARKER).write_text(
+        "bin/install replaces this whole folder. Keep no files of your own here.\n"
+    )
+    # With its metadata, pipx can still list and uninstall the program.
+    if (folder / _PIPX_METADATA).exists():
+        metadata = json.loads((folder / _PIPX_METADATA).read_text())
+        metadata["main_package"]["package_version"] = VERSION
+        (new / _PIPX_METADATA).write_text(json.dumps(metadata | {"injected_packages": {}}))
+
+
+def _list_packages(folder: Path) -> set[str]:
+    paths = [str(path) for path in folder.glob("lib/python*/site-packages")]
+    return {package.name.lower().replace("_", "-") for package in distributions(path=paths)}
+
+
+def _lock_options(*locks: str) -> list[str]:
+    return [f"--requirement={find_lock(name)}" for name in locks]
+
+
+def _run(*command: str | Path, cwd: Path | None = None) -> None:
+    result = subprocess.run(command, cwd=cwd, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise BootstrapError(f"{' '.join(map(str, command))}:\n{result.stdout}{result.stderr}")
+
+
+if __name__ == "__main__":
+    # The services run as other users, and the new environment must not import from this checkout.
+    os.umask(0o022)
+    os.environ.pop("PYTHONPATH", None)
+    sys.exit(main(sys.argv[1:]))

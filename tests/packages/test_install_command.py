@@ -1,0 +1,115 @@
+"""How bin/install replaces an environment. test_documented_install.py runs it with the real packages."""
+
+import json
+import re
+import tomllib
+import zipfile
+from hashlib import sha256
+from pathlib import Path
+
+import pytest
+
+from bin import _bootstrap, _install
+from bin._sbom import parse_lock
+from product import ROOT, VERSION
+
+
+def make_environment(folder, *packages):
+    (folder / "bin").mkdir(parents=True)
+    (folder / "bin/quorate-signer").write_text(f"#!{folder}/bin/python")
+    for name in packages:
+        metadata = folder / f"lib/python3.11/site-packages/{name}-1.dist-info/METADATA"
+        metadata.parent.mkdir(parents=True)
+        metadata.write_text(f"Name: {name}\n")
+
+
+@pytest.fixture
+def existing(tmp_path):
+    """The environment of a node that pipx installed, with an extra and a package of the holder's own."""
+    folder = tmp_path / "venvs/quorate-signer"
+    make_environment(folder, "apprise", "own")
+    (folder / "pipx_metadata.json").write_text('{"main_package": {}}')
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/quorate-signer").symlink_to(folder / "bin/quorate-signer")
+    return folder
+
+
+@pytest.fixture
+def quick_build(monkeypatch):
+    monkeypatch.setattr(
+        _install, "_build", lambda _, folder, extras: make_environment(folder, "new", *extras)
+    )
+    monkeypatch.setattr("os.sync", lambda: None)
+
+
+def install(prefix):
+    return _install.main(["node", "--prefix", str(prefix)])
+
+
+def test_an_upgrade_keeps_the_path_and_the_extras(existing, quick_build, tmp_path, capsys):
+    assert install(tmp_path) == 0
+    assert (tmp_path / "bin/quorate-signer").read_text() == f"#!{existing}/bin/python"
+    assert _install._list_packages(existing) == {"new", "apprise"}
+    assert "were removed: own." in capsys.readouterr().out
+    assert (
+        json.loads((existing / "pipx_metadata.json").read_text())["main_package"]["package_version"]
+        == VERSION
+    )
+
+
+def test_a_repeat_completes_an_interrupted_replacement(existing, quick_build, tmp_path):
+    existing.rename(existing.with_name(".quorate-signer.old"))
+    make_environment(existing.with_name(".quorate-signer.new"), "unfinished")
+    assert install(tmp_path) == 0
+    assert _install._list_packages(existing) == {"new", "apprise"}
+    assert list(existing.parent.iterdir()) == [existing]
+
+
+def test_the_users_own_environment_is_never_replaced(existing, quick_build, tmp_path, capsys):
+    (existing / "pipx_metadata.json").unlink()
+    assert install(tmp_path) == install(existing) == 1
+    assert "not created by bin/install or pipx" in capsys.readouterr().err
+    assert _install._list_packages(existing) == {"apprise", "own"}
+
+
+def test_roots_personal_installation_is_found_outside_path(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    assert _install.find_command("quorate-example") == Path("/usr/local/bin/quorate-example")
+    command = tmp_path / ".local/bin/quorate-example"
+    command.parent.mkdir(parents=True)
+    command.touch()
+    assert _install.find_command("quorate-example") == command
+
+
+@pytest.mark.slow
+def test_a_file_with_another_hash_is_refused(existing, tmp_path, monkeypatch, capfd):
+    wheel = tmp_path / "example-1-py3-none-any.whl"
+    with zipfile.ZipFile(wheel, "w") as archive:
+        archive.writestr("example-1.dist-info/METADATA", "Name: example\nVersion: 1\n")
+    for name in ("pip", "package"):
+        (tmp_path / f"{name}.txt").write_text(
+            f"example==1 --hash=sha256:{sha256(wheel.read_bytes()).hexdigest()}"
+        )
+    with zipfile.ZipFile(wheel, "a") as archive:
+        archive.writestr("added.py", "")
+    monkeypatch.setattr(_bootstrap, "REQUIREMENTS", tmp_path)
+    monkeypatch.setenv("PIP_NO_INDEX", "1")
+    monkeypatch.setenv("PIP_FIND_LINKS", str(tmp_path))
+    assert install(tmp_path) == 1
+    assert "DO NOT MATCH THE HASHES" in capfd.readouterr().err
+    assert _install._list_packages(existing) == {"apprise", "own"}
+    assert list(existing.parent.iterdir()) == [existing]
+
+
+def test_every_extra_is_locked_in_the_tested_versions():
+    def pins(lock):
+        return {(each.name, each.version) for each in parse_lock(_bootstrap.find_lock(lock).read_text())}
+
+    extras = tomllib.loads((ROOT / "signers/pyproject.toml").read_text())["project"]["optional-dependencies"]
+    assert extras.keys() == _install.EXTRAS.keys()
+    for name, requirements in extras.items():
+        locked = pins(f"signer-{name}")
+        assert locked <= pins("dev")
+        assert {re.match(r"[\w-]+", line)[0] for line in requirements} <= dict(locked).keys()
+        assert _install.EXTRAS[name] in dict(locked).keys() - dict(pins("signer")).keys()
