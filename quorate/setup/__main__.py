@@ -16,9 +16,19 @@ from typing import Any
 import click
 
 import product
-from quorate.setup import database, environment_file, preflight, proxies, smoke_test, systemd_units
+from quorate.setup import (
+    database,
+    environment_file,
+    preflight,
+    proxies,
+    smoke_test,
+    systemd_services,
+    systemd_units,
+)
 from quorate.setup.environment_file import EnvironmentFileError
 from quorate.setup.errors import SetupError
+from quorate.setup.progress import Progress
+from signers.locked_versions import describe_differences
 
 
 def _quorate_command() -> str:
@@ -206,7 +216,8 @@ def _make_plan(options: SetupOptions) -> SetupPlan:
     }
     values |= saved_values | {"DATABASE_URL": database_url, "REDIS_URL": redis_url}
     port = options.port or systemd_units.find_configured_port(options.units) or 8000
-    preflight.check_port(port, host, values["RESPONSE_SIGNING_KEY"])
+    if not systemd_services.is_web_running(options.units, port):
+        preflight.check_port(port, host, values["RESPONSE_SIGNING_KEY"])
     preflight.check_settings(values)
     return SetupPlan(values, url, organisation, admin, port, database_plan, email)
 
@@ -260,8 +271,14 @@ def _apply_plan(plan: SetupPlan, options: SetupOptions) -> None:
 
     Every step can be repeated after an interruption.
     """
+    if differences := describe_differences("run.txt"):
+        click.echo(f"warning     {differences}", err=True)
     text = options.environment.read_text() if options.environment.exists() else _HEADER
-    environment_file.write(options.environment, environment_file.set_variables(text, plan.values))
+    saved = environment_file.parse(text, str(options.environment))
+    # The operator's own lines stay as they are, because even other quotes would cause a restart.
+    if changed := {name: value for name, value in plan.values.items() if saved.get(name) != value}:
+        text = environment_file.set_variables(text, changed)
+    environment_file.write(options.environment, text)
     click.echo(f"settings    {options.environment}")
     if plan.database:
         database.create_database(plan.database)
@@ -277,13 +294,17 @@ def _apply_plan(plan: SetupPlan, options: SetupOptions) -> None:
         click.echo(f"proxy       Caddy, configured in {examples[0]}")
     else:
         click.echo(f"proxy       start it yourself, with {' or '.join(map(str, examples))}")
-    is_started = options.units == systemd_units.FOLDER and smoke_test.is_systemd_running()
+    is_started = systemd_services.manages(options.units)
     host = plan.values["ALLOWED_HOSTS"].partition(",")[0]
     if is_started:
-        smoke_test.start_units()
+        services = systemd_services.start(options.environment, plan.values)
+        if services.restarted:
+            click.echo(f"processes   started {', '.join(services.restarted)}")
+        else:
+            click.echo("processes   not restarted, because the settings, units and code are unchanged")
         if options.caddy:
-            smoke_test.systemctl("reload-or-restart", "caddy")
-        smoke_test.wait_until_ready(plan.port, host, None)
+            systemd_services.systemctl("reload-or-restart", "caddy")
+        smoke_test.wait_until_ready(plan.port, host, services)
         click.echo("processes   running and enabled at boot; a test job reached the worker through Redis")
     elif smoke_test.fetch_response_key(plan.port, host):
         smoke_test.wait_until_ready(plan.port, host, None)
@@ -302,10 +323,20 @@ def _migrate() -> None:
 
     from config.command_line import without_pool
 
+    progress = Progress("database")
+    progress.show("checking for migrations")
     django.setup()
+    # Models can be imported only after `django.setup()`.
+    from vaults.management.commands import migrate
+
+    class MigrateWithProgress(migrate.Command):
+        def migration_progress_callback(self, action: str, migration: Any = None, fake: bool = False) -> None:
+            if action == "apply_start":
+                progress.show(f"applying the migration {migration}")
+
     try:
         with without_pool():
-            call_command("migrate", verbosity=0, interactive=False)
+            call_command(MigrateWithProgress(), verbosity=0, interactive=False)
     except (CommandError, DatabaseError) as error:
         raise SetupError(f"The database migrations failed: {str(error).strip()}") from None
 

@@ -66,10 +66,13 @@ def set_variables(text: str, values: Mapping[str, str]) -> str:
 def write(path: Path, text: str, *, mode: int = 0o600) -> None:
     """Write `text` to `path` atomically. By default only the owner can read the file.
 
-    Raises EnvironmentFileError.
+    A file that is already correct is not touched, because setup restarts the services after a change. Raises
+    EnvironmentFileError.
     """
     partial = path.with_name(f".{path.name}.{secrets.token_hex(4)}")
     try:
+        if path.is_file() and (path.read_bytes(), path.stat().st_mode & 0o777) == (text.encode(), mode):
+            return
         path.parent.mkdir(parents=True, exist_ok=True)
         try:
             with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:

@@ -2,7 +2,6 @@
 
 import json
 import signal
-import subprocess
 import tempfile
 import time
 from collections.abc import Iterator, Mapping
@@ -15,31 +14,13 @@ from urllib3.exceptions import HTTPError
 from quickstart.processes import ProcessDied, ProcessSupervisor
 from quorate.setup import systemd_units
 from quorate.setup.errors import SetupError
+from quorate.setup.progress import Progress
+from quorate.setup.systemd_services import StartedServices
 
-# This allows two Python processes to import all of Django on a small, busy machine.
+# The limit for a coordinator that already responds, and whose processes setup cannot watch.
 _READY_TIMEOUT_S = 90.0
-
-
-def is_systemd_running() -> bool:
-    """Return whether this machine was booted with systemd (see sd_booted(3))."""
-    return Path("/run/systemd/system").is_dir()
-
-
-def start_units() -> None:
-    """Start the coordinator's units now and at every boot. Raises SetupError."""
-    for arguments in (
-        ("daemon-reload",),
-        ("enable", systemd_units.TARGET),
-        ("restart", systemd_units.TARGET),
-    ):
-        systemctl(*arguments)
-
-
-def systemctl(*arguments: str) -> None:
-    """Run systemctl, and raise SetupError with its error output if it fails."""
-    result = subprocess.run(["systemctl", *arguments], capture_output=True, text=True, check=False)
-    if result.returncode != 0:
-        raise SetupError(f"The command `systemctl {' '.join(arguments)}` failed: {result.stderr.strip()}")
+# A watched process that fails is noticed at once, so this limit only ends the wait for one that hangs.
+_START_TIMEOUT_S = 1800.0
 
 
 @contextmanager
@@ -57,29 +38,39 @@ def run_processes(environment: Mapping[str, str], port: int) -> Iterator[Process
             processes.stop()
 
 
-def wait_until_ready(port: int, host: str, processes: ProcessSupervisor | None) -> None:
+def wait_until_ready(port: int, host: str, processes: ProcessSupervisor | StartedServices | None) -> None:
     """Wait until /readyz reports that the coordinator and its background jobs are ready.
 
     `processes` is None if this process did not start them. Raises SetupError if one of them exits or the wait
     times out.
     """
-    deadline = time.monotonic() + _READY_TIMEOUT_S
+    limit = _READY_TIMEOUT_S if processes is None else _START_TIMEOUT_S
+    began, progress = time.monotonic(), Progress("processes")
     while (response := _get_json(port, host, "/readyz?jobs=1")) is None or response[0] != 200:
         if processes is not None:
             try:
                 processes.check()
             except ProcessDied as died:
                 raise SetupError(str(died)) from None
-        if time.monotonic() > deadline:
-            logs = (
-                "run `journalctl -u 'quorate-*'`" if processes is None else "run the units' commands manually"
-            )
-            detail = "it is not responding" if response is None else f"it reports {json.dumps(response[1])}"
+        waited, detail = time.monotonic() - began, _describe_readiness(response)
+        if waited > limit:
+            are_children = isinstance(processes, ProcessSupervisor)
+            logs = "the units' commands manually" if are_children else "`journalctl -u 'quorate-*'`"
             raise SetupError(
-                f"The coordinator is not ready after {_READY_TIMEOUT_S:.0f} seconds: {detail}. For details,"
-                f" {logs}."
+                f"The coordinator is not ready after {limit:.0f} seconds: {detail}. For details, run {logs}."
             )
-        time.sleep(0.2)
+        progress.show(f"waiting for the coordinator ({waited:.0f} s): {detail}")
+        # Frequent checks would take processor time from a machine that is already slow.
+        time.sleep(0.2 if waited < 5 else 1.0)
+
+
+def _describe_readiness(response: tuple[int, dict[str, object]] | None) -> str:
+    if response is None:
+        return "it is not responding"
+    status, report = response
+    if isinstance(checks := report.get("checks"), dict):
+        report = {name: result for name, result in checks.items() if result != "ok"}
+    return f"it reports {json.dumps(report)} with status {status}"
 
 
 def fetch_response_key(port: int, host: str) -> str | None:
