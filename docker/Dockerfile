@@ -11,9 +11,11 @@ COPY requirements/ requirements/
 RUN --mount=type=secret,id=pip.conf,target=/etc/pip.conf --mount=type=secret,id=pip.pem \
     python -m bin._bootstrap run package
 COPY . .
-# This is the same package that users install. pyproject.toml lists its contents.
+# This is the same package that users install. pyproject.toml lists its contents. The dependencies are compiled now,
+# because on a read-only file system every process would compile them again.
 RUN .venv-package/bin/python -m hatchling build -t wheel -d /tmp/wheel \
-    && .venv/bin/python -m pip install --quiet --no-index --no-deps /tmp/wheel/*.whl
+    && .venv/bin/python -m pip install --quiet --no-index --no-deps /tmp/wheel/*.whl \
+    && .venv/bin/python -m compileall -q .venv/lib
 
 FROM ${PYTHON_IMAGE}
 RUN groupadd --gid 10001 quorate \
