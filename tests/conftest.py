@@ -136,6 +136,19 @@ def _precompile_test_modules(config: pytest.Config) -> None:
 # A test that uses one of these fixtures is marked slow. Undoing real commits means emptying every table, and
 # creating a key or a ceremony means running a whole request.
 _COSTLY = {"transactional_db", "keyed", "ceremony", "recovery_group", "signing_group"}
+# These tests take each type of request from its creation to its end, so bin/test --quick runs all of them.
+LIFECYCLE = (
+    "tests/tss/api/test_cobo_compatible.py",
+    "tests/tss/ceremonies/test_keygen.py",
+    "tests/tss/ceremonies/test_reshare.py",
+    "tests/tss/ceremonies/test_signing.py",
+    "tests/tss/requests/test_lifecycle.py",
+    "tests/tss/services/test_create_cancel_expire.py",
+    "tests/tss/test_job_queue.py",
+    "tests/tss/test_webhook_events.py",
+    "tests/tss/voting/test_approvals.py",
+    "tests/tss/voting/test_source_and_target_votes.py",
+)
 # Of a test marked `many`, bin/test runs every third case and bin/campaign stories runs the others.
 _OF_MANY = 3
 
@@ -145,6 +158,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     commits = marker is not None and marker.kwargs.get("transaction", False)
     if commits or _COSTLY & set(getattr(item, "fixturenames", ())):
         item.add_marker("slow")
+    if item.nodeid.startswith(LIFECYCLE):
+        item.add_marker("lifecycle")
     if "unproved" in getattr(item, "fixturenames", ()):
         item.add_marker("unproved")
     if item.get_closest_marker("many") and sum(item.callspec.indices.values()) % _OF_MANY:

@@ -148,7 +148,9 @@ def _memory_backed_folder() -> Path | None:
 def _lanes(env: dict[str, str], quick: bool, chosen: list[str]) -> list[Lane]:
     beside = []
     if quick:
-        tests = [Stage("pytest", [*PYTEST, "-m", f"not slow and {EVERY_CHANGE}", *chosen], env)]
+        tests = [
+            Stage("pytest", [*PYTEST, "-m", f"(lifecycle or not slow) and {EVERY_CHANGE}", *chosen], env)
+        ]
     elif chosen:
         tests = [_install_clients(env), Stage("pytest", [*PYTEST, *chosen], env)]
     else:

@@ -7,7 +7,7 @@ import yaml
 
 from product import ROOT
 from tests import run
-from tests.conftest import pytest_itemcollected
+from tests.conftest import LIFECYCLE, pytest_itemcollected
 from tests.services.migrated_database import hash_migrations
 
 
@@ -31,6 +31,10 @@ def test_an_option_that_would_be_ignored_is_refused(arguments, message, capsys):
     with pytest.raises(SystemExit, match="2"):
         run._parse(arguments.split())
     assert message in capsys.readouterr().err
+
+
+def test_no_file_of_the_quick_run_has_been_renamed():
+    assert [file for file in LIFECYCLE if not (ROOT / file).is_file()] == []
 
 
 @pytest.mark.parametrize("marker", ["campaign", "long_story"])
