@@ -9,10 +9,12 @@ import argparse
 import fcntl
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
 import venv
+from contextlib import suppress
 from importlib.metadata import distributions
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -26,6 +28,7 @@ _PROGRAMS = {"coordinator": ("quorate", ROOT, "run"), "node": ("quorate-signer",
 # The node's extras, each with the package by which an upgrade recognises it.
 EXTRAS = {"api": "starlette", "apprise": "apprise", "postgres": "psycopg"}
 _PIPX_METADATA = "pipx_metadata.json"
+_UNIT_FOLDERS = ("/etc/systemd/system", "~/.config/systemd/user")
 
 
 def main(arguments: list[str]) -> int:
@@ -58,6 +61,7 @@ def main(arguments: list[str]) -> int:
         return 1
     if shutil.which(name) != str(command):
         print(f"Add {command.parent} to the start of your PATH, or type the command's full path.")
+    _warn_about_other_installations(command)
     return 0
 
 
@@ -118,7 +122,26 @@ def _find_environment(command: Path) -> Path:
             f"{command if command.exists() else folder} was not created by bin/install or pipx. Upgrade it"
             " with pip (docs/operators/packages.md), remove it, or choose another --prefix."
         )
+    if folder.exists() and folder.stat().st_uid != os.geteuid():
+        raise BootstrapError(
+            f"{folder} belongs to another user. Run the command as that user, or choose another --prefix."
+        )
     return folder
+
+
+def _warn_about_other_installations(command: Path) -> None:
+    """Name each systemd unit that runs another copy of the program, which a restart would not upgrade."""
+    pattern = re.compile(rf'^ExecStart="?(/.*?/{command.name})"? ', re.MULTILINE)
+    for folder in _UNIT_FOLDERS:
+        for unit in sorted(Path(os.path.expanduser(folder)).glob("*.service")):
+            # Another program's unit may be private, or a broken link.
+            with suppress(OSError):
+                match = pattern.search(unit.read_text(errors="replace"))
+                if match and Path(match[1]).resolve() != command.resolve():
+                    print_progress(
+                        f"Warning: {unit} runs {match[1]}, which was not upgraded. See"
+                        " docs/operators/packages.md."
+                    )
 
 
 def _build(program: str, folder: Path, extras: set[str]) -> None:

@@ -12,6 +12,7 @@ import pytest
 from bin import _bootstrap, _install
 from bin._sbom import parse_lock
 from product import ROOT, VERSION
+from signers.platforms.systemd_quoting import format_exec_start
 
 
 def make_environment(folder, *packages):
@@ -70,6 +71,23 @@ def test_the_users_own_environment_is_never_replaced(existing, quick_build, tmp_
     assert install(tmp_path) == install(existing) == 1
     assert "not created by bin/install or pipx" in capsys.readouterr().err
     assert _install._list_packages(existing) == {"apprise", "own"}
+
+
+def test_another_users_environment_is_never_replaced(existing, quick_build, tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr("os.geteuid", lambda: existing.stat().st_uid + 1)
+    assert install(tmp_path) == 1
+    assert "belongs to another user" in capsys.readouterr().err
+    assert _install._list_packages(existing) == {"apprise", "own"}
+
+
+def test_a_unit_that_runs_another_installation_is_named(existing, quick_build, tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(_install, "_UNIT_FOLDERS", [tmp_path, tmp_path / "missing"])
+    (tmp_path / "broken.service").symlink_to("missing")
+    for name, folder in {"same": existing, "plain": tmp_path / "own", "quoted": tmp_path / "my own"}.items():
+        line = format_exec_start([f"{folder}/bin/quorate-signer", "run"])
+        (tmp_path / f"{name}.service").write_text(f"[Service]\nExecStart={line}\n")
+    assert install(tmp_path) == 0
+    assert re.findall(r"(\w+)\.service runs", capsys.readouterr().err) == ["plain", "quoted"]
 
 
 def test_roots_personal_installation_is_found_outside_path(tmp_path, monkeypatch):
