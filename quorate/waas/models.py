@@ -137,7 +137,7 @@ class ShareSet(models.Model):
     and is empty until they have finished. `until` is when a pending set is abandoned. `activation_token` is
     the user's token that activated the set, and is stored until the wallet signer has seen it. A set
     `is_refilled` if the signer's report has activated it, after a restore of the database. An active set has
-    the expiry of its token in `until`, unless the signer has seen that token in time.
+    `until` while the signer has not confirmed it: from that time, the activation needs a new token.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)

@@ -6,6 +6,7 @@ The signer trusts nothing in the response. It verifies the user's token and ever
 
 import logging
 from base64 import b64decode
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from django.db import IntegrityError
@@ -110,12 +111,7 @@ def store_reports(request: handlers.NodeRequest) -> WalletSignerSync:
         reports = fields.list("reports", max_length=MAX_WALLET_ITEMS)
     last_seen.update_last_seen(node, software)
     if activated:
-        unseen = ShareSet.objects.filter(wallet__user__environment__signer=node).exclude(activation_token="")
-        seen = unseen.filter(certificate_hash__in=[digest.hex() for digest in activated])
-        # The signer also acknowledges a token that has expired. A repeated request then brings a new token.
-        seen.filter(until__gt=timezone.now()).update(until=None)
-        seen.update(activation_token="")
-        pubsub.notify([activation_key(digest.hex()) for digest in activated])
+        _settle_activations(node, activated, is_done=True)
     errors = []
     for position, item in enumerate(reports):
         try:
@@ -155,8 +151,25 @@ def store_wallets(request: handlers.NodeRequest) -> dict[str, Json]:
     return {"total": total, "listings": listings}
 
 
+def _settle_activations(node: Node, digests: Sequence[bytes], *, is_done: bool) -> None:
+    """Stop offering these activations. Unless they are done, the user's next request offers them again."""
+    hashes, now = [digest.hex() for digest in digests], timezone.now()
+    sets = ShareSet.objects.filter(wallet__user__environment__signer=node, certificate_hash__in=hashes)
+    offered = sets.exclude(activation_token="")
+    if is_done:
+        # A signer from before 0.6.0 also acknowledges a token that has expired.
+        offered.filter(until__gt=now).update(activation_token="", until=None)
+    offered.update(activation_token="", until=now)
+    pubsub.notify(map(activation_key, hashes))
+
+
 def _store_report(node: Node, fields: FieldReader) -> None:
-    """Parse one report of a wallet signer, and record that its ceremony was joined, succeeded or failed."""
+    """Store one report: a ceremony was joined, has succeeded or has failed, or an activation has failed."""
+    if fields.has("not_activated"):
+        digest = fields.hex("not_activated", 32)
+        fields.end()
+        _settle_activations(node, [digest], is_done=False)
+        return
     key = parse_id(fields.identifier("ceremony_id"))
     state = fields.text("state", choices=(JOINED, SUCCEEDED, FAILED))
     server_ids = list(fields.texts("server_ids", max_length=100))

@@ -296,14 +296,19 @@ class WalletSigner:
         """Verify the user's activation of a share set, and erase the sets that it replaces (R26)."""
         try:
             wallet = self._store.load(activation.wallet_id)
-            if activation.share_set in wallet.hashes:
-                rules = rules_for(load_rules(self._rules_path), wallet.environment_id)
-                token = verify_token(activation.token, wallet.environment_id, rules, int(time.time()))
-                require_wallet_owner(self._records, activation.wallet_id, token)
-                self._set_active_share_set(activation.wallet_id, activation.share_set)
+            rules = rules_for(load_rules(self._rules_path), wallet.environment_id)
+            token = verify_token(activation.token, wallet.environment_id, rules, int(time.time()))
+            require_wallet_owner(self._records, activation.wallet_id, token)
+            _require_live(wallet, activation.share_set)
+            self._set_active_share_set(activation.wallet_id, activation.share_set)
+        except LockTakenOver:
+            raise
         except NodeError as error:
-            # This is harmless, because the first ceremony that uses the share set also activates it.
-            log.info("event=not_activated wallet=%s code=%s", activation.wallet_id, error.code)
+            log.warning("event=not_activated wallet=%s code=%s", activation.wallet_id, error.code)
+            # A coordinator from before 0.6.0 rejects this report, and repeats the activation until it is
+            # acknowledged. It tells devices nothing about the acknowledgement.
+            if not self._send_sync(0, reports=({"not_activated": activation.share_set},)).has_errors:
+                return
         self._activated.add(activation.share_set)
 
     def _set_active_share_set(self, wallet_id: str, share_set: str) -> list[RoomKey]:

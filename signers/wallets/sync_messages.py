@@ -54,12 +54,14 @@ class Activation(Record):
 class WalletSyncResponse:
     """One response from the coordinator.
 
-    `malformed_ids` lists the IDs of ceremonies whose order this version cannot parse.
+    `malformed_ids` lists the IDs of ceremonies whose order this version cannot parse. `has_errors`
+    means that the coordinator has rejected a report.
     """
 
     requests: tuple[WalletCeremonyRequest | RoomOffer, ...]
     malformed_ids: tuple[str, ...]
     activations: tuple[Activation, ...]
+    has_errors: bool
 
     @classmethod
     def parse(cls, value: Json) -> "WalletSyncResponse":
@@ -71,11 +73,12 @@ class WalletSyncResponse:
         ]
         activated = fields.objects("activations", max_length=MAX_WALLET_ITEMS)
         activations = tuple(map(Activation.from_fields, activated))
-        fields.list("errors", max_length=MAX_WALLET_ITEMS)
+        errors = fields.list("errors", max_length=MAX_WALLET_ITEMS)
         fields.integer("server_time")
         fields.end()
         requests = tuple(entry for entry in parsed if not isinstance(entry, str))
-        return cls(requests, tuple(entry for entry in parsed if isinstance(entry, str)), activations)
+        malformed_ids = tuple(entry for entry in parsed if isinstance(entry, str))
+        return cls(requests, malformed_ids, activations, bool(errors))
 
 
 def _parse_ceremony_request(fields: FieldReader) -> WalletCeremonyRequest | RoomOffer | str:

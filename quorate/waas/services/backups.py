@@ -115,7 +115,7 @@ def register_backups(
             message = f"locations: a share set can have at most {_MAX_STORED} backups"
             raise WalletError(422, "too_many_backups", message)
     share_set.refresh_from_db()
-    if share_set.activation_token and caller.environment.second_store:
+    if (share_set.activation_token or share_set.until) and caller.environment.second_store:
         raise ActivationUnseenError(share_set)
     return share_set, backups
 

@@ -168,6 +168,14 @@ def test_the_signer_confirms_and_refills_the_active_set_under_rules_1(wallet_env
     ShareSet.objects.filter(pk=new_id).update(until=F("activated_at"))
     wallet_env.sync(activated=[each["share_set"] for each in wallet_env.sync()["activations"]])
     assert wallet_env.call(path, {"locations": []}).status == 422
+    (offered,) = wallet_env.sync()["activations"]
+    assert wallet_env.sync(reports=[{"not_activated": offered["share_set"]}])["errors"] == []
+    assert wallet_env.sync()["activations"] == []
+    assert wallet_env.call(path, {"locations": []}).status == 422
+    # The refusal can also arrive while the user's request is still running.
+    ShareSet.objects.filter(pk=new_id).update(activation_token="")
+    assert wallet_env.call(path, {"locations": []}).status == 422
+    ShareSet.objects.filter(pk=new_id).update(activation_token=offered["token"])
     wallet_env.sync(activated=[each["share_set"] for each in wallet_env.sync()["activations"]])
     assert wallet_env.call(path, {"locations": []}).status == 200
     second = report(2)

@@ -15,7 +15,7 @@ from signers.rooms.key_store import RoomKey
 from signers.store.engine.encryption import PASSWORD, UnlockSecret
 from signers.wallets import second_store
 from signers.wallets.second_store import record_name
-from tests.signers.wallets.signer_rig import OldDevice, refusal
+from tests.signers.wallets.signer_rig import OldDevice, refusal, token
 from tests.signers.wallets.state_device import UserWallet, hash_of, id_of
 from verifier import quorate_recover
 
@@ -129,6 +129,35 @@ def test_R26_no_set_is_activated_on_the_disk_alone_beside_a_copied_rival(rig):
         assert refusal(device.run, "sign", rivals[0]) == "second_store_down"
         assert device.run("sign", first)
     assert device.run("sign", rivals[0])
+
+
+def test_R26_a_failed_activation_is_not_acknowledged(rig):
+    wallet = UserWallet(rig)
+    device = OldDevice(rig, wallet)
+    first = device.run("create")
+    chosen, rival = (hash_of(device.held(device.run("refresh", first))) for _ in range(2))
+
+    def activate(share_set, errors=(), **claims):
+        """Return whether the signer reports a failure, and whether it acknowledges the activation."""
+        activation, sent = {"wallet_id": wallet.id, "share_set": share_set, "token": token(**claims)}, []
+
+        def call(path, body, wait_s):
+            offered = [] if sent else [activation]
+            sent.append(body)
+            return {"ceremonies": [], "activations": offered, "errors": list(errors), "server_time": 0}
+
+        rig.call = call
+        for _ in range(2):
+            rig.signer.sync_once(0)
+        return sent[1]["reports"] == [{"not_activated": share_set}], sent[-1]["activated"] == [share_set]
+
+    with rig.store_down():
+        assert activate(chosen) == (True, False)
+    assert activate(chosen, exp=1) == activate(chosen, sub="bob") == (True, False)
+    assert activate(chosen) == (False, True)
+    assert activate(rival) == (True, False)
+    assert activate(rival, errors=["an older coordinator rejects the report"]) == (True, True)
+    assert rig.in_file(wallet).hashes == {chosen}
 
 
 def test_a_hanging_write_that_arrives_late_undoes_no_revocation(rig, wallet, monkeypatch):
