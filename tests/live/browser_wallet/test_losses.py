@@ -7,6 +7,7 @@ import threading
 
 import pytest
 
+from quickstart.private_files import write_atomically
 from tests.live.browser_wallet.parking_signer import method_server
 from tests.live.browser_wallet.project import CHEAP_SCRYPT, add_application
 from tests.live.browser_wallet.servers import Servers
@@ -33,29 +34,40 @@ FAULTS = [
 ]
 
 
-def run_rounds(project, folder, **schedule):
-    with running_wallet_stack(folder) as stack:
-        application = add_application(stack)
-        servers = Servers(stack, makes_backups=OLD_BACKUP in schedule["faults"])
-        with method_server(servers) as control:
-            threading.Thread(target=control.serve_forever, daemon=True).start()
-            urls = {"servers": f"http://127.0.0.1:{control.server_port}", "signer": servers.signer_url}
-            try:
-                project.run(CHEAP_SCRYPT, "losses/main.mjs", **urls, **schedule, **application)
-            finally:
-                control.shutdown()
+@pytest.fixture
+def stack(tmp_path):
+    with running_wallet_stack(tmp_path) as running:
+        yield running
+
+
+def run_rounds(project, stack, application, **schedule):
+    servers = Servers(stack, makes_backups=OLD_BACKUP in schedule["faults"])
+    with method_server(servers) as control:
+        threading.Thread(target=control.serve_forever, daemon=True).start()
+        urls = {"servers": f"http://127.0.0.1:{control.server_port}", "signer": servers.signer_url}
+        try:
+            project.run(CHEAP_SCRYPT, "losses/main.mjs", **urls, **schedule, **application)
+        finally:
+            control.shutdown()
 
 
 @pytest.mark.story
 @pytest.mark.timeout(900)
-def test_every_shown_address_signs_and_no_revoked_device_does(project, tmp_path):
-    run_rounds(project, tmp_path, seed="1", users=4, faults=FAULTS_IN_CI)
+def test_every_shown_address_signs_and_no_revoked_device_does(project, stack):
+    application, rules = add_application(stack), stack.folder / "wallets" / "wallets.toml"
+    # The signer starts like an existing set-up, which is possible only until it has copied a wallet.
+    text = rules.read_text()
+    write_atomically(rules, text.replace("second_store", "# second_store"))
+    project.run(CHEAP_SCRYPT, "no_second_store.mjs", **application)
+    write_atomically(rules, text)
+    run_rounds(project, stack, application, seed="1", users=4, faults=FAULTS_IN_CI)
 
 
 @pytest.mark.campaign
 @pytest.mark.timeout(0)
-def test_the_same_after_every_fault_in_a_random_order(project, tmp_path):
+def test_the_same_after_every_fault_in_a_random_order(project, stack):
     seed = os.environ.get("WALLET_SEED") or secrets.token_hex(4)
     faults = FAULTS * int(os.environ.get("WALLET_REPEATS", "3"))
     random.Random(seed).shuffle(faults)
-    run_rounds(project, tmp_path, seed=seed, users=int(os.environ.get("WALLET_USERS", "8")), faults=faults)
+    users = int(os.environ.get("WALLET_USERS", "8"))
+    run_rounds(project, stack, add_application(stack), seed=seed, users=users, faults=faults)

@@ -6,11 +6,11 @@ import type { Chain, WalletInfo } from "../types.js";
 import type { Call } from "../wallets/call.js";
 import { describe } from "../wallets/chains.js";
 import { hashOf, type WalletRecord } from "../wallets/records.js";
-import { openBackups } from "../wallets/restore.js";
+import { openBackups, restore } from "../wallets/restore.js";
 import type { Terms } from "../wire/wallet_state.js";
 import { currentSecret, openBackup, syncFiles } from "./backup_files.js";
 import { addDevice, changeBackup, establish, refreshDevice, revoke } from "./changes.js";
-import { findRecord, recordFor, rootKeyOf, type StateRecord, usableDevice } from "./records.js";
+import { fileHash, findRecord, recordFor, rootKeyOf, type StateRecord, stateOf, usableDevice } from "./records.js";
 import { fetchStatus, retrying } from "./room.js";
 
 /** A device that has its share waits only this long for the signer's state. */
@@ -58,6 +58,7 @@ export function openWallet(call: Call, chain: Chain, terms: Terms, files?: strin
 
 const impatient = (call: Call) => AbortSignal.any([call.signal, AbortSignal.timeout(STATUS_PATIENCE_MS)]);
 const isFatal = (error: unknown) => ["cancelled", "storage_failed"].includes(toWalletError(error).code);
+const lacksStore = (error: unknown) => toWalletError(error).reason === "second_store_down";
 
 /** Return whether a step has succeeded. The wallet opens without it, and the next page load repeats it. */
 const tolerate = (step: Promise<unknown>) =>
@@ -116,6 +117,8 @@ async function openRules1(call: Call, wallet: WalletRecord, terms: Terms): Promi
     // A rules-1 record names no issuer, so it can be the wallet of another issuer's user with this subject.
     const isForeign = toWalletError(error).reason === "wallet_not_found";
     if (isFatal(error) || isForeign || !rules1Wallets(call).includes(wallet)) throw error;
+    // An interrupted restore must finish, because its share alone may not sign.
+    if (wallet.isRestored && lacksStore(error)) return undefined;
     const fallback = describe(wallet, at(wallet.sets, 0));
     if (error instanceof SecretNeeded) throw new SecretNeeded({ ...error.request, fallback });
     return fallback;
@@ -128,8 +131,13 @@ export async function restoreFirst(call: Call, records: StateRecord[], terms: Te
   for (const record of records) {
     try {
       const { held } = await fetchStatus(call, record);
-      if (record.state) await addDevice(call, record, terms.label, files);
-      else await establish(call, record, terms, await openRules1Backup(call, record, held, files));
+      if (record.state) {
+        refuseUnusedCode(call, record);
+        await addDevice(call, record, terms.label, files);
+      } else {
+        const unmoved = await restoreRules1(call, record, terms, held, files);
+        if (unmoved) return describe(unmoved, at(unmoved.sets, 0));
+      }
     } catch (error) {
       if (!["wrong_password", "bad_backup"].includes(toWalletError(error).code)) throw error;
       failures.push(error);
@@ -142,8 +150,19 @@ export async function restoreFirst(call: Call, records: StateRecord[], terms: Te
   throw failures[0];
 }
 
-async function openRules1Backup(call: Call, { id, chain }: StateRecord, held: string[], files?: string[]) {
-  const { opened, failure } = await openBackups(call, id, currentSecret(call), files);
+/** A synced passkey would open the existing backup, and leave the user with a code that opens nothing. */
+function refuseUnusedCode(call: Call, record: StateRecord): void {
+  const file = call.secrets.next?.passkeyFile;
+  if (file && !stateOf(record)?.backup_files.includes(fileHash(file))) {
+    const message = "The wallet already has a backup. Discard the new code, keep the earlier secret, and retry.";
+    throw new WalletError("refused", message, "code_unused");
+  }
+}
+
+/** Move a wallet from its backup. If the signer has no second store, restore it under rules 1 and return it. */
+async function restoreRules1(call: Call, record: StateRecord, terms: Terms, held: string[], files?: string[]) {
+  const backups = await openBackups(call, record.id, currentSecret(call), files);
+  const [{ id, chain }, { opened, failure }] = [record, backups];
   const source = heldSet(opened, held);
   if (!source) throw failure;
   const stored = call.wallets.find((wallet) => wallet.id === id)?.sets ?? [];
@@ -153,5 +172,7 @@ async function openRules1Backup(call: Call, { id, chain }: StateRecord, held: st
   ) {
     throw new WalletError("bad_backup", "The backup is of another chain's wallet, or of another key.");
   }
-  return source;
+  return establish(call, record, terms, source).catch((error) =>
+    lacksStore(error) ? restore(call, backups) : Promise.reject(error),
+  );
 }

@@ -47,7 +47,7 @@ import {
   type Payload,
 } from "./chains.js";
 import type { WalletRecord } from "./records.js";
-import { restore } from "./restore.js";
+import { openBackups, restore } from "./restore.js";
 import { create, refresh } from "./share_change.js";
 import { exportPrivateKey, sign } from "./signing.js";
 
@@ -224,7 +224,7 @@ export const OPERATIONS = {
     const terms = deviceTerms(options);
     const record = (await findRules2(call, walletId)) ?? (await discoverRules2(call, walletId));
     if (record) return retrying(call, () => restoreFirst(call, [record], terms, files));
-    return describeRules1(await restore(call, walletId, currentSecret(call), files));
+    return describeRules1(await restore(call, await openBackups(call, walletId, currentSecret(call), files)));
   }),
 
   upgrade: asking(async (call, id: string, options: DeviceOptions) => {

@@ -9,8 +9,9 @@ import type { Call } from "./call.js";
 import { hashOf, statementOf, type WalletRecord } from "./records.js";
 import { listBackups, refresh } from "./share_change.js";
 
-export async function restore(call: Call, walletId: string, password: string, files?: string[]) {
-  const { opened, failure } = await openBackups(call, walletId, password, files);
+type OpenedBackups = Awaited<ReturnType<typeof openBackups>>;
+
+export async function restore(call: Call, { walletId, password, opened, failure }: OpenedBackups) {
   // Anybody who knows the password can write a backup. A wallet that is new to this device therefore stays in
   // memory until the refresh has shown that the pinned wallet signer has the other share.
   const wallet = call.wallets.find(({ id }) => id === walletId) ?? at(opened, 0);
@@ -47,7 +48,7 @@ export async function openBackups(call: Call, walletId: string, password: string
     }
   }
   if (!opened.length) throw failure;
-  return { opened, failure };
+  return { walletId, password, opened, failure };
 }
 
 /** Add a restored set. An old backup must neither remove a newer share nor lift a ban. */

@@ -119,3 +119,19 @@ test("an older state, or the state of another key, erases nothing", async () => 
   await assert.rejects(copied.listDevices(), { reason: "wallet_ambiguous" });
   assert.equal((await copy.records()).length, 1);
 });
+
+test("a user is told if the code that was just shown belongs to no backup", async (context) => {
+  const credential = {
+    rawId: new Uint8Array(16),
+    getClientExtensionResults: () => ({ prf: { results: { first: new Uint8Array(32) } } }),
+  };
+  globalThis.PublicKeyCredential = {};
+  navigator.credentials = { create: async () => credential, get: async () => credential };
+  context.after(() => delete globalThis.PublicKeyCredential);
+  const laptop = device();
+  const openOn = (client, showCode) =>
+    client.openWallet({ chain, passkey: { userName: "alice", rpId: "shop.example", showCode } });
+  const openOnPhone = () => openOn(device({ user: laptop.user }), () => {});
+  await assert.rejects(openOn(laptop, openOnPhone), { reason: "code_unused" });
+  await (await openOn(laptop, assert.fail)).signMessage("hello");
+});
