@@ -23,6 +23,12 @@ _ROSTER_SQL = """SELECT size, name FROM relay_room LEFT JOIN relay_party ON room
     WHERE relay_room.id = %s AND expires_at > %s"""
 _MESSAGES_SQL = """SELECT type, sender, envelope FROM relay_message
     WHERE room_id = %s AND recipient IN (0, %s) AND sender <> %s AND (round = %s OR type = %s)"""
+_JOIN_SQL = """UPDATE relay_room SET joined = joined + 1,
+    expires_at = CASE WHEN joined + 1 = size THEN %s ELSE expires_at END WHERE joined < size AND id = %s"""
+_STORE_SQL = """INSERT INTO relay_message (type, round, sender, recipient, envelope, room_id)
+    VALUES (%s, %s, %s, %s, %s, %s) ON CONFLICT DO NOTHING"""
+_COUNT_BYTES_SQL = """UPDATE relay_room SET stored_bytes = stored_bytes + %s
+    WHERE stored_bytes <= %s AND id = %s"""
 
 
 @dataclass(frozen=True)
@@ -45,7 +51,8 @@ def create_room(*, size: int) -> Room:
         raise RelayError(400, "bad_size", f"a room must have 1 to {MAX_PARTICIPANTS} parties")
     now = timezone.now()
     expired = Room.objects.filter(expires_at__lt=now).values_list("pk", flat=True)[:_PRUNE_BATCH_SIZE]
-    Room.objects.filter(pk__in=list(expired)).delete()
+    if expired:
+        Room.objects.filter(pk__in=list(expired)).delete()
     return Room.objects.create(size=size, expires_at=now + timedelta(seconds=app_settings.ROOM_JOIN_S))
 
 
@@ -91,16 +98,19 @@ def join_and_submit(*, room_id: UUID, request: RoomRequest) -> RoomPollResult:
     `_store_envelope`.
     """
     size, parties = _read_roster(room_id)
-    if request.party not in parties:
-        _join(room_id, size, request.party)
-        size, parties = _read_roster(room_id)
-    if request.envelopes:
-        if len(parties) != size:
-            raise RelayError(
-                409, "room_not_full", "the room accepts messages only after all parties have joined"
-            )
-        for data in request.envelopes:
-            _store_envelope(room_id, parties, request.party, data)
+    is_new = request.party not in parties
+    if is_new or request.envelopes:
+        # One commit and one wake-up serve the whole request.
+        with transaction.atomic():
+            if is_new:
+                join(room_id=room_id, size=size, name=request.party)
+                size, parties = _read_roster(room_id)
+            if len(parties) == size:
+                for data in request.envelopes:
+                    _store_envelope(room_id, parties, request.party, data)
+                pubsub.notify([room_key(room_id)])
+    if request.envelopes and len(parties) != size:
+        raise RelayError(409, "room_not_full", "the room accepts messages only after all parties have joined")
     return _poll_result(room_id, request, size, parties)
 
 
@@ -140,6 +150,13 @@ def _select(sql: str, room_id: UUID, *values: Any) -> list[Any]:
         return list(cursor.fetchall())
 
 
+def _write(sql: str, room_id: UUID, *values: Any) -> bool:
+    """Run a statement whose last parameter is the room's id, and return whether it has changed a row."""
+    with connection.cursor() as cursor:
+        cursor.execute(sql, (*values, room_id.hex))
+        return bool(cursor.rowcount)
+
+
 def _read_roster(room_id: UUID) -> tuple[int, tuple[str, ...]]:
     """Return the room's size and its sorted party ids. Raises `RelayError` with the code unknown_room."""
     rows = _select(_ROSTER_SQL, room_id, connection.ops.adapt_datetimefield_value(timezone.now()))
@@ -149,20 +166,16 @@ def _read_roster(room_id: UUID) -> tuple[int, tuple[str, ...]]:
     return rows[0][0], tuple(sorted(name for _, name in rows if name))
 
 
-def _join(room_id: UUID, size: int, name: str) -> None:
+def join(*, room_id: UUID, size: int, name: str) -> None:
     """Add the party `name` to the room. Raises `RelayError` with the code room_full."""
-    rooms = Room.objects.filter(pk=room_id)
+    # A full room lives longer, so that a party that crashes can still fetch the messages that it missed.
+    kept_until = timezone.now() + timedelta(seconds=app_settings.ROOM_KEPT_S)
     try:
         with transaction.atomic():
             # This compare-and-swap ensures that only one party gets the last place.
-            if not rooms.filter(joined__lt=F("size")).update(joined=F("joined") + 1):
+            if not _write(_JOIN_SQL, room_id, connection.ops.adapt_datetimefield_value(kept_until)):
                 raise RelayError(409, "room_full", f"the room is full: all {size} parties have joined")
             Party.objects.create(room_id=room_id, name=name)
-            # A full room lives longer, so that a party that crashes can still fetch the messages that it
-            # missed.
-            expires_at = timezone.now() + timedelta(seconds=app_settings.ROOM_KEPT_S)
-            if rooms.filter(joined=F("size")).update(expires_at=expires_at):
-                pubsub.notify([room_key(room_id)])
     except IntegrityError:
         pass  # The same party joined in a concurrent request.
 
@@ -187,21 +200,15 @@ def _store_envelope(room_id: UUID, parties: tuple[str, ...], name: str, data: by
     if not envelope.verify(parse_party_id(name)[0]):
         raise RelayError(400, "bad_signature", "the envelope is not signed by this party")
     kind, round, sender, recipient = envelope.slot
-    slot = {"type": kind, "round": round, "sender": sender, "recipient": recipient}
-    try:
-        with transaction.atomic():
-            Message.objects.create(room_id=room_id, **slot, envelope=data)
-            max_stored_bytes = app_settings.ROOM_BYTES - len(data)
-            rooms = Room.objects.filter(pk=room_id, stored_bytes__lte=max_stored_bytes)
-            if not rooms.update(stored_bytes=F("stored_bytes") + len(data)):
-                raise RelayError(
-                    413, "room_overflows", "the messages in the room would exceed its size limit"
-                )
-            pubsub.notify([room_key(room_id)])
-    except IntegrityError:
-        if bytes(Message.objects.get(room_id=room_id, **slot).envelope) != data:
+    if not _write(_STORE_SQL, room_id, *envelope.slot, data):
+        stored = Message.objects.get(
+            room_id=room_id, type=kind, round=round, sender=sender, recipient=recipient
+        )
+        if bytes(stored.envelope) != data:
             raise RelayError(
                 409,
                 "slot_taken",
                 "a different message was already sent in this slot; use a new room for each ceremony",
-            ) from None
+            )
+    elif not _write(_COUNT_BYTES_SQL, room_id, len(data), app_settings.ROOM_BYTES - len(data)):
+        raise RelayError(413, "room_overflows", "the messages in the room would exceed its size limit")

@@ -60,11 +60,13 @@ class RoomChannel(SessionChannel):
         envelopes: tuple[bytes, ...],
         on_poll: Callable[[], None] | None = None,
         senders: Collection[str] = (),
+        polled: RoomResponse | None = None,
     ) -> dict[int, bytes]:
         """Send this party's envelopes for a round, and return every other party's body by position.
 
         `on_poll` is called periodically during the wait, and can end it by raising an exception. With
-        `senders`, the wait ends as soon as the parties with these IDs have sent their messages.
+        `senders`, the wait ends as soon as the parties with these IDs have sent their messages. A party that
+        sends nothing can pass a response that it has already `polled`.
 
         Raises CeremonyFailed with the code `timed_out`, `peer_left` (with that party's reason),
         `disagreement` (a party runs a different session), `relay_cheats`, `equivocation` or `bad_sealing`.
@@ -92,9 +94,10 @@ class RoomChannel(SessionChannel):
                     )
             return awaited <= received.keys()
 
-        self._connection.send_and_wait(
-            room_round, envelopes, is_complete, f"not all messages of round {round} arrived", on_poll
-        )
+        if polled is None or not is_complete(polled):
+            self._connection.send_and_wait(
+                room_round, envelopes, is_complete, f"not all messages of round {round} arrived", on_poll
+            )
         return {position: self._decrypt_body(envelope) for position, envelope in received.items()}
 
     def has_peer_started(self) -> bool:

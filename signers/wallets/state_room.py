@@ -43,7 +43,7 @@ from signers.wallets.wallet_shares import wait_for_user
 from wire.codec.canonical_json import CanonicalError, canonical_bytes
 from wire.codec.fields import WireError
 from wire.wallets import wallet_state
-from wire.wallets.room import RoomRequest, parse_party_id
+from wire.wallets.room import parse_party_id
 from wire.wallets.wallet_order import DOMAIN
 from wire.wallets.wallet_state import (
     BACKUP,
@@ -106,20 +106,21 @@ class StateRoom:
         self._proved_backup = ""
 
     def run(self, relay: Relay, timeout_s: float, announce: Callable[[], object]) -> None:
-        """Join the room, `announce` the hello, and serve the device. Raises RoomEmpty or `NodeError`."""
+        """Let `announce` report the hello, and serve the device. Raises RoomEmpty or `NodeError`."""
         room_id, party = self._opening.room_id, self._party
-        relay.poll_room(room_id, RoomRequest(party.name, party.ticket(room_id), -1))
         announce()
-        roster = wait_for_user(relay, room_id, party)
-        if len(roster) != 2:
-            raise CeremonyFailed(RELAY_CHEATS, "the room is not for two parties")
+        joined = wait_for_user(relay, room_id, party, wallet_state.ROUND_ORDER)
+        roster = joined.parties
+        if len(roster) != 2 or party.name not in roster:
+            raise CeremonyFailed(RELAY_CHEATS, "the room is not for this party and one other")
         # Any party is accepted, because only the proof gives authority.
         (self._peer,) = set(roster) - {party.name}
         self._connection = RoomConnection(relay, room_id, party, time.monotonic() + timeout_s)
         channel_id = wallet_state.channel_id(self.hello, self._peer)
         self._channel = RoomChannel(self._connection, roster, channel_id, wallet_state.PROTOCOL)
         try:
-            self._serve()
+            (order,) = self._channel.exchange(wallet_state.ROUND_ORDER, (), polled=joined).values()
+            self._serve(self._admit(order))
         except LockTakenOver:
             raise
         except (NodeError, MPCError) as error:
@@ -131,8 +132,7 @@ class StateRoom:
         self._channel.send_abort(0, failure)
         raise failure
 
-    def _serve(self) -> None:
-        key = self._admit(self._receive(wallet_state.ROUND_ORDER))
+    def _serve(self, key: StoredKey | None) -> None:
         held = HeldSet(RoomParty(key.party), KeyShare.parse(key.share)) if key else None
         if key and held and self._operation is Operation.SIGN:
             self._sign(key, held)

@@ -28,7 +28,7 @@ from signers.rooms.pre_dealing import open_introduction
 from signers.rooms.relay_client import Relay, RoomConnection
 from signers.rooms.room_channel import RoomChannel
 from signers.threads import run_concurrently
-from wire.wallets.room import RoomRequest
+from wire.wallets.room import RoomRequest, RoomResponse
 from wire.wallets.room_session import is_bound_to_room
 from wire.wallets.wallet_order import EMPTY_ROOM_S, ROLE, RoomInvitation, WalletOperation, WalletOrder
 
@@ -274,15 +274,19 @@ class WalletShares:
         return [key for key in keys if (key.key_id if key.share else key.source) not in kept_ids]
 
 
-def wait_for_user(relay: Relay, room_id: str, party: RoomParty) -> tuple[str, ...]:
-    """Wait for a room to fill, and return its parties. Raises RoomEmpty or CeremonyFailed.
+def wait_for_user(relay: Relay, room_id: str, party: RoomParty, round: int = -1) -> RoomResponse:
+    """Wait for a room to fill, and return it with any messages of `round`.
 
     Only a few rooms are watched for longer than some seconds, so absent users cannot occupy the signer.
+    Raises RoomEmpty or CeremonyFailed.
     """
 
-    def join(seconds: float) -> tuple[str, ...]:
+    def join(seconds: float) -> RoomResponse:
+        connection = RoomConnection(relay, room_id, party, time.monotonic() + seconds)
         try:
-            return RoomConnection(relay, room_id, party, time.monotonic() + seconds).join()
+            return connection.send_and_wait(
+                round, (), lambda room: len(room.parties) == room.size, "no user joined"
+            )
         except CeremonyFailed as error:
             raise (RoomEmpty() if error.code == TIMED_OUT else error) from None
 

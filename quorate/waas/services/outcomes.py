@@ -60,6 +60,9 @@ def _open(ceremony: Ceremony, purpose: str, **fields: Any) -> None:
             if not waiting.update(state=CeremonyState.OPEN, **fields):
                 return
             relay.set_room_purpose(room_id=ceremony.room_id, size=ceremony.room_size, purpose=purpose)
+            if "hello" in fields:
+                # Under rules 2, the hello also joins the signer's party, which saves the signer a request.
+                relay.join(room_id=ceremony.room_id, size=ceremony.room_size, name=fields["server_ids"][0])
             pubsub.notify([ceremony_key(ceremony)])
     except RelayError as error:
         # The client supplied a room that does not fit this ceremony.

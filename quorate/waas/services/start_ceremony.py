@@ -341,6 +341,8 @@ def _check_open_ceremony_limits(caller: WalletCaller) -> None:
     running = Ceremony.objects.filter(
         signer=signer, state__in=RUNNING_STATES, expires_at__gt=db_clock.now_for_write()
     )
+    if running.count() < min(app_settings.WALLET_CEREMONIES, app_settings.ENVIRONMENT_CEREMONIES):
+        return
     for scope, ceremonies, limit in (
         ("user", running.filter(wallet__in=caller_wallets(caller)), app_settings.WALLET_CEREMONIES),
         (

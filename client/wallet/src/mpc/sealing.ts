@@ -3,11 +3,12 @@ import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { x25519 } from "@noble/curves/ed25519.js";
 import { hkdf } from "@noble/hashes/hkdf.js";
 import { sha256 } from "@noble/hashes/sha2.js";
+import { memoized } from "./collections.js";
 import { type Bytes, concat, encodeFields } from "./encoding.js";
 import { attempt, EncodingError } from "./errors.js";
 
 export const OVERHEAD = 32 + 16;
-export const publicKey = (privateKey: Bytes): Bytes => x25519.getPublicKey(privateKey);
+export const publicKey = memoized((privateKey: Bytes): Bytes => x25519.getPublicKey(privateKey));
 /** Return the cipher of a key that encrypts only one message, so that the nonce can be zero. */
 export const singleUseCipher = (key: Bytes, context: Bytes) =>
   chacha20poly1305(key, new Uint8Array(12), context);

@@ -4,7 +4,7 @@ import type { OtSenderSeeds } from "./base_ot.js";
 import { bitAt, xor } from "./bits.js";
 import { at, range } from "./collections.js";
 import { SECP256K1 } from "./curves.js";
-import { type Bytes, concat, encodeFields, equal, split, u16, u32 } from "./encoding.js";
+import { type Bytes, concat, encodeFields, equal, u16, u32 } from "./encoding.js";
 import { BannedParticipant } from "./errors.js";
 import { type Extension, MASK_SIZE, request } from "./ot_extension.js";
 import type { Random } from "./protocol.js";
@@ -12,7 +12,15 @@ import type { OtContext } from "./transfer.js";
 
 const PAD_SIZE = 96;
 const { decodeInt, encodeInt, scalarSum } = SECP256K1;
-const scalars = (data: Bytes) => split(data, 32).map(decodeInt);
+
+/** Decode a list of scalars. A signature has over 5,000, for which `decodeInt` would build hex strings. */
+function scalars(data: Bytes): bigint[] {
+  const view = new DataView(data.buffer, data.byteOffset, data.length);
+  const half = (start: number) => (view.getBigUint64(start) << 64n) | view.getBigUint64(start + 8);
+  const values = [];
+  for (let start = 0; start < data.length; start += 32) values.push((half(start) << 128n) | half(start + 16));
+  return values;
+}
 
 /** The multiplication of one protocol version. With `bound`, the challenge covers Bob's whole request. */
 export class Products {

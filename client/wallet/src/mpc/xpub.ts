@@ -3,6 +3,7 @@ import { hmac } from "@noble/hashes/hmac.js";
 import { sha256, sha512 } from "@noble/hashes/sha2.js";
 import { createBase58check } from "@scure/base";
 import type { CurveResult } from "./certificate.js";
+import { memoized } from "./collections.js";
 import { type Curve, SECP256K1 } from "./curves.js";
 import { type Bytes, concat, u8, u32 } from "./encoding.js";
 import { requireParameter } from "./errors.js";
@@ -26,7 +27,16 @@ function childTweak(curve: Curve, key: Bytes, chainCode: Bytes, step: number): [
 }
 
 /** Return the key at `path`, and the offset that turns each share of the root key into a share of it. */
-export function derive({ curve, rootKey, chainCode }: CurveResult, path: number[]) {
+export function derive(root: CurveResult, path: number[]) {
+  const children = childrenOf(root);
+  const child = children.get(path.join()) ?? computeChild(root, path);
+  children.set(path.join(), child);
+  return child;
+}
+
+const childrenOf = memoized((_root: CurveResult) => new Map<string, ReturnType<typeof computeChild>>());
+
+function computeChild({ curve, rootKey, chainCode }: CurveResult, path: number[]) {
   let child = { key: rootKey, offset: 0n, chainCode };
   for (const step of path) {
     const [tweak, nextCode] = childTweak(curve, child.key.toBytes(), child.chainCode, step);

@@ -10,7 +10,15 @@ import { openBackups, restore } from "../wallets/restore.js";
 import type { Terms } from "../wire/wallet_state.js";
 import { currentSecret, openBackup, syncFiles } from "./backup_files.js";
 import { addDevice, changeBackup, establish, refreshDevice, revoke } from "./changes.js";
-import { fileHash, findRecord, recordFor, rootKeyOf, type StateRecord, stateOf, usableDevice } from "./records.js";
+import {
+  fileHash,
+  findRecord,
+  recordFor,
+  rootKeyOf,
+  type StateRecord,
+  stateOf,
+  usableDevice,
+} from "./records.js";
 import { fetchStatus, retrying } from "./room.js";
 
 /** A device that has its share waits only this long for the signer's state. */
@@ -154,13 +162,20 @@ export async function restoreFirst(call: Call, records: StateRecord[], terms: Te
 function refuseUnusedCode(call: Call, record: StateRecord): void {
   const file = call.secrets.next?.passkeyFile;
   if (file && !stateOf(record)?.backup_files.includes(fileHash(file))) {
-    const message = "The wallet already has a backup. Discard the new code, keep the earlier secret, and retry.";
+    const message =
+      "The wallet already has a backup. Discard the new code, keep the earlier secret, and retry.";
     throw new WalletError("refused", message, "code_unused");
   }
 }
 
 /** Move a wallet from its backup. If the signer has no second store, restore it under rules 1 and return it. */
-async function restoreRules1(call: Call, record: StateRecord, terms: Terms, held: string[], files?: string[]) {
+async function restoreRules1(
+  call: Call,
+  record: StateRecord,
+  terms: Terms,
+  held: string[],
+  files?: string[],
+) {
   const backups = await openBackups(call, record.id, currentSecret(call), files);
   const [{ id, chain }, { opened, failure }] = [record, backups];
   const source = heldSet(opened, held);

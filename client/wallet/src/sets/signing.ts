@@ -3,7 +3,7 @@ import { randomBytes } from "@noble/hashes/utils.js";
 import { WalletError } from "../errors.js";
 import { certificateHash } from "../mpc/certificate.js";
 import { at } from "../mpc/collections.js";
-import { BannedParticipant } from "../mpc/errors.js";
+import { attempt, BannedParticipant } from "../mpc/errors.js";
 import { openExport, sealShares } from "../mpc/export.js";
 import { start } from "../mpc/schemes.js";
 import { SIGN_ECDSA, type Signature } from "../mpc/signing.js";
@@ -13,13 +13,18 @@ import type { Call } from "../wallets/call.js";
 import { CHAINS, formatPrivateKey, type Payload, walletKey } from "../wallets/chains.js";
 import { shareOf } from "../wallets/records.js";
 import { openIfGuarded, refreshDevice } from "./changes.js";
-import type { StateRecord, UserSet } from "./records.js";
+import { type StateRecord, type UserSet, usableDevice } from "./records.js";
 import { asDevice, type Room, startSession, stateChanged } from "./room.js";
 
 const SIGNER = 2;
+const REQUEST_LEAVES_MS = 10;
 
 export function signAsDevice(call: Call, record: StateRecord, payload: Payload): Promise<Signature> {
   let hasRefreshed = false;
+  // These results are cached, so the device computes them while it waits for the signer's hello.
+  const own = usableDevice(record)?.set;
+  const prepare = () => own && [walletKey(record.chain, shareOf(own).statement), roomParty(own.party)];
+  setTimeout(() => attempt(prepare), REQUEST_LEAVES_MS);
   return asDevice(call, record, "sign", async (room, { set, hash }) => {
     // An automatic refresh would give a cheating signer any number of tries (R31).
     const reason = set.banned ? "banned_peer" : record.stale.includes(hash) && "restored";
@@ -68,7 +73,8 @@ async function runSigning(
       throw error;
     } finally {
       // Passed checks are stored too, so that a failed write tells a cheating peer nothing (R31).
-      if (protocol === SIGN_ECDSA) await call.saveRecord(record);
+      // The last round uses no pairwise secret.
+      if (protocol === SIGN_ECDSA && round < 3) await call.saveRecord(record);
     }
   }
   return at(step.value, 0);

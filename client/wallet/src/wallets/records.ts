@@ -48,11 +48,11 @@ const parsed = memoized(parseCertificate);
 export const statementOf = (set: ShareSet) => parsed(set.certificate).statement;
 export const hashOf = (set: ShareSet) => toHex(certificateHash(statementOf(set)));
 
-export function shareOf(set: ShareSet): KeyShare {
+export const shareOf = memoized((set: ShareSet): KeyShare => {
   const share = { index: set.index, statement: statementOf(set), secretShares: [set.secretShare] };
   if (!matchesStatement(share)) throw new WalletError("storage_failed", "The stored share is invalid.");
   return share;
-}
+});
 
 /** Keep only the set that the wallet signer has just used, and later epochs, as the signer does (R26). */
 export function eraseSuperseded(wallet: WalletRecord, usedHash: string): void {
