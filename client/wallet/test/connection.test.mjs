@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { connect } from "quorate-wallet";
 import { internal } from "./internals.mjs";
 
@@ -39,6 +40,25 @@ test("the worker starts at the first call, again after a failure, and never afte
   client.close();
   await assert.rejects(client.listWallets(), { code: "cancelled" });
   assert.deepEqual(log, ["start", "stop", "start", "stop"]);
+});
+
+test("a second tab opens no wallet while the first tab asks its user", async (context) => {
+  globalThis.isSecureContext = true;
+  context.after(() => delete globalThis.isSecureContext);
+  const log = [];
+  function openTab(name) {
+    const results = [{ need: "next" }, {}];
+    class Worker extends EventTarget {
+      postMessage({ id }) {
+        log.push(name);
+        queueMicrotask(() => this.onmessage({ data: { id, result: results.shift() } }));
+      }
+    }
+    const password = () => setImmediate("correct horse battery");
+    return connect({ ...options, worker: () => new Worker() }).openWallet({ chain: "evm", password });
+  }
+  await Promise.all(["first", "second"].map(openTab));
+  assert.deepEqual(log, ["first", "first", "second", "second"]);
 });
 
 /** Request a room. Return the outcome, and how many tokens and idempotency keys the coordinator saw. */

@@ -15,14 +15,31 @@ from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.errors import EncodingError, InvalidCertificate, ProtocolAbort
 from mpc.session import IMPORT
-from mpc.signing import SIGN_BIP340, SIGN_ED25519
+from mpc.signing import SIGN_BIP340, SIGN_ECDSA_1, SIGN_ED25519
 from mpc.vole import Products
 
 RECORDS = []
+MOSTLY_HONEST = ("_end_to_end", "_epochs", "_resume", "_secrets")
 
 
 def pytest_addoption(parser):
     parser.addoption("--attacks", type=Path)
+    parser.addoption("--sample", action="store_true", help="skip further victims and parameter combinations")
+
+
+def pytest_collection_modifyitems(config, items):
+    """For a sample, keep a case only if one of its parameters has a value that its test has not had yet."""
+    seen = set()
+
+    def is_new(item):
+        parameters = item.callspec.params.items() if hasattr(item, "callspec") else [None]
+        values = {(item.function, repr(each)) for each in parameters} - seen
+        seen.update(values)
+        return values and not item.path.stem.endswith(MOSTLY_HONEST)
+
+    if config.option.sample:
+        # The wallet never signs with the old ECDSA.
+        items[:] = [item for item in items if SIGN_ECDSA_1 not in item.name and is_new(item)]
 
 
 def pytest_configure():
@@ -35,7 +52,8 @@ def pytest_configure():
 
 
 def pytest_unconfigure(config):
-    config.option.attacks.write_text("\n".join(RECORDS))
+    records = dict(RECORDS).items() if config.option.sample else RECORDS
+    config.option.attacks.write_text("\n".join(line for _, line in records))
 
 
 def wrap(owner, name, wrapper):
@@ -48,7 +66,8 @@ def record(kind, inputs, **verdict):
         return {"hex": value.hex()} if isinstance(value, bytes) else vars(value)
 
     test = os.environ["PYTEST_CURRENT_TEST"]
-    RECORDS.append(json.dumps({"kind": kind, "test": test, **inputs, "verdict": verdict}, default=encode))
+    line = json.dumps({"kind": kind, "test": test, **inputs, "verdict": verdict}, default=encode)
+    RECORDS.append(((test, kind, verdict.get("code")), line))
 
 
 @contextmanager

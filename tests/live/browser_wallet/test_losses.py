@@ -53,6 +53,7 @@ def run_rounds(project, stack, application, **schedule):
 
 @pytest.mark.story
 @pytest.mark.timeout(900)
+@pytest.mark.security
 def test_every_shown_address_signs_and_no_revoked_device_does(project, stack):
     application, rules = add_application(stack), stack.folder / "wallets" / "wallets.toml"
     # The signer starts like an existing set-up, which is possible only until it has copied a wallet.

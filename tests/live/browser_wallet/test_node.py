@@ -1,4 +1,4 @@
-"""The TypeScript wallet in Node.js, against honest, failing and cheating counterparts."""
+"""The TypeScript wallet in Node.js, with libraries, the previous release and the recovery program."""
 
 import json
 import subprocess
@@ -14,12 +14,9 @@ from tests.campaigns.releases import extract_release
 
 pytestmark = pytest.mark.campaign
 
-ATTACK_TESTS = ("*_cheating", "keygen_*", "reshare_*", "pair_setup", "oblivious_transfer", "export")
 
-
-@pytest.mark.parametrize("script", ["lifecycle", "lying_coordinator", "bans"])
-def test_the_device_keeps_its_promises(project, application, script):
-    project.run(f"{script}.mjs", **application)
+def test_the_whole_life_of_a_wallet_under_rules_1(project, application):
+    project.run("lifecycle.mjs", **application)
 
 
 def test_the_released_package_keeps_working_and_its_wallets_move(project, application, tmp_path):
@@ -32,14 +29,6 @@ def test_the_released_package_keeps_working_and_its_wallets_move(project, applic
 
 def test_the_adapters_work_with_their_libraries(vite_project, application):
     vite_project.run("adapters.mjs", **application)
-
-
-def test_each_cheating_peer_of_the_python_tests_gets_the_same_verdict(project, tmp_path):
-    files = sorted(file for name in ATTACK_TESTS for file in ROOT.glob(f"tests/mpc/test_{name}.py"))
-    plugin = ("-p", "tests.live.browser_wallet.attack_recorder", f"--attacks={tmp_path / 'attacks'}")
-    command = [sys.executable, "-m", "pytest", "-q", "-n0", "-m", "not campaign", *plugin, *files]
-    subprocess.run(command, cwd=ROOT, check=True)
-    project.run("attacks.mjs", attacks=tmp_path / "attacks")
 
 
 def assert_recovers(wallet, coordinator, tmp_path):

@@ -107,6 +107,7 @@ def test_only_a_newer_state_of_the_environments_signer_is_copied(wallet_env, mon
     ]
 
 
+@pytest.mark.security
 def test_a_hello_refills_a_wallet_whose_sets_dynamics_requests_then_select(wallet_env):
     state = state_report(wallet_env).state
     _, room = open_room(wallet_env, "rooms", ROOM | {"operation": "status"}, state)
@@ -144,6 +145,7 @@ def test_an_invalid_request_opens_no_room(wallet_env):
     assert Ceremony.objects.count() == 1
 
 
+@pytest.mark.security
 def test_the_signer_confirms_and_refills_the_active_set_under_rules_1(wallet_env):
     wallet_id = wallet_env.wallet()
 

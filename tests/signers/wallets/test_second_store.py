@@ -19,6 +19,8 @@ from tests.signers.wallets.signer_rig import OldDevice, refusal, token
 from tests.signers.wallets.state_device import UserWallet, hash_of, id_of
 from verifier import quorate_recover
 
+pytestmark = pytest.mark.security
+
 # Each function prepares a fault, and returns the function that applies it later.
 FAULTS = {
     "crash": lambda rig: rig.restart,

@@ -26,7 +26,7 @@ function interruptAt(path, work) {
   return assert.rejects(intercepting(expire, work), { code: "unauthorized" });
 }
 
-test("Bitcoin wallets have the address that Python derives, and sign and export for it", async () => {
+test("campaign: Bitcoin wallets have the address that Python derives, and sign and export for it", async () => {
   for (const chain of ["bitcoin-taproot", "bitcoin-segwit"]) {
     const [phone, digest] = [device(), randomBytes(32)];
     const wallet = await phone.createWallet({ chain, ...noBackup });
@@ -78,7 +78,7 @@ test("a restore moves the wallet to a new device, and no secret reaches the coor
   await assertSigns(await phone.restoreWallet({ walletId: wallet.id, password }));
 });
 
-test("a refresh needs the backup's password, or a new password by name", async () => {
+test("campaign: a refresh needs the backup's password, or a new password by name", async () => {
   const phone = device();
   const wallet = await phone.createWallet({ chain, password });
   await assert.rejects(wallet.refresh({ password: `${password}x` }), { code: "wrong_password" });
@@ -165,7 +165,7 @@ test("every message of a dealing is stored before it is sent", async () => {
   assert.deepEqual(new Set(stored), new Set([true]));
 });
 
-test("a refresh can be cancelled at each step, and concurrent calls take turns", async () => {
+test("campaign: a refresh can be cancelled at each step, and concurrent calls take turns", async () => {
   const wallet = await device().createWallet({ chain, ...noBackup });
   const steps = [];
   await wallet.refresh({ ...noBackup, onProgress: ({ step, round }) => steps.push(round ?? step) });
@@ -228,7 +228,7 @@ test("invalid input is refused, and users and storage keys are kept apart", asyn
   });
 });
 
-test("cleared storage, newer storage and malformed restores have their own errors", async () => {
+test("campaign: cleared storage, newer storage and malformed restores have their own errors", async () => {
   const [phone, invalid] = [device(), { code: "invalid_argument" }];
   const wallet = await phone.createWallet({ chain, ...noBackup });
   await assert.rejects(wallet.status("x"), /must be an object/);
