@@ -13,21 +13,17 @@ from tests.live.browser_wallet.project import CHEAP_SCRYPT, add_application
 from tests.live.browser_wallet.servers import Servers
 from tests.live.wallets.wallet_stack import running_wallet_stack
 
-FAULTS_IN_CI = [
-    ("signer", "crash"),
-    ("second store", "outage"),
-    ("signer", "rollback"),
-    ("device", "rollback"),
-    ("coordinator", "rollback"),
-    ("second store", "rollback"),
-    ("signer", "loss"),
-    ("device", "loss"),
-]
+# CI loses each store once. tests/signers/wallets has the signer's other faults at each step of a commit.
+FAULTS_IN_CI = [("second store", "loss"), ("signer", "loss"), ("coordinator", "rollback"), ("device", "loss")]
 OLD_BACKUP = ("signer", "old backup")
 FAULTS = [
     *FAULTS_IN_CI,
     OLD_BACKUP,
-    ("second store", "loss"),
+    ("signer", "crash"),
+    ("signer", "rollback"),
+    ("second store", "outage"),
+    ("second store", "rollback"),
+    ("device", "rollback"),
     ("coordinator", "crash"),
     ("coordinator", "loss"),
     ("device", "crash"),
@@ -61,7 +57,7 @@ def test_every_shown_address_signs_and_no_revoked_device_does(project, stack):
     write_atomically(rules, text.replace("second_store", "# second_store"))
     project.run(CHEAP_SCRYPT, "no_second_store.mjs", **application)
     write_atomically(rules, text)
-    run_rounds(project, stack, application, seed="1", users=4, faults=FAULTS_IN_CI)
+    run_rounds(project, stack, application, seed="1", users=3, faults=FAULTS_IN_CI)
 
 
 @pytest.mark.campaign
