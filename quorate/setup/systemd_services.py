@@ -98,6 +98,8 @@ def systemctl(*arguments: str) -> str:
 def _list_code() -> Iterator[Path]:
     """Yield the paths that change with the interpreter, a dependency or Quorate's own code."""
     yield Path(sys.executable)
+    # bin/install moves this folder into place, possibly long after it has written the files.
+    yield Path(sys.prefix)
     yield from Path(sysconfig.get_path("purelib")).glob("*.dist-info")
     root = product.ROOT.parent if product.PACKAGE else product.ROOT
     yield from root.glob("*.py")
