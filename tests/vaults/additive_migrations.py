@@ -24,6 +24,8 @@ def find_breaking(steps):
 def _only_adds(app, operation, new_tables):
     if isinstance(operation, migrations.RunPython):
         return operation.code.__name__ in _FILL_NEW_TABLES
+    if isinstance(operation, migrations.SeparateDatabaseAndState):
+        return not operation.database_operations
     field = getattr(operation, "field", None)
     fields = dict(operation.fields).values() if isinstance(operation, migrations.CreateModel) else [field]
     relations = [

@@ -20,9 +20,14 @@ class Migration(migrations.Migration):
         migrations.AddField("wallet", "revision", models.BigIntegerField(db_default=0, default=0)),
         migrations.AddField("shareset", "is_refilled", models.BooleanField(db_default=False, default=False)),
         migrations.AddField("ceremony", "hello", models.TextField(blank=True, db_default="", default="")),
-        migrations.AlterField(
-            "ceremony",
-            "operation",
-            models.CharField(choices=[(name, name) for name in OPERATIONS], max_length=8),
+        # Only the choices change, and the database does not know them.
+        migrations.SeparateDatabaseAndState(
+            state_operations=[
+                migrations.AlterField(
+                    "ceremony",
+                    "operation",
+                    models.CharField(choices=[(name, name) for name in OPERATIONS], max_length=8),
+                ),
+            ]
         ),
     ]
