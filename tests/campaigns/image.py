@@ -61,8 +61,8 @@ class Buildah:
         """Run buildah and return its output."""
         return self._run(self.command(*arguments))
 
-    def debian(self):
-        """Build a base image of this machine's Debian release, and return its id."""
+    def find_archive(self):
+        """Return the name of this machine's Debian release, and the URL of its package archive."""
         release = platform.freedesktop_os_release().get("VERSION_CODENAME", "")
         targets = ("apt-get", "indextargets", "--format", "$(CODENAME) $(COMPONENT) $(REPO_URI)")
         archives = [line.split() for line in self._run((*targets, "Created-By: Packages")).splitlines()]
@@ -70,10 +70,15 @@ class Buildah:
         if not found:
             raise ServiceError("apt knows no archive of this machine's release: name a base with --base")
         self._remember(found[0])
+        return release, found[0]
+
+    def debian(self):
+        """Build a base image of this machine's Debian release, and return its id."""
+        release, archive = self.find_archive()
         container = self.call("from", "scratch").strip()
         root = Path(self.call("mount", container).strip())
         debootstrap = programs.debootstrap().command("debootstrap", "--variant=minbase")
-        self._run((*debootstrap, f"--include={_BASE_PACKAGES}", release, str(root), found[0]))
+        self._run((*debootstrap, f"--include={_BASE_PACKAGES}", release, str(root), archive))
         # The image must not reveal this machine's package mirrors.
         for place in ("etc/apt/sources.list", "var/log/bootstrap.log", "var/lib/apt/lists", "var/cache/apt"):
             shutil.rmtree(root / place) if (root / place).is_dir() else (root / place).unlink(missing_ok=True)
@@ -90,24 +95,24 @@ class Buildah:
             *("--tag", IMAGE, ROOT),
         )
 
-    def _pip_secrets(self):
-        """Return options that pass this machine's pip settings as secrets to the step that downloads
-        packages.
-        """
+    def pip_settings(self):
+        """Return the settings with which this machine's pip reaches its package index."""
         printed = self._run((sys.executable, "-m", "pip", "config", "list"))
         # pip lists the environment's settings first, and they take precedence.
         lines = reversed(re.findall(r"^[\w:]+\.([\w-]+)=(.*)$", printed, re.MULTILINE))
-        settings = {name: ast.literal_eval(text) for name, text in lines}
-        secrets = []
+        return {name: ast.literal_eval(text) for name, text in lines if name in _PIP_SETTINGS}
+
+    def _pip_secrets(self):
+        """Return options that pass pip's settings as secrets to the step that downloads packages."""
+        settings, secrets = self.pip_settings(), []
         if certificates := settings.get("cert"):
             settings["cert"] = "/run/secrets/pip.pem"
             secrets += ["--secret", f"id=pip.pem,src={certificates}"]
-        chosen = {name: text for name, text in settings.items() if name in _PIP_SETTINGS}
-        for text in chosen.values():
+        for text in settings.values():
             self._remember(text)
         file = self.folder / "pip.conf"
         file.touch(mode=0o600)
-        lines = [f"{name} = " + "\n  ".join(text.split()) for name, text in chosen.items()]
+        lines = [f"{name} = " + "\n  ".join(text.split()) for name, text in settings.items()]
         file.write_text("\n".join(("[global]", *lines, "")))
         return [*secrets, "--secret", f"id=pip.conf,src={file}"]
 
