@@ -38,6 +38,7 @@ PYTEST = ["-m", "pytest", f"--numprocesses={_AT_ONCE}", "--no-loadscope-reorder"
 LIVE = "tests/live"
 # The marker expression of bin/test without arguments.
 EVERY_CHANGE = "not campaign and not story and not variation"
+QUICK = f"(lifecycle or not slow) and {EVERY_CHANGE}"
 # The marker expression of each campaign that this program runs.
 STORIES = {
     "stories": "(story or variation) and not long_story and not campaign",
@@ -148,9 +149,7 @@ def _memory_backed_folder() -> Path | None:
 def _lanes(env: dict[str, str], quick: bool, chosen: list[str]) -> list[Lane]:
     beside = []
     if quick:
-        tests = [
-            Stage("pytest", [*PYTEST, "-m", f"(lifecycle or not slow) and {EVERY_CHANGE}", *chosen], env)
-        ]
+        tests = [Stage("pytest", [*PYTEST, "-m", QUICK, f"--ignore={LIVE}", *chosen], env)]
     elif chosen:
         tests = [_install_clients(env), Stage("pytest", [*PYTEST, *chosen], env)]
     else:
