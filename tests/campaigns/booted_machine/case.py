@@ -47,7 +47,7 @@ class Case:
     def cut_power(self):
         """The power is cut, and the machine boots again."""
         self._start(int(self.run("date +%s")) + 60)
-        assert "recovering journal" in self.run("cat /run/initramfs/fsck.log")
+        assert "(vda): recovery complete" in self.run("dmesg | grep EXT4")
 
     def _start(self, clock):
         units = " ".join(f"systemd.mask={unit}" for unit in self.masked)

@@ -140,9 +140,10 @@ class SystemdCase(Case):
 
     def check_units(self):
         """No unit has failed, and systemd has restarted none."""
-        for manager in ("--system", "--user --machine alice@", "--user --machine carol@"):
-            assert (failed := self.run(f"systemctl {manager} --failed --no-legend")) == "", failed
-            restarts = self.run(f"systemctl {manager} show --property Id,NRestarts 'quorate-*.service'")
+        for user in ("", "alice", "carol"):
+            systemctl = "systemctl --user" if user else "systemctl"
+            assert (failed := self.run(f"{systemctl} --failed --no-legend", user=user)) == "", failed
+            restarts = self.run(f"{systemctl} show --property Id,NRestarts 'quorate-*.service'", user=user)
             assert set(re.findall(r"NRestarts=(\d+)", restarts)) == {"0"}, restarts
 
     def resume_nodes(self):
