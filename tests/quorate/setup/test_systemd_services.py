@@ -70,7 +70,7 @@ def machine(tmp_path, monkeypatch):
     for name, stand_in in {
         "manages": lambda _: True,
         "systemctl": made.systemctl,
-        "sys": SimpleNamespace(executable=tmp_path / "python"),
+        "sys": SimpleNamespace(executable=tmp_path / "python", prefix=tmp_path / "environment"),
         "sysconfig": SimpleNamespace(get_path=lambda _: tmp_path),
         "product": SimpleNamespace(ROOT=tmp_path / "quorate/tree", PACKAGE="quorate"),
     }.items():
@@ -88,6 +88,7 @@ def machine(tmp_path, monkeypatch):
     [
         ("site.env", UNITS),
         ("secret", UNITS),
+        ("environment/pyvenv.cfg", UNITS),
         ("django-9.dist-info/METADATA", UNITS),
         ("quorate/tree/tss/tasks.py", UNITS),
         (f"units/{BEAT}.d/override.conf", [BEAT]),
