@@ -123,6 +123,17 @@ def test_R26_under_rules_1_only_a_copied_set_can_replace_the_active_set(rig):
     assert rig.in_file(wallet).hashes == {hash_of(device.held(second))}
 
 
+def test_R26_an_uncopied_set_is_refused_even_without_a_rival(rig):
+    device = OldDevice(rig, UserWallet(rig))
+    first = device.run("create")
+    refresh = device.open("refresh", first)
+    with rig.store_down():
+        assert refusal(refresh) == "second_store_down"
+        (uncopied,) = (key for key in device.shares.keys.all() if key.key_id != first.key_id)
+        assert refusal(device.run, "sign", uncopied) == "second_store_down"
+        assert device.run("sign", first)
+
+
 def test_R26_no_set_is_activated_on_the_disk_alone_beside_a_copied_rival(rig):
     device = OldDevice(rig, UserWallet(rig))
     first = device.run("create")
