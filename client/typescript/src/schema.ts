@@ -72,6 +72,24 @@ export type AllocatedAddressPage = {
   pagination: Cursors;
 };
 
+/** A P2WPKH address. It is only the coordinator's claim: check it against a node's extended public key. */
+export type AllocatedBitcoinAddress = {
+  address: string;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  external_id: string;
+  index: number;
+  label: string;
+  network: string;
+  path: string;
+  vault_id: string;
+};
+
+export type AllocatedBitcoinAddressPage = {
+  data: Array<AllocatedBitcoinAddress>;
+  pagination: Cursors;
+};
+
 export type ApiKey = {
   /** Always empty: Quorate has no API callbacks */
   callback_url: string;
@@ -147,6 +165,202 @@ export type Batch = {
   }>;
 };
 
+export type BitcoinAddressBalance = {
+  address: string;
+  address_index: number;
+  address_label: string;
+  asset: string;
+  /** A decimal number in BTC, such as "0.5" */
+  balance: string;
+  /** Your id of the address; null if it was not allocated */
+  external_id: string | null;
+  network: string;
+  path: string;
+  vault_id: string;
+};
+
+export type BitcoinAddressBalancePage = {
+  data: Array<BitcoinAddressBalance>;
+  pagination: Cursors;
+};
+
+export type BitcoinDeposit = {
+  address_index: number;
+  address_label: string;
+  /** A decimal number in BTC, such as "0.5" */
+  amount: string;
+  /** In satoshis */
+  amount_base_units: string;
+  asset: string;
+  block_hash: string;
+  block_number: number;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  /** Credit once for each id, when this is true and the state is `Confirmed` */
+  creditable: boolean;
+  decimals: number;
+  /** It stays the same through reorgs, rescans and restores */
+  deposit_id: string;
+  /** Your id of the address; null if it was not allocated */
+  external_id: string | null;
+  /** The transaction spends coins of the same vault */
+  internal: boolean;
+  /** Unix milliseconds */
+  mined_timestamp: number;
+  network: string;
+  /** One of own_address, unknown_transfer */
+  not_creditable_reason: string | null;
+  path: string;
+  /** The number of the output */
+  position: number;
+  state: "Mined" | "Confirmed" | "Reorged" | "Voided";
+  to: string;
+  transaction_hash: string;
+  /** The vault's transfer that made an internal deposit */
+  transfer_id: string | null;
+  /** Unix milliseconds */
+  updated_timestamp: number;
+  vault_id: string;
+  /** Increases with every change */
+  version: number;
+};
+
+export type BitcoinDepositPage = {
+  data: Array<BitcoinDeposit>;
+  pagination: Cursors;
+};
+
+export type BitcoinOutput = {
+  /** A decimal number in BTC, such as "0.5" */
+  amount: string;
+  to: string;
+};
+
+export type BitcoinRescan = {
+  /** Why the rescan cannot continue right now */
+  error: string | null;
+  last_block: number;
+  network: string;
+  next_block: number;
+};
+
+/** The unspent mined coins. `available`, `reserved`, `pending` and `other_types` add up to `balance`. */
+export type BitcoinTotal = {
+  asset: string;
+  /** A decimal number in BTC, such as "0.5" */
+  available: string;
+  /** A decimal number in BTC, such as "0.5" */
+  balance: string;
+  /** The newest block that was scanned */
+  block_number: number;
+  error: string | null;
+  final_block_number: number;
+  /** Coins from earlier blocks are missing until a rescan */
+  first_block_number: number;
+  network: string;
+  /** The coins that are not P2WPKH, which only a PSBT can spend */
+  other_types: string;
+  /** The coins that are not final yet */
+  pending: string;
+  /** The part of `reserved` that unmined transfers will give back */
+  pending_change: string;
+  rescan: BitcoinRescan | null;
+  /** The coins of open transfers and of uploaded PSBTs */
+  reserved: string;
+  /** When the scan last caught up with the provider */
+  scanned_timestamp: number | null;
+};
+
+export type BitcoinTotals = {
+  data: Array<BitcoinTotal>;
+};
+
+export type BitcoinTransfer = {
+  /** The sum of the outputs, in BTC */
+  amount: string;
+  /** The coin that all attempts spend, as TXID:POSITION */
+  anchor: string;
+  asset: string;
+  attempts: Array<BitcoinTransferAttempt>;
+  block_hash: string | null;
+  /** The block that spent the anchor */
+  block_number: number | null;
+  /** Unix milliseconds */
+  created_timestamp: number;
+  description: string;
+  external_id: string | null;
+  fee_paid: string | null;
+  /** After a restore, it waits until you repeat its creation or cancel it */
+  held: boolean;
+  mined_timestamp: number | null;
+  network: string;
+  /** The state that it gets when the block that spent its anchor is final */
+  outcome: string | null;
+  outputs: Array<BitcoinOutput>;
+  /** The other transaction that spent the anchor */
+  replaced_by_hash: string | null;
+  state: "AwaitingApproval"
+    | "Signed"
+    | "Broadcast"
+    | "Mined"
+    | "Confirmed"
+    | "Reverted"
+    | "Replaced"
+    | "Cancelled";
+  state_reason: string;
+  /** The recipient, if there is only one output */
+  to: string | null;
+  transaction_hash: string | null;
+  transfer_id: string;
+  /** The Sign request of the original transaction */
+  tss_request_id: string;
+  /** Unix milliseconds */
+  updated_timestamp: number;
+  vault_id: string;
+  /** Increases with every change */
+  version: number;
+};
+
+/** One transaction that spends the transfer's anchor: the original, a speed-up or a cancellation. */
+export type BitcoinTransferAttempt = {
+  broadcast_timestamp: number | null;
+  cancels: boolean;
+  /** A decimal number in BTC, such as "0.5" */
+  fee: string;
+  /** In satoshis per virtual byte */
+  fee_rate: string;
+  /** The raw transaction in hex, which anybody can broadcast; null in events and for tokens */
+  signed_transaction: string | null;
+  /** `void`: the request ended before signing began. `lost`: it failed during signing */
+  state: "pending" | "signed" | "void" | "lost";
+  transaction_hash: string | null;
+  tss_request_id: string;
+};
+
+/** What a transfer would cost now. After a refusal, the fee is null. */
+export type BitcoinTransferEstimate = {
+  /** A decimal number in BTC, such as "0.5" */
+  amount: string;
+  fee: string | null;
+  fee_rate: string | null;
+  refusal: TransferRefusal | null;
+  /** The transfer that already has the external id */
+  transfer_id: string | null;
+};
+
+export type BitcoinTransferPage = {
+  data: Array<BitcoinTransfer>;
+  pagination: Cursors;
+};
+
+export type BitcoinTransferReplacement = {
+  rise?: number | null;
+  description?: string | null;
+  external_id?: string | null;
+  fee_rate?: string | null;
+  max_fee?: string | null;
+};
+
 export type BroughtKeys = {
   node_id: string;
   keys: Array<{
@@ -176,11 +390,111 @@ export type ChainTotal = {
 export type CoboAddress = {
   address: string;
   chain_id: string;
+  encoding?: string;
   path: string;
 };
 
 export type CoboAddressValidity = {
   validity: boolean;
+};
+
+export type CoboBitcoinEstimate = {
+  source: {
+    source_type: "Org-Controlled";
+    wallet_id: string;
+    address?: string | null;
+    mpc_used_key_share_holder_group?: {
+      used_key_share_holder_group_id: string;
+    } | null;
+    included_utxos?: [] | null;
+    excluded_utxos?: [] | null;
+  };
+  request_type: "Transfer";
+  token_id: "BTC" | "TESTNET4_BTC" | "SIGNET_BTC" | "REGTEST_BTC";
+  request_id?: string | null;
+  fee_type?: "UTXO" | null;
+  replaced_transaction_id?: string | null;
+  destination?: {
+    destination_type: "Address";
+    utxo_outputs?: Array<{
+      address: string;
+      amount: string;
+      memo?: "" | null;
+    }> | null;
+    account_output?: {
+      address: string;
+      amount: string;
+      memo?: "" | null;
+    } | null;
+    change_output_type?: "Last" | null;
+    force_internal?: false | null;
+    force_external?: boolean | null;
+  } | null;
+};
+
+export type CoboBitcoinReplacement = {
+  request_id: string;
+  fee: {
+    fee_type: "UTXO";
+    token_id: string;
+    fee_rate?: string | null;
+    max_fee_amount?: string | null;
+  };
+  description?: string | null;
+  category_names?: Array<string> | null;
+  source?: {
+    source_type: "Org-Controlled";
+    wallet_id: string;
+    address?: string | null;
+    mpc_used_key_share_holder_group?: {
+      used_key_share_holder_group_id: string;
+    } | null;
+    included_utxos?: [] | null;
+    excluded_utxos?: [] | null;
+  } | null;
+  auto_fuel?: "DisableAutoFuel" | null;
+};
+
+export type CoboBitcoinTransfer = {
+  request_id: string;
+  source: {
+    source_type: "Org-Controlled";
+    wallet_id: string;
+    address?: string | null;
+    mpc_used_key_share_holder_group?: {
+      used_key_share_holder_group_id: string;
+    } | null;
+    included_utxos?: [] | null;
+    excluded_utxos?: [] | null;
+  };
+  token_id: "BTC" | "TESTNET4_BTC" | "SIGNET_BTC" | "REGTEST_BTC";
+  destination: {
+    destination_type: "Address";
+    utxo_outputs?: Array<{
+      address: string;
+      amount: string;
+      memo?: "" | null;
+    }> | null;
+    account_output?: {
+      address: string;
+      amount: string;
+      memo?: "" | null;
+    } | null;
+    change_output_type?: "Last" | null;
+    force_internal?: false | null;
+    force_external?: boolean | null;
+  };
+  description?: string | null;
+  category_names?: Array<string> | null;
+  fee?: {
+    fee_type: "UTXO";
+    token_id: string;
+    fee_rate?: string | null;
+    max_fee_amount?: string | null;
+  } | null;
+  fee_level?: "Slow" | "Recommended" | "Fast" | null;
+  transaction_process_type?: "AutoProcess" | null;
+  auto_fuel?: "DisableAutoFuel" | null;
 };
 
 export type CoboCallEstimate = {
@@ -293,7 +607,7 @@ export type CoboMessage = {
 export type CoboNewAddresses = {
   chain_id: string;
   count?: number | null;
-  encoding?: "ENCODING_DEFAULT" | null;
+  encoding?: "ENCODING_DEFAULT" | "ENCODING_BECH32" | null;
 };
 
 export type CoboNewWallet = {
@@ -838,6 +1152,53 @@ export type NewAddress = {
   label?: string | null;
 };
 
+export type NewBitcoinAddress = {
+  network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
+  /** Your id. It gets one address in a vault */
+  external_id: string;
+  label?: string | null;
+};
+
+export type NewBitcoinRescan = {
+  network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
+  from_block: number;
+};
+
+export type NewBitcoinTransfer = {
+  network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
+  /** Your id of the payment. It pays once in a vault */
+  external_id: string;
+  to?: string | null;
+  amount?: string | null;
+  outputs?: Array<{
+    to: string;
+    /** In BTC, such as "0.5" */
+    amount: string;
+  }> | null;
+  asset?: "BTC" | null;
+  fee_rate?: string | null;
+  max_fee?: string | null;
+  description?: string | null;
+  target_group_id?: string | null;
+};
+
+export type NewBitcoinTransferEstimate = {
+  network: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
+  external_id?: string | null;
+  to?: string | null;
+  amount?: string | null;
+  outputs?: Array<{
+    to: string;
+    /** In BTC, such as "0.5" */
+    amount: string;
+  }> | null;
+  asset?: "BTC" | null;
+  fee_rate?: string | null;
+  max_fee?: string | null;
+  description?: string | null;
+  target_group_id?: string | null;
+};
+
 export type NewKeyShareHolderGroup = {
   key_share_holder_group_type: "MainGroup" | "SigningGroup" | "RecoveryGroup";
   participants: number;
@@ -1102,7 +1463,13 @@ export type NewWebhookEndpoint = {
     | "quorate.payment.failed"
     | "quorate.wallet.share_set_activated"
     | "quorate.wallet.exported"
-    | "quorate.webhook_endpoint.disabled">;
+    | "quorate.webhook_endpoint.disabled"
+    | "quorate.bitcoin_transfer.created"
+    | "quorate.bitcoin_transfer.updated"
+    | "quorate.bitcoin_transfer.reorged"
+    | "quorate.bitcoin_deposit.mined"
+    | "quorate.bitcoin_deposit.confirmed"
+    | "quorate.bitcoin_deposit.reorged">;
   description?: string | null;
 };
 
@@ -1318,6 +1685,7 @@ export type Queries = {
     limit?: number;
     after?: string;
     before?: string;
+    network?: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
   };
   "/developers/callback_messages": {
     callback_message_ids?: string;
@@ -1428,6 +1796,7 @@ export type Queries = {
     limit?: number;
     after?: string;
     before?: string;
+    network?: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
   };
   "/vaults": {
     limit?: number;
@@ -1449,11 +1818,13 @@ export type Queries = {
     limit?: number;
     after?: string;
     before?: string;
+    network?: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
   };
   "/vaults/{vault_id}/balances": {
     chain_id?: number;
     address?: string;
     index?: number;
+    network?: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
   };
   "/vaults/{vault_id}/balances/addresses": {
     chain_id?: number;
@@ -1462,9 +1833,11 @@ export type Queries = {
     limit?: number;
     after?: string;
     before?: string;
+    network?: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
   };
   "/vaults/{vault_id}/balances/total": {
     chain_id?: number;
+    network?: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
   };
   "/vaults/{vault_id}/deposits": {
     state?: "Mined" | "Confirmed" | "Reorged" | "Voided";
@@ -1485,6 +1858,7 @@ export type Queries = {
     limit?: number;
     after?: string;
     before?: string;
+    network?: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
   };
   "/vaults/{vault_id}/requests": {
     limit?: number;
@@ -1535,6 +1909,7 @@ export type Queries = {
     time_zone?: string;
     currency?: string;
     chain_id?: number;
+    network?: string;
   };
   "/vaults/{vault_id}/statement/movements": {
     first_day?: string;
@@ -1546,6 +1921,7 @@ export type Queries = {
     time_zone?: string;
     currency?: string;
     chain_id?: number;
+    network?: string;
     limit?: number;
     after?: string;
   };
@@ -1571,6 +1947,7 @@ export type Queries = {
     limit?: number;
     after?: string;
     before?: string;
+    network?: "btc" | "btc-testnet4" | "btc-signet" | "btc-regtest";
   };
   "/wallets": {
     wallet_type?: "MPC";
@@ -1720,7 +2097,13 @@ export type Queries = {
       | "quorate.payment.failed"
       | "quorate.wallet.share_set_activated"
       | "quorate.wallet.exported"
-      | "quorate.webhook_endpoint.disabled";
+      | "quorate.webhook_endpoint.disabled"
+      | "quorate.bitcoin_transfer.created"
+      | "quorate.bitcoin_transfer.updated"
+      | "quorate.bitcoin_transfer.reorged"
+      | "quorate.bitcoin_deposit.mined"
+      | "quorate.bitcoin_deposit.confirmed"
+      | "quorate.bitcoin_deposit.reorged";
     limit?: number;
     after?: string;
     before?: string;
@@ -1778,7 +2161,13 @@ export type Queries = {
       | "quorate.payment.failed"
       | "quorate.wallet.share_set_activated"
       | "quorate.wallet.exported"
-      | "quorate.webhook_endpoint.disabled";
+      | "quorate.webhook_endpoint.disabled"
+      | "quorate.bitcoin_transfer.created"
+      | "quorate.bitcoin_transfer.updated"
+      | "quorate.bitcoin_transfer.reorged"
+      | "quorate.bitcoin_deposit.mined"
+      | "quorate.bitcoin_deposit.confirmed"
+      | "quorate.bitcoin_deposit.reorged";
     limit?: number;
     after?: string;
     before?: string;
@@ -1977,12 +2366,12 @@ export type StatementMovementPage = {
 export type StatementNetwork = {
   /** The assets that have moved before the period's end */
   assets: Array<StatementAsset>;
-  /** Null is reserved for networks that are not EVM chains */
+  /** Null for Bitcoin */
   chain_id: number | null;
   /** Earlier balances and movements may be missing */
   complete_from_timestamp: number;
   name: string;
-  /** The network as address books spell it */
+  /** Such as `chain 1` or `btc` */
   network: string;
   /** The block time up to which the network is scanned */
   scanned_timestamp: number | null;
@@ -2449,7 +2838,13 @@ export type WebhookDefinition = {
     | "quorate.payment.failed"
     | "quorate.wallet.share_set_activated"
     | "quorate.wallet.exported"
-    | "quorate.webhook_endpoint.disabled";
+    | "quorate.webhook_endpoint.disabled"
+    | "quorate.bitcoin_transfer.created"
+    | "quorate.bitcoin_transfer.updated"
+    | "quorate.bitcoin_transfer.reorged"
+    | "quorate.bitcoin_deposit.mined"
+    | "quorate.bitcoin_deposit.confirmed"
+    | "quorate.bitcoin_deposit.reorged";
 };
 
 export type WebhookDefinitions = Array<WebhookDefinition>;
@@ -2514,7 +2909,13 @@ export type WebhookEndpoint = {
     | "quorate.payment.failed"
     | "quorate.wallet.share_set_activated"
     | "quorate.wallet.exported"
-    | "quorate.webhook_endpoint.disabled">;
+    | "quorate.webhook_endpoint.disabled"
+    | "quorate.bitcoin_transfer.created"
+    | "quorate.bitcoin_transfer.updated"
+    | "quorate.bitcoin_transfer.reorged"
+    | "quorate.bitcoin_deposit.mined"
+    | "quorate.bitcoin_deposit.confirmed"
+    | "quorate.bitcoin_deposit.reorged">;
   /** Unix milliseconds */
   updated_timestamp: number;
   url: string;
@@ -2572,7 +2973,13 @@ export type WebhookEndpointChange = {
     | "quorate.payment.failed"
     | "quorate.wallet.share_set_activated"
     | "quorate.wallet.exported"
-    | "quorate.webhook_endpoint.disabled"> | null;
+    | "quorate.webhook_endpoint.disabled"
+    | "quorate.bitcoin_transfer.created"
+    | "quorate.bitcoin_transfer.updated"
+    | "quorate.bitcoin_transfer.reorged"
+    | "quorate.bitcoin_deposit.mined"
+    | "quorate.bitcoin_deposit.confirmed"
+    | "quorate.bitcoin_deposit.reorged"> | null;
   status?: "STATUS_ACTIVE" | "STATUS_INACTIVE" | null;
   description?: string | null;
 };
@@ -2641,7 +3048,13 @@ export type WebhookEvent = {
     | "quorate.payment.failed"
     | "quorate.wallet.share_set_activated"
     | "quorate.wallet.exported"
-    | "quorate.webhook_endpoint.disabled";
+    | "quorate.webhook_endpoint.disabled"
+    | "quorate.bitcoin_transfer.created"
+    | "quorate.bitcoin_transfer.updated"
+    | "quorate.bitcoin_transfer.reorged"
+    | "quorate.bitcoin_deposit.mined"
+    | "quorate.bitcoin_deposit.confirmed"
+    | "quorate.bitcoin_deposit.reorged";
   url: string;
 };
 
@@ -2710,7 +3123,13 @@ export type WebhookPayload = {
     | "quorate.payment.failed"
     | "quorate.wallet.share_set_activated"
     | "quorate.wallet.exported"
-    | "quorate.webhook_endpoint.disabled";
+    | "quorate.webhook_endpoint.disabled"
+    | "quorate.bitcoin_transfer.created"
+    | "quorate.bitcoin_transfer.updated"
+    | "quorate.bitcoin_transfer.reorged"
+    | "quorate.bitcoin_deposit.mined"
+    | "quorate.bitcoin_deposit.confirmed"
+    | "quorate.bitcoin_deposit.reorged";
   url: string;
 };
 
@@ -2785,6 +3204,12 @@ export type WebhookTest = {
     | "quorate.payment.failed"
     | "quorate.wallet.share_set_activated"
     | "quorate.wallet.exported"
-    | "quorate.webhook_endpoint.disabled";
+    | "quorate.webhook_endpoint.disabled"
+    | "quorate.bitcoin_transfer.created"
+    | "quorate.bitcoin_transfer.updated"
+    | "quorate.bitcoin_transfer.reorged"
+    | "quorate.bitcoin_deposit.mined"
+    | "quorate.bitcoin_deposit.confirmed"
+    | "quorate.bitcoin_deposit.reorged";
   override_data?: Record<string, unknown> | null;
 };

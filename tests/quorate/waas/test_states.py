@@ -107,6 +107,7 @@ def test_only_a_newer_state_of_the_environments_signer_is_copied(wallet_env, mon
     ]
 
 
+@pytest.mark.security
 def test_a_hello_refills_a_wallet_whose_sets_dynamics_requests_then_select(wallet_env):
     state = state_report(wallet_env).state
     _, room = open_room(wallet_env, "rooms", ROOM | {"operation": "status"}, state)
@@ -144,6 +145,7 @@ def test_an_invalid_request_opens_no_room(wallet_env):
     assert Ceremony.objects.count() == 1
 
 
+@pytest.mark.security
 def test_the_signer_confirms_and_refills_the_active_set_under_rules_1(wallet_env):
     wallet_id = wallet_env.wallet()
 
@@ -168,6 +170,14 @@ def test_the_signer_confirms_and_refills_the_active_set_under_rules_1(wallet_env
     ShareSet.objects.filter(pk=new_id).update(until=F("activated_at"))
     wallet_env.sync(activated=[each["share_set"] for each in wallet_env.sync()["activations"]])
     assert wallet_env.call(path, {"locations": []}).status == 422
+    (offered,) = wallet_env.sync()["activations"]
+    assert wallet_env.sync(reports=[{"not_activated": offered["share_set"]}])["errors"] == []
+    assert wallet_env.sync()["activations"] == []
+    assert wallet_env.call(path, {"locations": []}).status == 422
+    # The refusal can also arrive while the user's request is still running.
+    ShareSet.objects.filter(pk=new_id).update(activation_token="")
+    assert wallet_env.call(path, {"locations": []}).status == 422
+    ShareSet.objects.filter(pk=new_id).update(activation_token=offered["token"])
     wallet_env.sync(activated=[each["share_set"] for each in wallet_env.sync()["activations"]])
     assert wallet_env.call(path, {"locations": []}).status == 200
     second = report(2)
