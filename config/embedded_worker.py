@@ -8,13 +8,43 @@ import threading
 from typing import Any
 
 from celery.beat import EmbeddedService
+from celery.signals import task_prerun
 from celery.worker import WorkController
 from celery.worker import state as worker_state
 
 from config.beat_scheduler import UpgradeAwareScheduler
 from config.celery import app
+from foundation.runtime import heartbeats
 
 _STOP_TIMEOUT_S = 10.0
+_queued_tasks: set[str] = set()
+
+
+class EmbeddedScheduler(UpgradeAwareScheduler):
+    """A scheduler that skips a task while its previous copy is still in the queue.
+
+    On a slow machine, periodic tasks come faster than the single worker thread runs them. Ceremonies would
+    then wait behind a growing queue. The queue in memory loses no task, so each copy starts in the end.
+    """
+
+    def apply_async(self, entry: Any, *args: Any, **options: Any) -> Any:
+        if entry.task in _queued_tasks:
+            heartbeats.record(heartbeats.BEAT)
+            return None
+        # The worker may start the task before the call below returns.
+        _queued_tasks.add(entry.task)
+        sent = None
+        try:
+            sent = super().apply_async(entry, *args, **options)
+        finally:
+            if sent is None:
+                _queued_tasks.discard(entry.task)
+        return sent
+
+
+@task_prerun.connect
+def _remove_from_queued(task: Any, **_: Any) -> None:
+    _queued_tasks.discard(task.name)
 
 
 class EmbeddedWorker:
@@ -32,7 +62,7 @@ class EmbeddedWorker:
             without_gossip=True,
         )
         self._thread = threading.Thread(target=self._worker.start, name="embedded-worker", daemon=True)
-        self._beat: Any = EmbeddedService(app, thread=True, scheduler_cls=UpgradeAwareScheduler)
+        self._beat: Any = EmbeddedService(app, thread=True, scheduler_cls=EmbeddedScheduler)
 
     def start(self) -> None:
         """Release stale leases, start both threads and enqueue the first sweep."""

@@ -2,14 +2,16 @@
 
 import inspect
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from celery import Celery
 from celery.utils.imports import symbol_by_name
 
 from config.celery import app
+from config.embedded_worker import EmbeddedScheduler
 from foundation.runtime import celery_scheduler, task_queue
-from foundation.runtime.celery_heartbeats import HeartbeatScheduler
+from foundation.runtime.celery_heartbeats import HeartbeatScheduler, trigger_heartbeat
 from product import VERSION
 from vaults import upgrades
 from vaults.actors import Actor
@@ -73,6 +75,26 @@ def test_beat_sends_a_new_task_only_after_its_upgrade(monkeypatch: pytest.Monkey
     assert [scheduler.apply_async(entry) for entry in entries] == ["oldest", "older", None]
     upgrades.finish(Actor.system("test"))
     assert [scheduler.apply_async(entry) for entry in entries] == ["oldest", "older", "new"]
+
+
+def test_the_embedded_beat_queues_one_copy_of_a_task_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    results = [TimeoutError(), None, "first", "other", "second"]
+    monkeypatch.setattr(HeartbeatScheduler, "apply_async", Mock(side_effect=results))
+    monkeypatch.setattr("config.embedded_worker._queued_tasks", set())
+    scheduler = EmbeddedScheduler(app, lazy=True)
+    entry, other = (
+        scheduler.Entry(task=task, schedule=2.0, app=app) for task in (trigger_heartbeat.name, "other")
+    )
+    with pytest.raises(TimeoutError):
+        scheduler.apply_async(entry)
+    assert [scheduler.apply_async(each) for each in (entry, entry, entry, other)] == [
+        None,
+        "first",
+        None,
+        "other",
+    ]
+    trigger_heartbeat.apply()
+    assert [scheduler.apply_async(each) for each in (other, entry)] == [None, "second"]
 
 
 def test_the_batches_of_a_backlog_do_not_fill_the_queue(monkeypatch: pytest.MonkeyPatch) -> None:
