@@ -7,7 +7,7 @@ the repository and `quorate_client` when it is installed.
 
 from ._aliases import add_deprecated_aliases
 from .asynchronous import AsyncBitcoinAccount, AsyncQuorate, AsyncRequest, AsyncTransfer, AsyncVault
-from .bitcoin_account import BitcoinBalance, BitcoinDeposit, BitcoinEstimate
+from .bitcoin_account import BitcoinAddressBalance, BitcoinBalance, BitcoinDeposit, BitcoinEstimate
 from .blocking import BitcoinAccount, Quorate, Request, Transfer, Vault
 from .deposits import AddressBalance, AllocatedAddress, Deposit, RecordedBalance, TotalBalances
 from .derivation import bitcoin_address, evm_address
@@ -57,6 +57,7 @@ __all__ = [
     "AsyncVault",
     "Balance",
     "BitcoinAccount",
+    "BitcoinAddressBalance",
     "BitcoinBalance",
     "BitcoinDeposit",
     "BitcoinEstimate",

@@ -9,6 +9,7 @@ import httpx2
 
 from . import steps, transfers
 from .bitcoin_account import (
+    BitcoinAddressBalance,
     BitcoinBalance,
     BitcoinDeposit,
     BitcoinEstimate,
@@ -240,6 +241,9 @@ class AsyncBitcoinAccount:
 
     async def balance(self) -> BitcoinBalance:
         return await self._run(self._steps.balance())
+
+    async def address_balances(self, *, limit: int | None = None) -> list[BitcoinAddressBalance]:
+        return await self._run(self._steps.address_balances(limit))
 
     async def deposit(self, id: str) -> BitcoinDeposit:
         return await self._run(self._steps.deposit(id))

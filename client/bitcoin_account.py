@@ -7,9 +7,10 @@ from typing import Any, Generic, NotRequired, TypedDict
 
 from .api_fields import fetch_matches, from_api_fields, to_api_fields
 from .deposits import DepositFilters, DepositSteps
+from .derivation import check_address
 from .errors import QuorateError
 from .responses import Refusal, ResponseBody
-from .steps import ExpectedGroups, Steps, path_id, request_json
+from .steps import ExpectedGroups, Steps, fetch_pages, path_id, request_json
 from .transfers import BitcoinFees, T, TransferFilters, TransferSteps
 
 
@@ -62,6 +63,18 @@ class BitcoinBalance:
     scanned_timestamp: int | None
     rescan: ResponseBody | None
     error: str | None
+
+
+@dataclass(frozen=True)
+class BitcoinAddressBalance:
+    """The unspent coins of one address, which may hold change. `xpub` checks those with an `external_id`."""
+
+    address: str
+    path: str
+    address_index: int
+    address_label: str
+    external_id: str | None
+    balance: Decimal
 
 
 @dataclass(frozen=True)
@@ -131,6 +144,14 @@ class BitcoinSteps(Generic[T]):
             "GET", f"{self._path}/balances/total", query={"network": self._network}
         )
         return from_api_fields(BitcoinBalance, body["data"][0])
+
+    def address_balances(self, limit: int | None) -> Steps[list[BitcoinAddressBalance]]:
+        rows = yield from fetch_pages(f"{self._path}/balances/addresses", {"network": self._network}, limit)
+        for row in (each for each in rows if each["external_id"] is not None):
+            check_address(
+                self.allocation.xpub, row["address_index"], row["address"], row["path"], self._network
+            )
+        return [from_api_fields(BitcoinAddressBalance, row) for row in rows]
 
     def deposits(self, filters: DepositFilters, limit: int | None) -> Steps[list[BitcoinDeposit]]:
         rows = yield from fetch_matches(

@@ -9,6 +9,7 @@ import httpx2
 
 from . import steps, transfers
 from .bitcoin_account import (
+    BitcoinAddressBalance,
     BitcoinBalance,
     BitcoinDeposit,
     BitcoinEstimate,
@@ -310,6 +311,9 @@ class BitcoinAccount:
 
     def balance(self) -> BitcoinBalance:
         return self._run(self._steps.balance())
+
+    def address_balances(self, *, limit: int | None = None) -> list[BitcoinAddressBalance]:
+        return self._run(self._steps.address_balances(limit))
 
     def deposit(self, id: str) -> BitcoinDeposit:
         return self._run(self._steps.deposit(id))

@@ -3,8 +3,8 @@
 All values here are public, so plain Python is safe, and the client needs no further compiled package.
 """
 
-import hashlib
 import hmac
+import struct
 from functools import lru_cache, partial
 from hashlib import sha256
 
@@ -30,6 +30,18 @@ _G = (
     0x483ADA7726A3C4655DA4FBFC0E1108A8FD17B448A68554199C47D08FFB10D4B8,
 )
 _KECCAK_RATE, _KECCAK_ROUNDS = 136, 24
+_RIPEMD_START = (0x67452301, 0xEFCDAB89, 0x98BADCFE, 0x10325476, 0xC3D2E1F0)
+_RIPEMD_LEFT = (0, 0x5A827999, 0x6ED9EBA1, 0x8F1BBCDC, 0xA953FD4E)
+_RIPEMD_RIGHT = (0x50A28BE6, 0x5C4DD124, 0x6D703EF3, 0x7A6D76E9, 0)
+# Each round permutes the order of the words like this, and has one hex digit for the rotation of each word.
+_RIPEMD_ORDER = (7, 4, 13, 1, 10, 6, 15, 3, 12, 0, 9, 5, 2, 14, 11, 8)
+_RIPEMD_SHIFTS = (
+    "befc5879bdef6798",
+    "cdbf6997cfbd7877",
+    "dfeb7768dedc5569",
+    "ebce8655fcfe9986",
+    "fcdd9586ebcb8655",
+)
 
 
 def evm_address(xpub: str, index: int) -> str:
@@ -51,7 +63,7 @@ def bitcoin_address(xpub: str, index: int, network: str = "btc") -> str:
     if not (prefix := _BITCOIN_PREFIXES.get(network)):
         raise ValueError(f"network must be one of {', '.join(_BITCOIN_PREFIXES)}, not {network!r}")
     key = _compress(_derive_point(xpub, _bitcoin_path(network), index))
-    program = int.from_bytes(hashlib.new("ripemd160", sha256(key).digest()).digest())
+    program = int.from_bytes(_ripemd160(sha256(key).digest()))
     # The first of these 33 groups of five bits is the witness version, 0 (BIP 173).
     groups, checksum = [program >> shift & 31 for shift in range(160, -1, -5)], 1
     for value in (*(ord(c) >> 5 for c in prefix), 0, *(ord(c) & 31 for c in prefix), *groups, *bytes(5), 1):
@@ -160,5 +172,23 @@ def _keccak256(data: bytes) -> bytes:
     return b"".join(lane.to_bytes(8, "little") for lane in lanes[:4])
 
 
-def _rotate(lane: int, bits: int) -> int:
-    return (lane << bits | lane >> (64 - bits)) % 2**64
+def _ripemd160(digest: bytes) -> bytes:
+    """Hash 32 bytes. hashlib lacks RIPEMD-160 with OpenSSL 3.0.0 to 3.0.6."""
+    words, lines = (*struct.unpack("<8I", digest), 0x80, 0, 0, 0, 0, 0, 256, 0), []
+    for is_left in (True, False):
+        a, b, c, d, e = _RIPEMD_START
+        order = [at if is_left else (9 * at + 5) % 16 for at in range(16)]
+        for number, constant in enumerate(_RIPEMD_LEFT if is_left else _RIPEMD_RIGHT):
+            for at in order:
+                mixes = b ^ c ^ d, b & c | ~b & d, (b | ~c) ^ d, b & d | c & ~d, b ^ (c | ~d)
+                total = (a + mixes[number if is_left else 4 - number] + words[at] + constant) % 2**32
+                total = (_rotate(total, int(_RIPEMD_SHIFTS[number][at], 16), 32) + e) % 2**32
+                a, b, c, d, e = e, total, b, _rotate(c, 10, 32), d
+            order = [_RIPEMD_ORDER[at] for at in order]
+        lines.append((a, b, c, d, e))
+    sums = (_RIPEMD_START[at - 4] + lines[0][at - 3] + lines[1][at - 2] for at in range(5))
+    return struct.pack("<5I", *(each % 2**32 for each in sums))
+
+
+def _rotate(word: int, bits: int, width: int = 64) -> int:
+    return (word << bits | word >> (width - bits)) % (1 << width)

@@ -249,6 +249,7 @@ def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
     bitcoin.mine()
     (deposit,) = account.deposits(external_id="c1")
     assert (account.deposit(deposit.deposit_id), deposit.amount, deposit.creditable) == (deposit, 1, True)
+    assert [(each.address, each.balance) for each in account.address_balances()] == [(own.address, 1)]
     for other in (vault.bitcoin(), world.client()):
         with pytest.raises(client.QuorateError, match=deposit.deposit_id):
             other.deposit(deposit.deposit_id)
@@ -264,6 +265,7 @@ def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
     paid = transfer.wait(0)
     assert (paid.network, paid.to, paid.reason, vault.transfers()) == (NETWORK, PAYEE, "", [])
     assert account.balance().available == 1 - paid.amount - paid.fee_paid
+    assert sum(each.balance for each in account.address_balances()) == account.balance().balance
     assert account.rescan(from_block=2)["next_block"] == 2
     for name, method in inspect.getmembers(client.BitcoinAccount, inspect.isfunction)[1:]:
         awaited = getattr(client.AsyncBitcoinAccount, name)

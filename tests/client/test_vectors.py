@@ -87,7 +87,8 @@ def test_r3_an_allocated_address_is_checked(case):
     assert found == (case["response"]["address"] if case["valid"] else "NotVerified")
 
 
-def test_bitcoin_addresses_are_derived():
+def test_bitcoin_addresses_are_derived_without_the_ripemd_160_of_hashlib(monkeypatch):
+    monkeypatch.delattr("hashlib.new")
     for index, network, address in VECTORS["bitcoin_addresses"]:
         assert bitcoin_address(XPUB, index, network) == address
     with pytest.raises(ValueError, match="network must be"):
@@ -113,6 +114,7 @@ def test_r3_listed_addresses_and_the_default_sender_are_checked():
         lambda: vault.address("eth"),
         lambda: vault.address("btc"),
         vault.bitcoin().allocated_addresses,
+        vault.bitcoin().address_balances,
     ):
         with pytest.raises(NotVerified, match="extended public key"):
             method()

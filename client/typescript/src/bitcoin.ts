@@ -50,6 +50,14 @@ export class BitcoinAccount {
     return (await this.#connection.send<api.BitcoinTotals>("GET", `${this.#path}/balances/total`, { query })).data[0]!;
   }
 
+  /** Return the addresses with coins, including change. `xpub` checks those with an `external_id`. */
+  async addressBalances(filters: { limit?: number } = {}): Promise<api.BitcoinAddressBalance[]> {
+    const path = `${this.#path}/balances/addresses`;
+    const rows = await this.#connection.list<api.BitcoinAddressBalance>(path, this.#onNetwork(filters));
+    for (const row of rows) if (row.external_id !== null) this.#addresses?.check(row.address_index, row);
+    return rows;
+  }
+
   async deposit(id: string): Promise<api.BitcoinDeposit> {
     const found = await this.#connection.send<api.BitcoinDeposit>("GET", `/deposits/${pathId(id)}`);
     // The API calls test coins BTC too.

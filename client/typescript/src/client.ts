@@ -60,12 +60,15 @@ export class Quorate {
     return (await poll(fetchOne, timeoutMs)).data;
   }
 
+  /** Fetch a transfer, with the types of an EVM chain. `vault.bitcoin(network).transfers` has Bitcoin's. */
   transfer(id: string): Promise<Transfer> {
     return getTransfer(this.#connection, id);
   }
 
   async deposit(id: string): Promise<api.Deposit> {
-    return this.get(`/deposits/${pathId(id)}`);
+    const found = await this.get<api.Deposit | api.BitcoinDeposit>(`/deposits/${pathId(id)}`);
+    if (!("network" in found)) return found;
+    throw new QuorateError(`Deposit ${id} is on ${found.network}.`, "Use `vault.bitcoin(network).deposit`.");
   }
 
   /** Save daily rates for the organisation's statements, and return their number. */

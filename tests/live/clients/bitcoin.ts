@@ -12,6 +12,8 @@ assert.deepEqual(await account.allocatedAddresses({ external_id: "c1" }), [own])
 const [deposit] = await account.deposits({ state: "Confirmed" });
 assert.equal((await account.deposit(deposit.deposit_id)).to, (await vault.address("btc-regtest")).address);
 await assert.rejects(vault.bitcoin().deposit(deposit.deposit_id), /Do not credit/);
+await assert.rejects(quorate.deposit(deposit.deposit_id), /is on btc-regtest/);
+assert.deepEqual((await account.addressBalances()).map((each) => [each.address, each.balance]), [[deposit.to, "1"]]);
 const payment = { outputs: [{ to: own.address, amount: "0.5" }], external_id: "a", fee_rate: "3" };
 const { fee } = await account.estimate(payment);
 assert.equal((await account.transfer(payment)).data.attempts[0].fee, fee);

@@ -108,9 +108,10 @@ test("Bitcoin addresses are derived and checked", async () => {
     const found = await outcome(() => vault.bitcoin().allocateAddress({ external_id: "c1" }));
     assert.deepEqual(found, valid ? response : "NotVerified");
   }
-  const row = vectors.bitcoin_allocations[1].response;
+  const row = { ...vectors.bitcoin_allocations[1].response, address_index: 1000 };
   const { vault } = await openVault(() => ({ ...page([row]), addresses: [row] }), { xpub: vectors.xpub });
   await assert.rejects(vault.bitcoin().allocatedAddresses(), /extended public key/);
+  await assert.rejects(vault.bitcoin().addressBalances(), /extended public key/);
   await assert.rejects(vault.address("btc", 1000), /extended public key/);
   await assert.rejects(vault.bitcoin().transfer({ network: "btc-signet" }), /name the network/);
 });
