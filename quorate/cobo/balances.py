@@ -10,12 +10,11 @@ from django.db.models.functions import Lower
 from quorate.bitcoin.accounts import get_account
 from quorate.bitcoin.coins import load_balance
 from quorate.bitcoin.representation import format_btc
-from quorate.cobo.models import WalletAddress
+from quorate.cobo.models import Wallet, WalletAddress
 from quorate.cobo.responses import CoboTokenBalance
 from quorate.deposits.evm.selectors import IS_HELD, followed_chains
 from quorate.deposits.models import AddressBalance, Deposit, DepositState
 from quorate.payments.evm import queue
-from quorate.waas.models import Wallet
 from vaults import policies
 from vaults.models import Vault
 from wire.policy.address_book import NamedToken

@@ -10,7 +10,7 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from foundation.events import outbox
-from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer, NetworkCursor
+from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer, Coin, NetworkCursor
 from quorate.bitcoin.naming import format_script
 from quorate.bitcoin.representation import format_btc, serialize_transfer
 from quorate.cobo import opt_in, statuses
@@ -31,9 +31,12 @@ _BATCH = 200
 _KIND = {"wallet_type": TYPE, "wallet_subtype": SUBTYPE}
 
 
-def publish(entry: Entry, status: statuses.Status) -> None:
-    """Save an entry with its status, and emit its events. The caller has locked what the entry shows."""
-    if entry.status in statuses.FINAL_EVENTS:
+def publish(entry: Entry, status: statuses.Status, *, may_reopen: bool = False) -> None:
+    """Save an entry with its status, and emit its events. The caller has locked what the entry shows.
+
+    `may_reopen` is for Bitcoin, where the operator can accept a reorg of final blocks.
+    """
+    if entry.status in statuses.FINAL_EVENTS and (status.name in statuses.FINAL_EVENTS or not may_reopen):
         return
     events = [] if entry.status else ["created"]
     if not entry.status:
@@ -66,9 +69,10 @@ def publish_transfer(transfer: Transfer | BitcoinTransfer, **_: Any) -> None:
     # The caller may have prefetched attempts that have changed since, so the entry has a fresh copy.
     entry = _link_evm(transfer) if isinstance(transfer, Transfer) else _link_bitcoin(transfer)
     if entry and (fresh := entry.any_transfer):
-        publish(entry, statuses.of_transfer(fresh))
+        may_reopen = isinstance(fresh, BitcoinTransfer)
+        publish(entry, statuses.of_transfer(fresh), may_reopen=may_reopen)
         if "replacement" in entry.details:
-            publish(Entry.objects.get(pk=drop_id(entry.pk)), statuses.of_drop(fresh))
+            publish(Entry.objects.get(pk=drop_id(entry.pk)), statuses.of_drop(fresh), may_reopen=may_reopen)
 
 
 def _link_evm(transfer: Transfer) -> Entry | None:
@@ -82,11 +86,10 @@ def _link_evm(transfer: Transfer) -> Entry | None:
 
 
 def _link_bitcoin(transfer: BitcoinTransfer) -> Entry | None:
-    """Return the entry. A native transfer is listed in the wallet with its largest coin, if there is one."""
+    """Return the entry. A native transfer is listed in the wallet of its coins, if there is one."""
     if (entry := Entry.objects.filter(pk=transfer.pk).first()) is None:
-        inputs = {each for listed in transfer.attempts.values_list("inputs", flat=True) for each in listed}
-        coins = transfer.account.coins.filter(outpoint__in=inputs).exclude(pool="").order_by("amount")
-        pool = transfer.pool or coins.values_list("pool", flat=True).last()
+        anchor = transfer.account.coins.filter(outpoint=transfer.anchor)
+        pool = transfer.pool or anchor.values_list("pool", flat=True).first()
         # A restore may have lost the wallet, or the payments of a cancelled transfer.
         if not (pool and transfer.outputs and Wallet.objects.filter(pk=pool).exists()):
             return None
@@ -167,18 +170,20 @@ def publish_bitcoin_deposits(ids: Sequence[UUID], **_: Any) -> None:
     with batched_request_writes():
         for deposit in deposits.select_related("address__account").order_by("block_number", "position"):
             entry = entries.get(deposit.pk) or Entry(pk=deposit.pk, organisation_id=deposit.organisation_id)
-            entry.wallet_id, entry.bitcoin_deposit, entry.type = (
-                UUID(deposit.address.pool),
-                deposit,
-                "Deposit",
-            )
+            entry.wallet_id, entry.bitcoin_deposit = UUID(deposit.address.pool), deposit
             entry.chain_id = entry.token_id = BITCOIN_NAMES[deposit.network]
-            entry.details = _describe_receipt(
-                entry.wallet_id, deposit.address.address, format_btc(deposit.amount)
-            )
-            entry.details["destination"]["tx_info"] = {"vout_n": deposit.position}
-            entry.details["source"] |= _KIND if deposit.internal else {}
-            publish(entry, statuses.of_deposit(deposit))
+            entry.type, entry.details = "Deposit", _describe_bitcoin_deposit(deposit, entry.wallet_id)
+            publish(entry, statuses.of_deposit(deposit), may_reopen=True)
+
+
+def _describe_bitcoin_deposit(deposit: BitcoinDeposit, wallet_id: UUID) -> dict[str, Any]:
+    details = _describe_receipt(wallet_id, deposit.address.address, format_btc(deposit.amount))
+    details["destination"]["tx_info"] = {"vout_n": deposit.position}
+    if deposit.internal:
+        pools = set(Coin.objects.filter(spent_by__coins=deposit.pk).values_list("pool", flat=True))
+        sender = pools.pop() if len(pools) == 1 else ""
+        details["source"] |= _KIND | ({"wallet_id": sender} if sender else {})
+    return details
 
 
 def publish_missed_deposits(wallet: Wallet, first: int, last: int, since: datetime, network: str = "") -> int:

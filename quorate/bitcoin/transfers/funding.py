@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
+from django.db.models import QuerySet, Sum
+
 from chains.bitcoin.key_finder import P2WPKH
 from chains.bitcoin.psbt_updater import build_psbt
 from chains.bitcoin.transaction import TxOutput
@@ -66,20 +68,37 @@ class CoinSelector:
 
     def fund(self, kept: Sequence[Coin] = ()) -> Funding:
         """Add final coins to `kept` until they suffice. Raises ServiceError, or `ProviderUnavailable`."""
-        chosen = list(kept)
-        if (lacking := self._lacking(chosen, len(chosen))) > 0:
-            # The smallest coin that suffices leaves the larger ones to other transfers.
-            single = next(self._candidates(chosen, self._lacking(chosen, len(chosen) + 1), "amount"), None)
-            for coin in [single] if single else self._candidates(chosen, 0, "-amount"):
-                chosen.append(coin)
-                if (lacking := self._lacking(chosen, len(chosen))) <= 0:
-                    break
-            else:
-                raise self._explain_shortage(lacking)
+        shortages = []
+        for pool in self._list_pools(kept):
+            chosen = self._choose(list(kept), pool)
+            if (lacking := self._lacking(chosen, len(chosen))) <= 0:
+                break
+            shortages.append(lacking)
+        else:
+            raise self._explain_shortage(min(shortages))
         funding = Funding(chosen, self.payments, self._split_change(chosen))
         if self.max_fee is not None and funding.fee > self.max_fee:
             raise invalid("max_fee", f"must be at least {format_btc(funding.fee)} for this transaction")
         return funding
+
+    def _list_pools(self, kept: Sequence[Coin]) -> Iterator[str]:
+        """Yield the pools to try. If two were mixed, the change would belong to neither."""
+        yield self.transfer.pool or (kept[0].pool if kept else "")
+        if not (self.transfer.pool or kept):
+            pools = self._select_usable().exclude(pool="").values("pool").annotate(total=Sum("amount"))
+            yield from pools.order_by("-total", "pool").values_list("pool", flat=True)[:1]
+
+    def _choose(self, chosen: list[Coin], pool: str) -> list[Coin]:
+        """Add coins of the pool until they suffice, or none is left."""
+        if self._lacking(chosen, len(chosen)) > 0:
+            # The smallest coin that suffices leaves the larger ones to other transfers.
+            least = self._lacking(chosen, len(chosen) + 1)
+            single = next(self._candidates(chosen, pool, least, "amount"), None)
+            for coin in [single] if single else self._candidates(chosen, pool, 0, "-amount"):
+                chosen.append(coin)
+                if self._lacking(chosen, len(chosen)) <= 0:
+                    break
+        return chosen
 
     def _fee(self, inputs: int, change: int) -> int:
         relay_fee = fee_at(MIN_RATE, inputs, self.payments, change) if self.replaced_fee else 0
@@ -97,17 +116,21 @@ class CoinSelector:
     def _reserved(self) -> dict[str, str]:
         return coins.load_reservations(self.transfer.account, without=self.transfer)
 
-    def _candidates(self, chosen: list[Coin], least: int, order: str) -> Iterator[Coin]:
-        """Yield the coins that fit beside `chosen`, which may grow, and are worth more than their fee."""
+    def _select_usable(self) -> "QuerySet[Coin]":
+        """Select the final and free coins that are worth more than their fee."""
         transfer, input_fee = self.transfer, fee_at(self.rate, 2, ()) - fee_at(self.rate, 1, ())
         is_final = coins.is_final(accounts.get_current_cursor(transfer.account.network))
         rows = coins.select_unspent(transfer.account, transfer.pool, transfer.source)
-        rows = rows.filter(is_final, coins.IS_SELECTABLE_TYPE, amount__gte=max(least, input_fee + 1))
+        rows = rows.filter(is_final, coins.IS_SELECTABLE_TYPE, amount__gt=input_fee)
         # A payment to an address from its own coin would be change, and no deposit.
         rows = rows.exclude(
             address__branch=RECEIVING, address__script__in=[script for script, _ in transfer.outputs]
         )
-        rows = rows.exclude(outpoint__in=self._reserved)
+        return rows.exclude(outpoint__in=self._reserved)
+
+    def _candidates(self, chosen: list[Coin], pool: str, least: int, order: str) -> Iterator[Coin]:
+        """Yield the coins that fit beside `chosen`, which may grow."""
+        rows = self._select_usable().filter(pool=pool, amount__gte=least)
         room = MAX_PSBT_BYTES - _OUTPUT_BYTES * (len(self.payments) + MAX_CHANGE_OUTPUTS + 1)
         while len(chosen) < MAX_ITEMS:
             free = room - sum(each.parent.size + _INPUT_BYTES for each in chosen) - _INPUT_BYTES
@@ -117,8 +140,8 @@ class CoinSelector:
             yield coin
 
     def _split_change(self, chosen: Sequence[Coin]) -> list[int]:
-        unspent = coins.select_unspent(self.transfer.account, self.transfer.pool).filter(
-            amount__gte=_MIN_PART
+        unspent = coins.select_unspent(self.transfer.account).filter(
+            pool=chosen[0].pool, amount__gte=_MIN_PART
         )
         for parts in range(
             MAX_CHANGE_OUTPUTS if unspent[:_ENOUGH_COINS].count() < _ENOUGH_COINS else 1, 0, -1
@@ -143,6 +166,8 @@ class CoinSelector:
                 f"{format_btc(balance.reserved)} BTC is reserved, the largest coin for"
                 f" {self._reserved[largest.outpoint]}."
             )
+        if coins.select_unspent(*scope).values("pool").distinct()[1:].exists():
+            sentences.append("The coins of a wallet of Cobo's API are never spent together with others.")
         if balance.pending:
             sentences.append(f"{format_btc(balance.pending)} BTC is not final yet.")
         if balance.other_types:

@@ -6,7 +6,7 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from quorate.cobo import opt_in, wallets
-from tests.quorate.bitcoin.conftest import BTC, PAYEE, Bitcoin, outside_address
+from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin, outside_address
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.cobo.backend import Backend, adopt, succeeded
 from tests.quorate.cobo.guide import CHAIN
@@ -121,6 +121,45 @@ def test_a_wallet_spends_only_its_own_coins_and_pays_once(backend, bitcoin):
     assert succeeded(backend.api.post(f"/transactions/{native.pk}/cancel", {}))["status"] == "Failed"
 
 
+def test_a_native_transfer_never_mixes_a_wallets_coins_with_others(backend, bitcoin):
+    (own,) = bitcoin.fund("1.2")
+    fund(backend, bitcoin, 2)
+    (payee,) = fund(other := Backend(backend.pipeline), bitcoin)
+    assert "never spent together" in bitcoin.post(amount="2.1").json["error_message"]
+    whole = bitcoin.send(amount="1.99999", fee_rate="1")
+    assert "insufficient" in bitcoin.change(whole, "speed_up", fee_rate="50").json["error_message"]
+    small = bitcoin.create(amount="0.1")
+    assert (small.anchor, backend.find("types=Withdrawal")) == (own, [str(whole.pk)])
+    bitcoin.mine()
+    assert Decimal(balance(backend)) * BTC == 1000 - whole.attempts.get().fee
+    fund(backend, bitcoin)
+    bitcoin.send(to=payee)
+    bitcoin.mine()
+    sources = [other.get(each)["source"] for each in other.find(f"wallet_ids={other.wallet}")]
+    assert {each.get("wallet_id") for each in sources} == {None, backend.wallet}
+
+
+def test_an_accepted_reorg_reopens_final_transactions(backend, bitcoin):
+    fund(backend, bitcoin)
+    key = backend.broadcast(**order(backend))
+    bitcoin.follow()
+    drop = succeeded(backend.replace(key, "drop", fee=FEE))["transaction_id"]
+    bitcoin.sign()
+    fork, earlier = bitcoin.node.rpc("getblockcount"), set(backend.find())
+    fund(backend, bitcoin)
+    keys = key, drop, *(set(backend.find()) - earlier)
+    assert [backend.get(each)["status"] for each in keys] == ["Failed", "Completed", "Completed"]
+    bitcoin.node.reorg(3)
+    bitcoin.node.mempool.clear()
+    bitcoin.node.mine_only(bitcoin.account.transfers.get().attempts.first().signed)
+    bitcoin.mine()
+    call_command("bitcoin", "accept-reorg", f"--network={NETWORK}", f"--block={fork}")
+    bitcoin.follow()
+    assert [backend.get(each)["status"] for each in keys] == ["Completed", "Failed", "Pending"]
+    assert backend.events(key) == ["created", "failed", "succeeded"]
+    assert "replaced_by_transaction_hash" not in backend.get(key).get("replacement", {})
+
+
 def test_a_callback_comes_first_and_limits_the_fee_of_a_drop(backend, bitcoin, receiver):
     call_command("cobo", "callback", "--url", receiver.url)
     fund(backend, bitcoin)
@@ -167,3 +206,25 @@ def test_an_order_that_a_restore_has_lost_pays_once(site, monkeypatch):  # noqa:
     bitcoin.sign()
     bitcoin.mine()
     assert (backend.status(key), bitcoin.paid()) == ("Completed", [0.5])
+
+
+def test_a_wallet_that_a_restore_has_lost_gets_its_deposit_its_payment_and_its_change(site, monkeypatch):  # noqa: F811
+    backend, bitcoin = Backend(site.pipeline), Bitcoin(site.pipeline, SimulatedNode(), monkeypatch, site.sign)
+    site.back_up()
+    backend.wallet, vault = backend.create_wallet()[0], f"--vault={backend.vault.pk}"
+    fund(backend, bitcoin)
+    key = backend.create(**(body := order(backend, request_id="a")))
+    bitcoin.sign()
+    bitcoin.mine()
+    before = balance(backend), sorted(backend.find("statuses=Completed"))
+    site.restore()
+    bitcoin.follow()
+    site.answer()
+    bitcoin.follow()
+    assert backend.post(**body).status == 503
+    call_command("cobo", "restore-wallet", f"--wallet={backend.wallet}", vault, "--name=Hot")
+    call_command("bitcoin", "start-allocation", f"--network={NETWORK}", vault, "--index=1002")
+    bitcoin.follow()
+    adopt(backend.wallet, 1000, 1000, f"--chain={CHAIN}", "--deposits-since=2020-01-01T00:00Z")
+    assert (backend.create(**body), bitcoin.paid()) == (key, [0.5])
+    assert (balance(backend), sorted(backend.find("statuses=Completed"))) == before

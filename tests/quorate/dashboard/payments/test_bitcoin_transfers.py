@@ -69,7 +69,10 @@ def test_a_deposit_appears_on_every_page(bitcoin, olga, monkeypatch):
 def test_a_payment_is_reviewed_paid_once_and_sped_up(bitcoin, olga, monkeypatch):
     overwrite_policy(
         bitcoin.pipeline.coordinator,
-        book={"payees": [{"name": "Acme", "chain": "Bitcoin's test networks", "address": PAYEE}]},
+        book={
+            "payees": [{"name": "Acme", "chain": "Bitcoin's test networks", "address": PAYEE}],
+            "tokens": [],
+        },
     )
     bitcoin.fund("1")
     pay = partial(post, bitcoin, olga, "pay", to="acme", amount="0,5")
