@@ -1,5 +1,6 @@
 """The public names of the types that the public services, builders and models take, return or raise."""
 
+from chains.bitcoin.transaction import BitcoinTransaction, TxInput, TxOutput
 from chains.decoders.ethereum import EvmTransaction
 from chains.wallet_chains import WalletChain
 from foundation.db.raw_sql import RawSql
@@ -29,6 +30,7 @@ __all__ = [
     "AddressBook",
     "AllowedCall",
     "BatchItem",
+    "BitcoinTransaction",
     "CanonicalError",
     "ErrorCode",
     "EvmCall",
@@ -58,6 +60,8 @@ __all__ = [
     "SignedHttpRequest",
     "SourceHolders",
     "SpendingTier",
+    "TxInput",
+    "TxOutput",
     "VaultPolicy",
     "WalletChain",
     "WireError",

@@ -25,10 +25,7 @@ action = "auto"
     params=[pytest.param(Btcd, marks=pytest.mark.story), pytest.param(Knots, marks=pytest.mark.campaign)]
 )
 def bitcoin(request, site, monkeypatch):  # noqa: F811
-    for name in site.nodes:
-        (site.holders.folder / name / "policy.toml").write_text(
-            RULES.format(key=site.pipeline.api.public_key)
-        )
+    site.write_rules(RULES.format(key=site.pipeline.api.public_key))
     with start_node(request.param) as node:
         yield Bitcoin(site.pipeline, node, monkeypatch, site.sign)
 

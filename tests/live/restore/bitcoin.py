@@ -139,14 +139,6 @@ class BitcoinScenario(Scenario):
             self._chain.node.pay(dict.fromkeys(self._backend.customers, BTC // 2))
         self._mine(CONFIRMATIONS)
 
-    def _restore(self):
-        # Events have no signed transactions.
-        attempts = (each for transfer in self._backend.list_all("transfers") for each in transfer["attempts"])
-        self._backend.native_books.signed |= {
-            raw: None for each in attempts if (raw := each["signed_transaction"])
-        }
-        super()._restore()
-
     def _repair_addresses(self):
         self._log("The operator repairs the addresses.")
         installation, last = self._installation, max(self._backend.customers.values())

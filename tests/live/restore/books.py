@@ -32,11 +32,11 @@ class Books:
 
 
 class NativeBooks(Books):
-    """The books of the native API, which also have each address's balance and the signed transactions."""
+    """The books of the native API, which also have each address's balance."""
 
     def __init__(self, coin):
         super().__init__()
-        self._coin, self._entries, self.signed = coin, {}, {}
+        self._coin, self._entries = coin, {}
 
     def take(self, event):
         data = event["data"]
@@ -47,7 +47,6 @@ class NativeBooks(Books):
                 if data["creditable"]:
                     self.credits.setdefault(key, entry)
         elif event["type"].startswith("quorate.transfer."):
-            self.signed |= {raw: None for each in data["attempts"] if (raw := each["signed_transaction"])}
             outcomes = {"Confirmed": PAID} | dict.fromkeys(("Reverted", "Replaced", "Cancelled"), REFUNDED)
             outcome, sender = outcomes.get(data["state"]), data["from"].lower()
             if self._take_payment(data["transfer_id"], event, data["external_id"], outcome) and outcome:

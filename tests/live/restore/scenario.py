@@ -55,7 +55,7 @@ class Scenario:
         self._rng, self._conditions = random.Random(seed), Conditions.of_seed(seed)
         self._installation, self._chain, self._log = installation, chain, log
         self._backend = backend = self.backend_class(installation, chain, log)
-        self._serials = itertools.count(1)
+        self._serials, self._signed = itertools.count(1), {}
         keys = [backend.native.public_key, backend.cobo.public_key]
         installation.write_rules(keys if self._conditions.has_requesters else [], chain.limits)
         if self._conditions.has_callback:
@@ -89,6 +89,7 @@ class Scenario:
         # Neither a node that wakes up late nor an old signature may change a final status.
         self._put_to_sleep(0)
         self._broadcast_old_signatures()
+        assert self._signed, "No old signature was tried."
         self._repeat_ids()
         self._backend.add_customer()
         self._deposit()
@@ -112,6 +113,7 @@ class Scenario:
 
     def _restore(self):
         backend, installation, conditions = self._backend, self._installation, self._conditions
+        self._collect_signatures()
         self._log("RESTORE")
         installation.restore(loses_redis=conditions.loses_redis)
         if conditions.loses_mempool:
@@ -211,9 +213,15 @@ class Scenario:
             if self._rng.random() < 0.6 and self._backend.outcome(payment) != REFUNDED:
                 self._backend.submit(payment)
 
+    def _collect_signatures(self):
+        """Read the signed transactions from the API, because events have none."""
+        attempts = (each for transfer in self._backend.list_all("transfers") for each in transfer["attempts"])
+        self._signed |= {raw: None for each in attempts if (raw := each["signed_transaction"])}
+
     def _broadcast_old_signatures(self):
-        self._log("Somebody broadcasts all signed transactions.")
-        for signed in self._backend.native_books.signed:
+        self._collect_signatures()
+        self._log(f"Somebody broadcasts all {len(self._signed)} signed transactions.")
+        for signed in self._signed:
             self._chain.offer(signed)
 
     def _pass_time(self, stage=Stage.FINAL):

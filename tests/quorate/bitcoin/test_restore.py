@@ -10,9 +10,19 @@ from tests.quorate.payments.restore.conftest import site  # noqa: F401
 
 pytestmark = pytest.mark.paired
 
+RULES = """
+version = 6
+[[rule]]
+types = ["Sign"]
+vaults = ["*"]
+per_day = { "test BTC" = "10" }
+action = "auto"
+"""
+
 
 @pytest.fixture
 def bitcoin(site, monkeypatch):  # noqa: F811
+    site.write_rules(RULES)
     made = Bitcoin(site.pipeline, SimulatedNode(), monkeypatch, site.sign)
     made.site = site
     return made

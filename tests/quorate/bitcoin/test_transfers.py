@@ -231,11 +231,11 @@ def test_uploaded_psbts_and_transfers_respect_each_others_coins(bitcoin):
 
 def test_a_transfer_is_refused_with_the_reason(bitcoin, monkeypatch):
     bitcoin.fund("1")
-    assert "max_fee must be at least 0.00000282" in message(bitcoin.post(max_fee="0.00000281"))
+    assert "max_fee: must be at least 0.00000282" in message(bitcoin.post(max_fee="0.00000281"))
     assert "BITCOIN_NODES" in message(bitcoin.post(network="btc", to="1BitcoinEaterAddressDontSendf59kuE"))
     monkeypatch.setattr(provider, "REGTEST", "")
     for estimate in ({"errors": ["Insufficient data"]}, {"feerate": 0.5}):
         bitcoin.node.overrides = {"estimatesmartfee": lambda _, estimate=estimate: estimate}
-        assert "fee_rate is required" in message(bitcoin.post())
+        assert "fee_rate: is required" in message(bitcoin.post())
     Node.objects.update(software="0.5.0")
     assert "Upgrade" in message(bitcoin.post(fee_rate="1"))

@@ -29,6 +29,10 @@ class Site:
         self.pipeline, self.holders, self.chain = pipeline, pipeline.coordinator, pipeline.chain
         self.vault, self.nodes, self._events = self.holders.vault, self.holders.nodes, {}
 
+    def write_rules(self, rules):
+        for name in self.nodes:
+            (self.holders.folder / name / "policy.toml").write_text(rules)
+
     def sign(self):
         with only(self.holders, "Alice", "Bob"):
             request = self.holders.run(self.pipeline.newest_request())
