@@ -36,7 +36,7 @@ from wire.intents.intent import (
     Intent,
 )
 from wire.intents.payloads import DecodedPayload, is_repeated
-from wire.signing.conflict_keys import payload_conflict_keys
+from wire.signing.conflict_keys import conflict_keys, payload_conflict_keys
 from wire.votes.approval import REJECT
 
 # A client may speed up a request for one lifetime, and the speed-up is valid for another.
@@ -157,11 +157,13 @@ def explain_decided_payment(store: NodeStore, intent: Intent, requester: Verifie
     # Many customers deposit equal amounts, and emptying an address once more loses only a fee.
     if requester.is_sweep and not intent.gas_for:
         return ""
+    # A later attempt of a Bitcoin transfer can drop every coin but the anchor, and may outlive these facts.
+    anchor = [{next(iter(conflict_keys(intent)))}] if requester.is_bitcoin_transfer else []
     for key, transactions in _slots_by_payment(intent).items():
         for fact in store.facts.about(f"approved payment {key}", now):
             api_key, external_id, earlier_slots = json.loads(fact.value)
             is_another = api_key == requester.api_key and external_id != requester.external_id
-            if not is_another and any(slots.isdisjoint(earlier_slots) for slots in transactions):
+            if not is_another and any(slots.isdisjoint(earlier_slots) for slots in anchor or transactions):
                 return (
                     f"POSSIBLE DOUBLE PAYMENT: you approved the same payment in request {fact.request_id},"
                     " for which this API client had signed no other `external_id`. Check on the chain"

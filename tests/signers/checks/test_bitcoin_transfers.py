@@ -80,6 +80,13 @@ def test_r35_a_fee_above_the_rules_limit_waits_and_its_veto_covers_every_anchor(
     assert "a holder rejected" in transfers.problem(transfers.offer(1))
 
 
+def test_r35_a_payment_that_was_approved_without_its_id_must_have_spent_the_anchor(transfers):
+    stripped = transfers.offer(0)
+    stripped.signed_request = ""
+    transfers.world.approve(stripped, "a")
+    assert [transfers.verdict(transfers.offer(*coins)) for coins in ((1, 0), (0, 1))] == ["ask", "auto"]
+
+
 def test_r35_only_version_6_accepts_the_requester_and_cobos_body_needs_its_opt_in(transfers):
     with_cobo = RULES.replace("per_day", "cobo_api = true\nper_day")
     (transfers.world.state("a") / "policy.toml").write_text(with_cobo.replace("version = 6", "version = 5"))
