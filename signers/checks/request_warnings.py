@@ -17,18 +17,19 @@ from signers.store.store import RESTORED_UNTIL, NodeStore, clock
 from signers.store.tables.pending_changes import change_outcome
 from wire.holders.manifest import UUID_PATTERN
 from wire.intents.intent import GOVERNANCE_TYPES, Intent
+from wire.intents.payloads import is_repeated
 from wire.policy.address_book import AddressBook
 from wire.policy.attachments import MissingAttachmentError
 from wire.signing.conflict_keys import conflict_keys, is_replaced, recorded_keys
-from wire.summaries.effects import describe_effect, summarize_effects
+from wire.summaries.effects import describe_effect, is_fee, summarize_effects
 
 RESTORED = (
     "RESTORED NODE: this node was restored from a backup. The request may have been paid or rejected since"
     " the backup was made: check that with the other holders and on the chain."
 )
 _UNPROVED_NONCE = (
-    "Both name the same durable nonce, so either can void the other. This node cannot check that nonce, and"
-    " both can take effect if it is false."
+    "Both name the same nonce account, so either can void the other. This node cannot check the nonce, so"
+    " both may also take effect."
 )
 _MAX_NAMES = 5
 
@@ -88,11 +89,16 @@ def _warn_of_replacements(store: NodeStore, intent: Intent, book: AddressBook) -
         )
     # The coordinator chooses the order of arrival, so that order counts only once both requests are signed.
     signed = store.requests.get(digest) if store.signed_nonces.kind_of(digest) else None
-    for record in store.signed_nonces.find_conflicting(keys, digest):
+    # A Solana message that only advances a nonce also cancels with a recent blockhash in place of the value.
+    effects = (effect for each in intent.decoded_payloads if not is_repeated(each) for effect in each.effects)
+    advanced = [*keys] if outcome == _UNPROVED_NONCE and all(map(is_fee, effects)) else []
+    voided = {store.signed_nonces.find_newest_key(key.rpartition(" ")[0], digest) for key in advanced}
+    for record in store.signed_nonces.find_conflicting({*keys, *voided}, digest):
         other = Intent.parse(record.intent.encode())
-        if is_replaced(other, intent) and (signed is None or record.received_at < signed.received_at):
-            effects = summarize_effects((decoded.effects for decoded in other.decoded_payloads), book)
-            yield (f"REPLACES request {other.request_id}, which this node has signed: {effects} {outcome}")
+        is_voided = is_replaced(other, intent) or not (voided - {*keys}).isdisjoint(recorded_keys(other))
+        if is_voided and (signed is None or record.received_at < signed.received_at):
+            summary = summarize_effects((decoded.effects for decoded in other.decoded_payloads), book)
+            yield f"REPLACES request {other.request_id}, which this node has signed: {summary} {outcome}"
 
 
 def _warn_of_changed_names(store: NodeStore, intent: Intent, book: AddressBook) -> Iterator[str]:

@@ -46,6 +46,12 @@ class SignedNonces(Table):
         source = f"requests WHERE digest <> ? AND digest IN ({subquery}) ORDER BY received_at, digest"
         return select(self._database, RequestRecord, source, digest, *conflict_keys)
 
+    def find_newest_key(self, prefix: str, digest: str) -> str:
+        """Return the key with this prefix from the newest other request that is not compacted, or else ""."""
+        sql = """SELECT slot FROM slots JOIN requests ON requests.digest = slots.digest
+            WHERE slot LIKE ? AND slots.digest <> ? ORDER BY received_at DESC LIMIT 1"""
+        return self._value(sql, f"{prefix}%", digest, default="")
+
     def list_digests(self) -> list[str]:
         """Return the digests of the signed requests that are not compacted yet, oldest first."""
         sql = "SELECT digest FROM requests WHERE digest IN (SELECT digest FROM slots) ORDER BY received_at"

@@ -158,9 +158,10 @@ def test_a_solana_message_names_the_signed_payment_that_it_would_void(keyed):
     assert f"REPLACES request {paid.intent.request_id}, which this node has signed: Pay 2 SOL" in text
     assert "Only one of the two" not in text
     assert not conflict_keys(paid.intent)
-    assert "REPLACES" not in description_after_sync(
-        keyed, keyed.ask.sign(solana(advance, signers=(own,), value=NEW))
-    )
+    elsewhere = SYSTEM, (MINT, SYSVAR, own), advance[2]
+    for steps, is_named in (((advance,), True), ((advance, pay_sol(own)), False), ((elsewhere,), False)):
+        text = description_after_sync(keyed, keyed.ask.sign(solana(*steps, signers=(own,), value=NEW)))
+        assert (f"REPLACES request {paid.intent.request_id}" in text) == is_named
 
 
 def test_a_higher_fee_comes_out_of_the_change_and_not_out_of_a_larger_deposit():
