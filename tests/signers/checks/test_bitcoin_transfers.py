@@ -10,6 +10,8 @@ from tests.signers.node_records import description_after_sync, stored_record
 from tests.signers.world import GROUP, VAULT, now_ms
 from tests.wire.signed_requests import forwarded
 
+pytestmark = pytest.mark.security
+
 RULES = (
     f'version = 6\n{RULE}requesters = ["{CLIENT.key}"]\nper_day = {{ BTC = "0.025" }}\naction = "auto"\n{ASK}'
 )

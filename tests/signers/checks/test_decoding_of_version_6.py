@@ -119,6 +119,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("name", CASES)
+@pytest.mark.security
 def test_r35_rules_tiers_and_the_verifier_count_as_their_release_does(name):
     batch, before, now = CASES[name]
     for version, fits in ((3, before), (4, before), (5, before), (6, now)):
@@ -149,6 +150,7 @@ def test_holders_see_the_solana_amounts_once():
     assert any("becomes a nonce account" in row for row in rows(solana(*nonce_account(new=SECOND), **BOTH)))
 
 
+@pytest.mark.security
 def test_a_solana_message_names_the_signed_payment_that_it_would_void(keyed):
     own = root_key(keyed, "ed25519").child_key((0,), "")
     advance = SYSTEM, (NEW, SYSVAR, own), b"\4\0\0\0"

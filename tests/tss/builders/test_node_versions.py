@@ -231,6 +231,7 @@ def test_r35_nodes_that_miss_trons_fee_for_several_signatures_are_left_out(
     assert (intent(request).min_software, request.approvals_needed) == ("0.4.0", 3)
 
 
+@pytest.mark.security
 def test_older_nodes_get_neither_a_large_psbt_nor_a_payment_that_they_take_for_change(keyed) -> None:
     root = intent(keyed.request(**sign_params())).expected[0].extended()
     deposit, large = (

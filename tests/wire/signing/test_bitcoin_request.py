@@ -84,10 +84,12 @@ def fault(*calls, **shape):
         ({"coins": (0, Coin(1000, "p2pkh", path="m/84/0/0/0/1"))}, "network"),
     ],
 )
+@pytest.mark.security
 def test_r35_the_psbt_pays_the_ordered_outputs_and_only_change_besides(shape, field):
     assert fault(create(), **shape) == fault(cobo(), **shape) == field
 
 
+@pytest.mark.security
 def test_r35_the_intent_is_one_psbt_without_locks_or_foreign_coins():
     plain, locked, relative, old, foreign = (transfer_psbt(ROOT, (0, 1)) for _ in range(5))
     locked.locktime, relative.inputs[1].sequence, old.tx_version = 1, 10, 1
@@ -98,17 +100,20 @@ def test_r35_the_intent_is_one_psbt_without_locks_or_foreign_coins():
     assert fault(create(), batch=psbt_batch(ROOT, foreign)) == "network"
 
 
+@pytest.mark.security
 def test_r35_an_order_for_a_test_network_spends_no_real_coins():
     order = create(network="btc-regtest", to=PAYEE.address(NETWORKS["regtest"]))
     assert (fault(order), fault(order, account="m/84/1/0")) == ("network", "")
 
 
+@pytest.mark.security
 def test_r35_a_payment_to_the_vaults_change_address_cannot_pass_for_change():
     script = transfer_psbt(ROOT).outputs[1].script_pubkey
     assert fault(create(to=script.address()), payments=((1_000_000, script),)) == ""
     assert fault(create(to=script.address()), payments=(Coin(1_000_000, place="1/0"),)) == "outputs"
 
 
+@pytest.mark.security
 def test_r35_the_fee_stays_within_the_signed_rate_and_maximum():
     for calls, field in (
         ([create(fee_rate="10")], "fee_rate"),
@@ -127,6 +132,7 @@ def test_r35_the_fee_stays_within_the_signed_rate_and_maximum():
         assert fault(create(fee_rate="10"), coins=(Coin(1_001_410 + rest),), change=()) == field
 
 
+@pytest.mark.security
 def test_r35_the_last_signed_request_decides_between_payment_and_cancellation():
     for first, cancel, speed_up in (
         (create(), follow("cancel"), follow("speed_up")),
@@ -140,6 +146,7 @@ def test_r35_the_last_signed_request_decides_between_payment_and_cancellation():
     assert fault(create(), CLIENT.call("/requests/1/replace", {"external_id": "inv-17"}, NOW)) == "path"
 
 
+@pytest.mark.security
 def test_r35_the_binding_covers_the_terms_and_the_anchor_but_no_other_coin():
     first = verified(create())
     for same in (verified(cobo(), coins=(0, 1), fee=9000), verified(create(), follow("cancel"), payments=())):
@@ -151,6 +158,7 @@ def test_r35_the_binding_covers_the_terms_and_the_anchor_but_no_other_coin():
     )
 
 
+@pytest.mark.security
 def test_r35_every_field_of_cobos_body_is_honoured_or_refused():
     named, other = COBO_BODY["source"] | {"address": OWN}, source(derive_wallet_id("twin", "00000001"), None)
     assert fault(cobo(source=named), cobo_follow("speedup", source=named)) == ""
