@@ -139,7 +139,7 @@ class Btcd(RegtestNode):
     def command(self):
         return [
             *("env", f"HOME={self.folder}", str(install_btcd()), "--regtest", "--nolisten", "--nodnsseed"),
-            *("--maxpeers=0", "--nocfilters", "--utxocachemaxsize=8", "--notls"),
+            *("--nocfilters", "--utxocachemaxsize=8", "--notls"),
             *(f"--rpclisten=127.0.0.1:{self.port}", f"--rpcuser={_USER}", f"--rpcpass={_PASSWORD}"),
         ]
 

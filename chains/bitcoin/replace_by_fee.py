@@ -30,8 +30,9 @@ def build_replacement(stuck: BitcoinSpend, increase: int, *, call_off: bool) -> 
             "the transaction also spends other people's coins, and they would have to sign again"
         )
     outputs = list(zip(stuck.psbt.transaction.outputs, stuck.psbt.outputs, strict=True))
-    # Some wallets send their change to a receiving address.
-    keys = stuck.change if any(stuck.change) else stuck.returned
+    # Some wallets send their change to a receiving address. It may be a customer's, so no cancellation pays
+    # it.
+    keys = stuck.change if call_off or any(stuck.change) else stuck.returned
     change = [index for index, key in enumerate(keys) if key]
     if call_off:
         # Pay to a change address or to the address of an input. Prefer a standard account, because only there

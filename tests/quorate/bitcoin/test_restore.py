@@ -15,6 +15,7 @@ version = 6
 [[rule]]
 types = ["Sign"]
 vaults = ["*"]
+requesters = ["*"]
 per_day = { "test BTC" = "10" }
 action = "auto"
 """

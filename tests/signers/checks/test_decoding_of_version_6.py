@@ -14,10 +14,13 @@ from mpc.base58 import b58encode
 from signers.checks.rules.rule_advice import list_file_warnings
 from tests.chains.library_transactions import library_batch
 from tests.chains.psbt_builders import PAYEE, Coin
+from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.checks.bitcoin_transfers import psbt_batch, root_key, transfer_psbt
 from tests.signers.checks.local_rules import ASK, rules, verdict
-from tests.signers.node_records import description_after_sync
+from tests.signers.holder_actions import write_policies
+from tests.signers.node_records import description_after_sync, stored_record
 from tests.signers.sign_requests import sign
+from tests.signers.world import ASK_POLICY
 from tests.wire.builders import EXPECTED, NOW, intent, policy
 from verifier import quorate_read as reader
 from verifier import quorate_verify
@@ -169,6 +172,29 @@ def test_a_solana_message_names_the_signed_payment_that_it_would_void(keyed):
 def test_a_higher_fee_comes_out_of_the_change_and_not_out_of_a_larger_deposit():
     (spend,) = intent("Sign", sign=bitcoin(Coin(8 * BTC, place="0/29"))).decoded_payloads
     assert build_replacement(spend, 1000, call_off=False).transaction.outputs[0].amount == 8 * BTC
+
+
+@pytest.mark.security
+def test_a_cancellation_does_not_pay_the_customer_of_a_psbt_without_change():
+    psbt = transfer_psbt(ROOT, (Coin(2 * BTC),), (Coin(BTC, place="0/29"),))
+    del psbt.outputs[1:]
+    psbt.outputs[0].value = 2 * BTC - 1000
+    (spend,) = intent("Sign", sign=psbt_batch(ROOT, psbt)).decoded_payloads
+    assert (spend.change, spend.returned[0].path[-1]) == ((None,), 29)
+    (output,) = build_replacement(spend, 1000, call_off=True).transaction.outputs
+    assert output.script == spend.spent[0].script
+
+
+@pytest.mark.security
+def test_a_passkey_alone_approves_a_newly_decoded_form_only_from_version_6_on(keyed):
+    node, own = keyed.nodes["a"], root_key(keyed, "ed25519").child_key((0,), "")
+    node.add_passkey(Authenticator().credential("key"))
+    node.set_method("passkey")
+    for version, action in ((5, "node"), (6, "passkey")):
+        write_policies(keyed, ASK_POLICY.replace("1", f'{version}\npasskey_alone = ["Sign"]'))
+        request = keyed.ask.sign(solana(*nonce_account(own, payer=own), signers=(own,)))
+        keyed.sync("a")
+        assert node.check(stored_record(keyed, request)).verdict.action == action
 
 
 def test_a_regtest_recipient_matches_from_version_6_on():
