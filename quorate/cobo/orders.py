@@ -250,9 +250,13 @@ def _find_or_create_drop(dropped: Entry, labels: dict[str, Any]) -> Entry:
         pk=drop_id(dropped.pk),
         organisation_id=dropped.organisation_id,
         wallet_id=dropped.wallet_id,
-        transfer_id=dropped.transfer_id,
-        bitcoin_transfer_id=dropped.bitcoin_transfer_id,
-        defaults={"type": "Withdrawal", "chain_id": dropped.chain_id, "token_id": dropped.chain_id},
+        defaults={
+            "transfer_id": dropped.transfer_id,
+            "bitcoin_transfer_id": dropped.bitcoin_transfer_id,
+            "type": "Withdrawal",
+            "chain_id": dropped.chain_id,
+            "token_id": dropped.chain_id,
+        },
     )
     if is_new:
         drop.details = labels | {

@@ -199,7 +199,8 @@ OPEN_STATES = ("AwaitingApproval", "Signed", "Broadcast", "Mined")
 class BaseTransfer(models.Model):
     """The columns of the state machine. A transfer has one conflict key, which a chain accepts only once."""
 
-    attempts: "models.Manager[Any]"
+    # Each network's model has this relation, to its own kind of attempt.
+    attempts: Any
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="+", db_index=False)

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from django.db.models import OuterRef, Q, Subquery, Sum
+from django.db.models import OuterRef, Q, QuerySet, Subquery, Sum
 
 from chains.bitcoin.transfers import NETWORKS
 from quorate.bitcoin import accounts, addresses, coins, representation, responses
@@ -123,7 +123,7 @@ class AddressBalanceListView(evm.AddressBalanceListView):
         accounts.get_cursor(account.network)
         unspent = coins.select_unspent(account).values("address")
         total = unspent.filter(address=OuterRef("pk")).annotate(total=Sum("amount")).values("total")
-        rows = account.addresses.filter(routing.parse_asset(request), pk__in=unspent).annotate(
+        rows: QuerySet[Any] = account.addresses.filter(routing.parse_asset(request), pk__in=unspent).annotate(
             balance=Subquery(total)
         )
         return paginate_without_total(

@@ -186,7 +186,7 @@ def _load_names(all_labels: set[str]) -> dict[str, Phrase]:
         with suppress(ValidationError):
             names |= {f"{kind}:{row.pk}": to_phrase(row) for row in rows.filter(pk__in=keys[kind])}
     others = [parse_id(key) for key in keys["transfer"] if f"transfer:{key}" not in names]
-    for row in BitcoinTransfer.objects.filter(pk__in=others).select_related("account", "vault"):
+    for row in BitcoinTransfer.objects.filter(pk__in=filter(None, others)).select_related("account", "vault"):
         names[f"transfer:{row.pk}"] = _bitcoin_phrase(row)
     return names | dict(_unlinked_names(all_labels - names.keys()))
 

@@ -97,7 +97,8 @@ def _transfer_context(viewer: Viewer, transfer: AnyTransfer) -> dict[str, Any]:
     else:
         outputs = list(transfer_details.describe_outputs(transfer, book))
         error = "".join(each.error for each in NetworkCursor.objects.filter(pk=transfer.account.network))
-    attempts, is_unmined = list(transfer.attempts.all()), transfer_details.is_unmined(transfer)
+    attempts: list[AnyAttempt] = list(transfer.attempts.all())
+    is_unmined = transfer_details.is_unmined(transfer)
     return {
         "transfer": transfer,
         "line": line,
@@ -139,7 +140,9 @@ def is_crowded(vault: Vault) -> bool:
 def count_signed(vault: Vault) -> int:
     """Return how many of the queued transfers that a page reads are signed."""
     bitcoin = select_unmined_bitcoin(vault).exclude(state=TransferState.AWAITING_APPROVAL).count()
-    return bitcoin + sum(state != TransferState.AWAITING_APPROVAL for state in _list_oldest(vault, "state"))
+    return bitcoin + sum(
+        1 for state in _list_oldest(vault, "state") if state != TransferState.AWAITING_APPROVAL
+    )
 
 
 def find_queued_accounts(vault: Vault, page: str | None) -> "Page[int]":

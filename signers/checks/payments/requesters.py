@@ -117,7 +117,7 @@ def load_requester(store: NodeStore, intent: Intent, linked_keys: Iterable[str] 
             problem="the request replaces an expired request that this node did not sign"
         )
     # A client signs each retry anew, so the coordinator can collect spare signed requests for one payment.
-    is_paid = bound is not None and bound.paid
+    is_paid = bool(bound and bound.paid)
     linked = [] if is_paid else [replace(record, requester=key) for key in linked_keys]
     if not is_paid and any(
         fact.digest != record.digest
