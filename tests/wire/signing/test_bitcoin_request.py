@@ -1,5 +1,7 @@
 """A signed request for a Bitcoin transfer backs only the PSBTs that make this transfer (R35)."""
 
+from dataclasses import replace
+
 import pytest
 from embit import bech32
 from embit.networks import NETWORKS
@@ -15,7 +17,8 @@ from tests.wire.cobo_bodies import output, source
 from tests.wire.signed_requests import ApiClient, forwarded
 from wire.codec.fields import WireError
 from wire.intents.intent import IntentRequester
-from wire.signing.bitcoin_request import BitcoinTransferRequest, parse_script
+from wire.signing.bitcoin_request import BitcoinFees, BitcoinTransferRequest, is_bitcoin_body, parse_script
+from wire.signing.cobo_bitcoin import is_bitcoin_order
 from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id
 from wire.signing.signed_request import verify
 
@@ -95,15 +98,19 @@ def test_r35_the_intent_is_one_psbt_without_locks_or_foreign_coins():
     locked.locktime, relative.inputs[1].sequence, old.tx_version = 1, 10, 1
     for psbts in ([locked], [relative], [old], [plain, transfer_psbt(ROOT, (2,))]):
         assert fault(create(), batch=psbt_batch(ROOT, *psbts)) == "sign"
-    assert fault(create(), batch=BATCH) == "sign"
+    assert fault(create(), batch=replace(BATCH, items=BATCH.items[:1])) == "sign"
     foreign.inputs[1].bip32_derivations.clear()
     assert fault(create(), batch=psbt_batch(ROOT, foreign)) == "network"
 
 
 @pytest.mark.security
 def test_r35_an_order_for_a_test_network_spends_no_real_coins():
-    order = create(network="btc-regtest", to=PAYEE.address(NETWORKS["regtest"]))
-    assert (fault(order), fault(order, account="m/84/1/0")) == ("network", "")
+    to = PAYEE.address(NETWORKS["regtest"])
+    for order in (
+        create(network="btc-regtest", to=to),
+        cobo(token_id="REGTEST_BTC", destination=output(to, "0.01")),
+    ):
+        assert (fault(order), fault(order, account="m/84/1/0")) == ("network", "")
 
 
 @pytest.mark.security
@@ -128,6 +135,8 @@ def test_r35_the_fee_stays_within_the_signed_rate_and_maximum():
         ([create(max_fee="0.0000141"), follow("speed_up", max_fee="0.5"), follow("speed_up")], "max_fee"),
     ):
         assert (fault(*calls, fee=1410), fault(*calls, fee=1411)) == ("", field)
+    for fee, field in ((1720, ""), (1721, "fee_rate")):
+        assert fault(create(fee_rate="10"), change=("1/0", "1/1"), fee=fee) == field
     for rest, field in ((545, ""), (546, "fee_rate")):
         assert fault(create(fee_rate="10"), coins=(Coin(1_001_410 + rest),), change=()) == field
 
@@ -181,12 +190,11 @@ NO_ROW = dict.fromkeys(ROW)
     ("changes", "field"),
     [
         ({"network": "ltc"}, "network"),
-        ({"asset": "ETH"}, "asset"),
         ({"chain_id": 1}, "chain_id"),
         *(({"amount": each}, "amount") for each in (1, "0.00000545", "0.010000001", "21000001")),
         *(({"fee_rate": each}, "fee_rate") for each in (5, "0", "10001")),
         *(({"max_fee": each}, "max_fee") for each in ("0", "1")),
-        ({"outputs": [ROW]}, "outputs"),
+        *(({"outputs": [ROW], name: None}, "outputs") for name in ROW),
         *((NO_ROW | {"outputs": [ROW] * count}, "outputs") for count in (0, 201)),
         (NO_ROW | {"outputs": [ROW, ROW | {"memo": "x"}]}, "outputs[1].memo"),
     ],
@@ -195,6 +203,32 @@ def test_an_invalid_body_is_refused_with_its_field(changes, field):
     with pytest.raises(WireError) as caught:
         BitcoinTransferRequest.parse(BODY | changes)
     assert caught.value.field == field
+
+
+def test_another_asset_is_refused_by_name():
+    with pytest.raises(WireError, match="must be BTC"):
+        BitcoinTransferRequest.parse(BODY | {"asset": "ETH"})
+
+
+def test_a_body_may_have_the_limits_themselves_and_keeps_its_optional_fields():
+    fields = {
+        "amount": "0.00000546",
+        "fee_rate": "10000",
+        "description": "Rent",
+        "target_group_id": "",
+        "asset": "btc",
+    }
+    request = BitcoinTransferRequest.parse(BODY | fields)
+    assert (request.payments[0].amount, request.fees, request.description) == (
+        546,
+        BitcoinFees(10**7),
+        "Rent",
+    )
+
+
+def test_only_an_object_that_names_bitcoin_is_a_bitcoin_order():
+    bodies = BODY, COBO_BODY, {"network": None, "token_id": "ETH"}, []
+    assert [*filter(is_bitcoin_body, bodies), *filter(is_bitcoin_order, bodies)] == [BODY, COBO_BODY]
 
 
 def test_equal_outputs_are_each_paid():
