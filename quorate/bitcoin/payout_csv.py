@@ -12,7 +12,7 @@ from wire.policy.address_book import AddressBook
 from wire.signing.bitcoin_request import parse_payment
 from wire.typed_input import parse_address
 
-_LAYOUT = CsvLayout(PAYMENT_HEADINGS, required=("to", "amount"))
+_LAYOUT = CsvLayout(PAYMENT_HEADINGS | {"amount": ("amount", "amount (btc)")}, required=("to", "amount"))
 
 
 def parse_outputs(text: str, book: AddressBook, network: str, decimal_mark: str = "") -> list[TxOutput]:

@@ -259,7 +259,7 @@ def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
     account.transfer(outputs=[{"to": PAYEE, "amount": Decimal("5E-1")}], external_id="a", fee_rate=2)
     bitcoin.sign()
     transfer = account.transfers(external_id="a")[0].speed_up(fee_rate="7.5", max_fee="0.001")
-    assert verify_like_a_node(bitcoin.pipeline.newest_request()).is_bitcoin_transfer
+    assert verify_like_a_node(bitcoin.pipeline.newest_request()).external_id == "a"
     bitcoin.sign()
     bitcoin.mine()
     paid = transfer.wait(0)
@@ -270,3 +270,13 @@ def test_a_bitcoin_account_receives_and_pays(world, bitcoin):
     for name, method in inspect.getmembers(client.BitcoinAccount, inspect.isfunction)[1:]:
         awaited = getattr(client.AsyncBitcoinAccount, name)
         assert inspect.signature(method).parameters == inspect.signature(awaited).parameters
+
+    async def compare():
+        http = httpx2.AsyncClient(transport=httpx2.MockTransport(sync_to_async(world._answer)))
+        async with client.AsyncQuorate("http://127.0.0.1", world.secret, public_key(), http=http) as quorate:
+            other = (await quorate.vault("Treasury")).bitcoin(NETWORK)
+            for name in ("allocated_addresses", "balance", "address_balances", "deposits"):
+                assert await getattr(other, name)() == await sync_to_async(getattr(account, name))()
+            assert (await other.transfer(to=PAYEE, amount="0.5", external_id="a")).id == paid.id
+
+    async_to_sync(compare)()

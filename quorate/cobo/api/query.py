@@ -7,7 +7,7 @@ from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
-from quorate.cobo.selectors import BITCOIN_NETWORKS
+from quorate.cobo.selectors import find_network
 from quorate.cobo.wallets import SUBTYPE, TYPE
 from quorate.payments.api.query import parse_texts
 from vaults.api.base import ApiRequest
@@ -52,7 +52,7 @@ def parse_ids(request: ApiRequest, name: str) -> list[UUID]:
 def parse_chains(request: ApiRequest) -> list[str]:
     with as_api_errors():
         for name in (names := parse_list(request, "chain_ids")):
-            if name not in BITCOIN_NETWORKS:
+            if not find_network(name, "chain_ids"):
                 cobo_ids.find_chain(name, "chain_ids")
     return names
 

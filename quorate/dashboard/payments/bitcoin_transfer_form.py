@@ -15,6 +15,7 @@ from quorate.bitcoin.models import BitcoinTransfer
 from quorate.bitcoin.naming import NETWORK_NAMES, get_coin
 from quorate.bitcoin.representation import format_btc
 from quorate.bitcoin.transfers.orders import BitcoinOrder
+from quorate.cobo.models import Wallet
 from quorate.dashboard.forms.base import MemberContext, as_form_errors
 from quorate.dashboard.forms.networks import list_networks
 from quorate.dashboard.forms.typed_fields import AmountField, RecipientField, parse_linked_amount
@@ -125,12 +126,13 @@ class BitcoinPaymentForm(BitcoinTransferForm):
 
 def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str) -> HttpResponse:
     """Handle a form that creates a transfer. The coins and the fee are chosen anew on every POST."""
-    rate, funds, network = 0, [], form.network
+    rate, funds, caution, network = 0, [], "", form.network
     if form.is_valid() and ctx.request.POST.get("act") != "change":
         with as_form_errors(form):
             if earlier := _find_earlier(form):
                 return redirect_to_earlier(ctx, earlier.attempts.earliest("id").request)
             rate, held = form.build_order().choose_rate(), load_balance(get_account(form.vault, network))
+            caution = _describe_cautions(network, form.build_order().preview(rate).coins[0].pool)
             amounts = {
                 "total": sum(each.amount for each in form.payments),
                 "balance": held.total,
@@ -150,7 +152,19 @@ def preview_or_pay(ctx: MemberContext, form: BitcoinTransferForm, title: str) ->
         networks=list_networks(),
         network=network,
         funds=funds,
+        caution=caution,
     )
+
+
+def _describe_cautions(network: str, pool: str) -> str:
+    """Return what the holders' summary cannot say, because the transaction does not show it."""
+    wallets = Wallet.objects.filter(pk=pool) if pool else ()
+    sentences = [f"The coins come from the wallet “{each.name}” of Cobo's API." for each in wallets]
+    if network == "btc-regtest":
+        sentences.append(
+            "The summary spells bcrt1 addresses with tb1, so their last six characters differ too."
+        )
+    return " ".join(sentences)
 
 
 def _find_earlier(form: BitcoinTransferForm) -> BitcoinTransfer | None:

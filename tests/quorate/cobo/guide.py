@@ -16,7 +16,7 @@ def follow_guide(sdk, vault_id, payee, deposit, wait_for):
     wallet = sdk.create_wallet(CreateWalletParams=kind | {"name": "Guide", "vault_id": vault_id})["wallet_id"]
     wanted = {"chain_id": CHAIN, "count": 2, "encoding": "ENCODING_BECH32"}
     for name, value in (("encoding", "ENCODING_P2TR"), ("chain_id", "XTN")):
-        with pytest.raises(SdkError, match=f"{value} is not"):
+        with pytest.raises(SdkError, match=f'{value}"? is not'):
             sdk.create_address(wallet, CreateAddressRequest=wanted | {name: value})
     _, made = sdk.create_address(wallet, CreateAddressRequest=wanted)
     deposit(made["address"])

@@ -1,5 +1,6 @@
 """Cobo's wallets and transactions on Bitcoin."""
 
+import re
 from decimal import Decimal
 
 import pytest
@@ -8,6 +9,7 @@ from django.core.management import CommandError, call_command
 from quorate.cobo import opt_in, wallets
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin, outside_address
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
+from tests.quorate.bitcoin.test_restore import RULES
 from tests.quorate.cobo.backend import Backend, adopt, succeeded
 from tests.quorate.cobo.guide import CHAIN
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
@@ -107,6 +109,8 @@ def test_a_wallet_spends_only_its_own_coins_and_pays_once(backend, bitcoin):
     bitcoin.follow()
     assert (backend.create(**body), balance(backend, "locked")) == (key, "1")
     asked = body | {"request_type": "Transfer", "replaced_transaction_id": key}
+    other = backend.api.post("/transactions/estimate_fee", asked | {"destination": output(PAYEE, "0.1")})
+    assert other.error == (400, 2006, "replaced_transaction_id")
     rate = succeeded(backend.api.post("/transactions/estimate_fee", asked))["recommended"]["fee_rate"]
     assert succeeded(backend.replace(key, "speedup", fee=FEE | {"fee_rate": rate}))["transaction_id"] == key
     backend.sign()
@@ -190,8 +194,16 @@ def test_adopted_addresses_bring_their_change_and_their_deposits(backend, bitcoi
         adopt(backend.create_wallet()[0], 1000, 1000, f"--chain={CHAIN}")
 
 
+def connect(site, monkeypatch):  # noqa: F811
+    """Return a backend and a network, with real nodes that sign only the backend's orders."""
+    backend = Backend(site.pipeline)
+    listed = f'requesters = ["{backend.api.public_key}"]\ncobo_api = true'
+    site.write_rules(re.sub("requesters.*", listed, RULES))
+    return backend, Bitcoin(site.pipeline, SimulatedNode(), monkeypatch, site.sign)
+
+
 def test_an_order_that_a_restore_has_lost_pays_once(site, monkeypatch):  # noqa: F811
-    backend, bitcoin = Backend(site.pipeline), Bitcoin(site.pipeline, SimulatedNode(), monkeypatch, site.sign)
+    backend, bitcoin = connect(site, monkeypatch)
     fund(backend, bitcoin, 2)
     site.back_up()
     key = backend.create(**(body := order(backend, request_id="a")))
@@ -209,7 +221,7 @@ def test_an_order_that_a_restore_has_lost_pays_once(site, monkeypatch):  # noqa:
 
 
 def test_a_wallet_that_a_restore_has_lost_gets_its_deposit_its_payment_and_its_change(site, monkeypatch):  # noqa: F811
-    backend, bitcoin = Backend(site.pipeline), Bitcoin(site.pipeline, SimulatedNode(), monkeypatch, site.sign)
+    backend, bitcoin = connect(site, monkeypatch)
     site.back_up()
     backend.wallet, vault = backend.create_wallet()[0], f"--vault={backend.vault.pk}"
     fund(backend, bitcoin)

@@ -6,19 +6,24 @@ from functools import partial
 import pytest
 from django.conf import settings
 from django.core.files.uploadedfile import SimpleUploadedFile
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer
 from quorate.bitcoin.representation import format_btc
+from quorate.cobo import wallets
 from quorate.dashboard.payments import payment_history
 from quorate.dashboard.vaults.vault_health import HELD
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin, bitcoin, outside_address, pipeline
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
+from tests.quorate.bitcoin.test_restore import RULES
 from tests.quorate.dashboard.browsing import hidden_fields, page, preview_and_submit, submit_form, words
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.payments.paying import exported, olga
 from tests.quorate.payments.restore.conftest import site
 from tests.tss.request_helpers import create_member, overwrite_policy
+from tests.tss.simulation import SYSTEM
 
 __all__ = ["bitcoin", "olga", "pipeline", "site"]
 pytestmark = pytest.mark.paired
@@ -139,7 +144,39 @@ def test_a_file_is_one_transfer_which_can_be_cancelled(bitcoin, olga):
     ]
 
 
+def test_the_review_of_the_largest_file_names_the_wallet_that_pays(bitcoin, olga):
+    wallet = wallets.create_wallet(actor=SYSTEM, vault=bitcoin.vault, name="Hot")
+    bitcoin.node.pay(
+        {wallets.create_bitcoin_address(actor=SYSTEM, wallet=wallet, network=NETWORK).address: BTC}
+    )
+    bitcoin.mine()
+    rows = "Recipient;Amount (BTC)\r\n" + "".join(f"{outside_address(n + 1)};0,00005\r\n" for n in range(200))
+    assert "1 to 200 payments" in words(post(bitcoin, olga, "payout", rows=f"{rows}{PAYEE};0,1"), 400)
+    review = post(bitcoin, olga, "payout", file=SimpleUploadedFile("a.csv", rows.encode("utf-16")))
+    assert "from the wallet “Hot”" in words(review)
+    post(bitcoin, olga, "payout", **hidden_fields(review), act="send")
+    assert BitcoinTransfer.objects.get().amount == BTC // 100
+
+
+def test_more_rows_cost_the_pages_no_more_queries(bitcoin, olga):
+    def count_queries(customers):
+        bitcoin.node.pay({bitcoin.allocate(each).json["address"]: BTC for each in customers})
+        bitcoin.mine()
+        for _ in customers:
+            bitcoin.create()
+        counts = {}
+        for tab in ("vault", "transfers", "vault_receive", "vault_statement") * 2:
+            with CaptureQueriesContext(connection) as captured:
+                page(olga, tab, bitcoin.vault.pk)
+            counts[tab] = len(captured)
+        return counts
+
+    few, more = count_queries("a"), count_queries("bcd")
+    assert all(more[tab] <= few[tab] for tab in few), (few, more)
+
+
 def test_held_transfers_are_resumed_or_cancelled_after_a_restore(site, monkeypatch):
+    site.write_rules(RULES)
     bitcoin = Bitcoin(site.pipeline, SimulatedNode(), monkeypatch, site.sign)
     create_member(site.pipeline.coordinator, "ada", "admin")
     bitcoin.fund("1", "2")
