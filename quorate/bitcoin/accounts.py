@@ -15,6 +15,7 @@ from mpc.xpub import ExtendedPublicKey
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor
 from quorate.bitcoin.provider import configured_networks, require_configured
 from quorate.payments.errors import ProviderUnavailable
+from quorate.payments.models import VaultRestore
 from vaults import upgrades
 from vaults.errors import wrong_state
 from vaults.models import Curve, Vault
@@ -55,6 +56,13 @@ def select_accounts(vaults: Iterable[Vault]) -> "QuerySet[BitcoinAccount]":
     """Select the vaults' accounts that are being scanned. Without a connected network, no query is made."""
     rows = BitcoinAccount.objects.filter(vault__in=vaults, network__in=configured_networks())
     return rows.exclude(first_block=None).order_by("network")
+
+
+def find_unrepaired_restore(account: BitcoinAccount) -> VaultRestore | None:
+    """Return the restore that may have lost addresses, until an administrator states the first free index."""
+    return (
+        account.vault.restores.filter(entered_at__gte=account.counted_at).order_by("complete_until").first()
+    )
 
 
 @contextmanager

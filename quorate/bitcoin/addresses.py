@@ -157,7 +157,7 @@ def state_first_free_index(*, actor: Actor, vault: Vault, network: str, index: i
         lowest = max(read_state(each).lowest_free for each in same_key)
         if not lowest <= index <= LAST_INDEX:
             raise invalid("index", f"must be from {lowest} to {LAST_INDEX}, because lower indexes are in use")
-        if index > account.next_index:
+        if index > account.next_index or accounts.find_unrepaired_restore(account):
             rescans.rescan_lost_addresses(account)
         # No balance reveals the coins of an unwatched address, so none may be left out.
         while account.next_index < index:

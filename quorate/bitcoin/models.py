@@ -156,7 +156,7 @@ class MinedTransaction(models.Model):
 
 
 class Coin(models.Model):
-    """A mined output of a watched address. Unless it is change, a deposit has the same id."""
+    """A mined output of a watched address. Its deposit, if it has one, has the same id."""
 
     id = models.UUIDField(primary_key=True, editable=False)
     account = models.ForeignKey(

@@ -10,6 +10,7 @@ from django.dispatch import Signal
 
 from chains.bitcoin.key_finder import detect_script_type
 from chains.bitcoin.transfers import CHANGE, FIRST_CUSTOMER_INDEX
+from quorate.bitcoin.accounts import find_unrepaired_restore
 from quorate.bitcoin.blocks import Block, BlockTransaction
 from quorate.bitcoin.coins import is_final, look_up
 from quorate.bitcoin.models import (
@@ -142,9 +143,17 @@ class BlockRecorder:
             coin.pool = address.pool or (min(pools) if coin.is_change and len(pools) == 1 else "")
             if coin.is_change:
                 contributed[address.pk] -= coin.amount
-            else:
+            elif address.branch != CHANGE or not self._may_lack_coins(address.account):
                 pays_itself = contributed[address.pk] > 0 or bytes.fromhex(address.script) in senders
                 self._add_deposit(row, coin, address, pays_itself=pays_itself)
+
+    def _may_lack_coins(self, account: BitcoinAccount) -> bool:
+        """Return whether a rescan will read this block again, and may then know more of the spent coins.
+
+        Until then, the change of such a coin looks like a deposit, which could not be taken back.
+        """
+        is_rescanning = account.rescan_next is not None and not self._is_rescan
+        return is_rescanning or find_unrepaired_restore(account) is not None
 
     def _add_coin(
         self, row: MinedTransaction, transaction: BlockTransaction, position: int, address: BitcoinAddress

@@ -45,7 +45,7 @@ def _skip_blocks(account: BitcoinAccount, number: int) -> None:
 def rescan_lost_addresses(account: BitcoinAccount) -> None:
     """Read the blocks again that may have paid addresses which the locked account did not know."""
     restores = account.vault.restores.order_by("complete_until")
-    restore = restores.filter(entered_at__gte=account.counted_at).first() or restores.last()
+    restore = accounts.find_unrepaired_restore(account) or restores.last()
     rescan_since(account, restore.complete_until if restore else None)
 
 

@@ -150,6 +150,7 @@ class Backend:
         body = {"request_type": "Transfer", "replaced_transaction_id": payment.transfer_id}
         if levels := self._post(self.cobo, "/transactions/estimate_fee", **body, **self._cobo_terms(payment)):
             fee = {"fee_type": levels["fee_type"], "token_id": levels["token_id"], **levels["fast"]}
+            fee.pop("fee_amount", None)  # Only Bitcoin's estimates have this field.
             path = f"/transactions/{payment.transfer_id}/{action}"
             self._post(self.cobo, path, request_id=f"{action}-{next(self._numbers)}", fee=fee)
 
@@ -167,4 +168,5 @@ class Backend:
         own_id = body.get("external_id") or body.get("request_id", "")
         self._log(f"POST {path} {own_id}: {reply.status} {reply.json if reply.status >= 400 else ''}")
         assert reply.status != 500, reply.body
+        assert b"unknown field" not in reply.body, reply.body
         return reply.json if reply.status < 400 else {}

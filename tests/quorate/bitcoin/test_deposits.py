@@ -23,6 +23,8 @@ from quorate.bitcoin.models import (
 )
 from quorate.bitcoin.scanning import scanner
 from quorate.payments import failover, restore_guard
+from quorate.payments.models import RestoreCause
+from quorate.payments.restore import state
 from tests.bitcoin_nodes import RpcError
 from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
@@ -169,6 +171,25 @@ def test_a_rescan_shows_progress_and_offers_no_coin_that_a_later_block_has_spent
     monkeypatch.setattr(scanner, "MAX_FINAL_REORG", 2)
     bitcoin.mine(1)
     assert [each.transaction_hash for each in MinedTransaction.objects.filter(raw=b"")] == [spent]
+
+
+def test_a_payment_to_a_change_address_is_a_deposit_only_once_no_coin_can_be_missing(bitcoin):
+    def deposits():
+        bitcoin.follow()
+        return sorted(each["amount"] for each in bitcoin.read("deposits", "state=Confirmed"))
+
+    unwatched = bitcoin.node.pay({bitcoin.address(1000): 5 * BTC})
+    state.enter_all(SYSTEM, RestoreCause.LOST_COMMITS)
+    bitcoin.node.pay({bitcoin.address(0, 1): BTC, bitcoin.address(): 2 * BTC})
+    bitcoin.mine()
+    assert (deposits(), bitcoin.total("balance")) == (["2"], "3")
+    manage("start-allocation", "--vault", bitcoin.vault.pk, "--index", 1000)
+    assert deposits() == ["1", "2"]
+    # The scan reads this spend before the rescan has found its coin.
+    manage("start-allocation", "--vault", bitcoin.vault.pk, "--index", 1001)
+    bitcoin.spend_elsewhere([f"{unwatched}:0"], [(bitcoin.address(1, 1), 4)])
+    bitcoin.mine()
+    assert (deposits(), bitcoin.total("balance")) == (["1", "2", "5"], "7")
 
 
 def test_an_error_or_a_false_block_stops_the_scan_and_is_never_a_zero_balance(pipeline, monkeypatch):

@@ -64,6 +64,8 @@ def test_lost_transfers_come_back_with_their_ids_and_pay_once(bitcoin):
         "held",
     ]
     assert bitcoin.total("reserved") == "3"
+    # The scan saw the change of the lost address before it knew that address.
+    assert sorted(each["amount"] for each in bitcoin.read("deposits")) == ["1", "2", "5"]
     assert bitcoin.send(external_id="dropped") == dropped
     assert bitcoin.change(unsigned, "cancel").json["state"] == "Cancelled"
     bitcoin.mine()
