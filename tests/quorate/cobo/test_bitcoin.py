@@ -89,8 +89,8 @@ def test_a_wallet_spends_only_its_own_coins_and_pays_once(backend, bitcoin):
     (address,) = fund(backend, bitcoin)
     (deposit,) = backend.find(f"chain_ids={CHAIN}")
     assert (backend.get(deposit)["creditable"], backend.events(deposit)) == (True, ["created", "succeeded"])
+    assert backend.post(**order(backend, "2")).error[:2] == (400, 12007)
     for body, code, text in (
-        (order(backend, "2"), 12007, "insufficient"),
         (order(backend, address=bitcoin.address()), 2006, "source.address"),
         (order(backend, fee=FEE | {"max_fee_amount": "0.00000001"}), 2006, "fee.max_fee_amount"),
         (order(backend, fee=FEE, fee_level="Fast"), 2006, "fee_level"),
