@@ -16,6 +16,7 @@ from foundation.runtime.leases import Lease
 from quorate.bitcoin import addresses
 from quorate.bitcoin.models import BitcoinAccount, BitcoinDayTotals, Coin, MinedTransaction, NetworkCursor
 from quorate.bitcoin.naming import NETWORK_NAMES, format_script, get_coin
+from quorate.bitcoin.scanning.rescans import load_header
 from quorate.deposits.statements.cached_source import EARLIEST, ROWS_PER_QUERY, CachedSource, read_by_time
 from quorate.deposits.statements.source import Asset, Coverage, Entry, Kind, name_transfers
 from quorate.payments.models import TransferState
@@ -49,9 +50,11 @@ class BitcoinSource(CachedSource):
             "The figures include movements that are not final yet.": recent.exists(),
             "A reorganisation has removed a final block, so the figures may be wrong.": cursor.is_halted,
         }
+        # A stalled provider still answers, so only the newest block shows how far the records reach.
+        tip = load_header(self.network, cursor.tip_number)
         return Coverage(
             account.complete_from or timezone.now(),
-            cursor.caught_up_at,
+            tip.time if tip else None,
             [text for text, applies in warnings.items() if applies],
         )
 

@@ -41,6 +41,10 @@ def test_the_lines_add_up_to_the_coins(bitcoin):
         BitcoinDayTotals.objects.latest("through").through
         == bitcoin.account.transactions.latest("mined_at").mined_at
     )
+    (network,) = bitcoin.api.get(f"{bitcoin.path}/statement", f"{PERIOD}&network={NETWORK}").json["networks"]
+    assert (
+        network["scanned_timestamp"] == BitcoinDayTotals.objects.latest("through").through.timestamp() * 1000
+    )
     bitcoin.node.reorg(1)
     bitcoin.node.mempool.clear()
     bitcoin.mine(2)

@@ -158,7 +158,7 @@ def test_the_review_of_the_largest_file_names_the_wallet_that_pays(bitcoin, olga
     assert BitcoinTransfer.objects.get().amount == BTC // 100
 
 
-def test_more_rows_cost_the_pages_no_more_queries(bitcoin, olga):
+def test_more_rows_cost_the_pages_no_more_queries(bitcoin, olga, monkeypatch):
     def count_queries(customers):
         bitcoin.node.pay({bitcoin.allocate(each).json["address"]: BTC for each in customers})
         bitcoin.mine()
@@ -171,6 +171,7 @@ def test_more_rows_cost_the_pages_no_more_queries(bitcoin, olga):
             counts[tab] = len(captured)
         return counts
 
+    monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {})
     few, more = count_queries("a"), count_queries("bcd")
     assert all(more[tab] <= few[tab] for tab in few), (few, more)
 
@@ -188,6 +189,12 @@ def test_held_transfers_are_resumed_or_cancelled_after_a_restore(site, monkeypat
     ada = recently_logged_in("ada")
     assert page(ada, "vault", bitcoin.vault.pk).context["health"] == HELD
     assert "2 held transfers" in words(ada.get(reverse("desk:restore", args=[bitcoin.vault.pk])))
+    assert "keeps its anchor" in words(ada.get(reverse("desk:held_transfer", args=[kept.pk])))
+    for form in ("new_address", "first_free_index", "rescan"):
+        url = reverse(f"desk:{form}", args=[bitcoin.vault.pk])
+        assert "on Bitcoin Regtest" in words(ada.get(url, {"network": NETWORK}))
+        assert ada.get(url, {"network": "btc"}).status_code == 404
+    assert "needs no wallet software" in words(ada.get(reverse("desk:bitcoins", args=[bitcoin.vault.pk])))
     for transfer, decision in ((dropped, "cancel"), (kept, "resume")):
         assert submit_form(ada, "held_transfer", transfer.pk, decision=decision).status_code == 302
     bitcoin.sign()
