@@ -24,19 +24,21 @@ from bin._debian import DebianError, print_progress
 from product import INSTALL_MARKER, ROOT, VERSION
 
 # The command, the source folder and the lock of each program.
-_PROGRAMS = {"coordinator": ("quorate", ROOT, "run"), "node": ("quorate-signer", ROOT / "signers", "signer")}
+_PROGRAMS = {"coordinator": ("quorate", ".", "run"), "node": ("quorate-signer", "signers", "signer")}
 # The node's extras, each with the package by which an upgrade recognises it.
 EXTRAS = {"api": "starlette", "apprise": "apprise", "postgres": "psycopg"}
 _PIPX_METADATA = "pipx_metadata.json"
+# This file of an environment names the interpreter that QUORATE_PYTHON chose.
+_CHOSEN_PYTHON = "quorate-python.txt"
 _UNIT_FOLDERS = ("/etc/systemd/system", "~/.config/systemd/user")
 
 
 def main(arguments: list[str]) -> int:
-    """Run the command. Return 0, or 1 after printing the error."""
+    """Run the command. Return 0, 1 after printing the error, or 130 after Ctrl-C."""
     parser = argparse.ArgumentParser(
         prog="bin/install",
         description="Install or upgrade a program of this checkout, with the tested versions of its"
-        " dependencies. QUORATE_PYTHON chooses the Python interpreter.",
+        " dependencies. QUORATE_PYTHON chooses the Python interpreter, which upgrades then keep.",
     )
     parser.add_argument("program", choices=_PROGRAMS)
     parser.add_argument(
@@ -52,7 +54,13 @@ def main(arguments: list[str]) -> int:
     name = _PROGRAMS[options.program][0]
     command = options.prefix.resolve() / "bin" / name if options.prefix else find_command(name)
     try:
+        if not os.environ.get("QUORATE_PYTHON") and (python := _find_chosen_python(command)):
+            script = ROOT / "bin/install"
+            os.execve(script, [script, *arguments], os.environ | {"QUORATE_PYTHON": python})  # noqa: S606
         install(options.program, command, set(options.extra))
+    except KeyboardInterrupt:
+        print_progress("The installation was interrupted. Run the same command again to complete it.")
+        return 130
     except PermissionError as error:
         print_progress(f"Installation failed: {error}. Run the command as root, or choose another --prefix.")
         return 1
@@ -77,7 +85,7 @@ def find_command(name: str) -> Path:
 def install(program: str, command: Path, extras: set[str]) -> None:
     """Create or replace the environment behind `command`. A repeat completes an interrupted call."""
     folder = _find_environment(command)
-    new, old = (folder.with_name(f".{folder.name}.{suffix}") for suffix in ("new", "old"))
+    new, old = _beside(folder, "new"), _beside(folder, "old")
     for parent in (folder.parent, command.parent):
         parent.mkdir(parents=True, exist_ok=True)
     lock = os.open(folder.parent, os.O_RDONLY)
@@ -122,11 +130,27 @@ def _find_environment(command: Path) -> Path:
             f"{command if command.exists() else folder} was not created by bin/install or pipx. Upgrade it"
             " with pip (docs/operators/packages.md), remove it, or choose another --prefix."
         )
-    if folder.exists() and folder.stat().st_uid != os.geteuid():
+    if any(each.exists() and each.stat().st_uid != os.geteuid() for each in (folder, _beside(folder, "old"))):
         raise BootstrapError(
             f"{folder} belongs to another user. Run the command as that user, or choose another --prefix."
         )
     return folder
+
+
+def _beside(folder: Path, suffix: str) -> Path:
+    return folder.with_name(f".{folder.name}.{suffix}")
+
+
+def _find_chosen_python(command: Path) -> str | None:
+    """Return the interpreter that QUORATE_PYTHON chose for the existing installation, if it chose one."""
+    folder = _find_environment(command)
+    record = (folder if folder.exists() else _beside(folder, "old")) / _CHOSEN_PYTHON
+    python = record.read_text() if record.exists() else None
+    if python and not shutil.which(python):
+        raise BootstrapError(
+            f"{command} was installed with {python}, which is missing. Set QUORATE_PYTHON to another Python."
+        )
+    return python
 
 
 def _warn_about_other_installations(command: Path) -> None:
@@ -151,6 +175,7 @@ def _build(program: str, folder: Path, extras: set[str]) -> None:
     name, source, lock = _PROGRAMS[program]
     venv.create(folder, symlinks=True)
     with TemporaryDirectory(prefix="tools-", dir=folder) as tools:
+        checkout = _export_checkout(Path(tools, "checkout"))
         print_progress("Installing the locked build tools ...")
         venv.create(tools, symlinks=True)
         python = f"{tools}/bin/python"
@@ -161,9 +186,26 @@ def _build(program: str, folder: Path, extras: set[str]) -> None:
         # The services cannot write bytecode, so they would compile every module at each start.
         run_pip(pip, "install", "--compile", "--no-warn-script-location", *locks)
         print_progress(f"Building and installing {name} {VERSION} ...")
-        _run(python, "-B", "-P", "-m", "hatchling", "build", "-t", "wheel", "-d", tools, cwd=source)
+        _run(
+            python, "-B", "-P", "-m", "hatchling", "build", "-t", "wheel", "-d", tools, cwd=checkout / source
+        )
         _run(*pip, "install", "--no-index", "--no-deps", *Path(tools).glob("*.whl"))
     _run(folder / "bin" / name, "--version")
+
+
+def _export_checkout(target: Path) -> Path:
+    """Return a folder with only the tracked files. An unpacked archive has no such list, and is used whole.
+
+    The build packs whole folders, so a key file that somebody left in one would become readable by all users.
+    """
+    if not (ROOT / ".git").exists():
+        return ROOT
+    # Root may install another user's clone, whose code it is already running.
+    listing = _run("git", "-c", f"safe.directory={ROOT}", "ls-files", "-z", cwd=ROOT)
+    for name in listing.split("\0")[:-1]:
+        (target / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, target / name)
+    return target
 
 
 def _prepare_move(new: Path, folder: Path) -> None:
@@ -174,6 +216,8 @@ def _prepare_move(new: Path, folder: Path) -> None:
     (new / INSTALL_MARKER).write_text(
         "bin/install replaces this whole folder. Keep no files of your own here.\n"
     )
+    if os.environ.get("QUORATE_PYTHON"):
+        (new / _CHOSEN_PYTHON).write_text(sys.executable)
     # With its metadata, pipx can still list and uninstall the program.
     if (folder / _PIPX_METADATA).exists():
         metadata = json.loads((folder / _PIPX_METADATA).read_text())
@@ -190,10 +234,11 @@ def _lock_options(*locks: str) -> list[str]:
     return [f"--requirement={find_lock(name)}" for name in locks]
 
 
-def _run(*command: str | Path, cwd: Path | None = None) -> None:
+def _run(*command: str | Path, cwd: Path | None = None) -> str:
     result = subprocess.run(command, cwd=cwd, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         raise BootstrapError(f"{' '.join(map(str, command))}:\n{result.stdout}{result.stderr}")
+    return result.stdout
 
 
 if __name__ == "__main__":

@@ -2,10 +2,12 @@
 
 import json
 import re
+import subprocess
 import tomllib
 import zipfile
 from hashlib import sha256
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -66,6 +68,53 @@ def test_a_repeat_completes_an_interrupted_replacement(existing, quick_build, tm
     assert list(existing.parent.iterdir()) == [existing]
 
 
+def test_ctrl_c_keeps_the_installation_and_says_what_to_do(existing, tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(_install, "_export_checkout", Mock(side_effect=KeyboardInterrupt))
+    assert install(tmp_path) == 130
+    assert "Run the same command again" in capsys.readouterr().err
+    assert _install._list_packages(existing) == {"apprise", "own"}
+    assert list(existing.parent.iterdir()) == [existing]
+
+
+def test_an_upgrade_keeps_the_chosen_python(existing, quick_build, tmp_path, monkeypatch):
+    def upgrade():
+        command = [ROOT / "bin/install", "node", "--prefix", tmp_path]
+        return subprocess.run(command, capture_output=True, text=True, check=False)
+
+    python = tmp_path / "python"
+    python.write_text('#!/bin/sh\necho "$QUORATE_PYTHON" "$@"')
+    python.chmod(0o755)
+    monkeypatch.setattr("sys.executable", str(python))
+    monkeypatch.setenv("PIP_NO_INDEX", "1")
+    monkeypatch.setenv("QUORATE_PYTHON", "python")
+    assert install(tmp_path) == 0
+    monkeypatch.delenv("QUORATE_PYTHON")
+    assert re.fullmatch(f"{python} .* node --prefix {tmp_path}\n", upgrade().stdout)
+
+    existing.rename(existing.with_name(".quorate-signer.old"))
+    python.unlink()
+    assert f"{python}, which is missing" in upgrade().stderr
+    monkeypatch.setenv("QUORATE_PYTHON", "another")
+    assert install(tmp_path) == 0
+
+
+def test_only_the_tracked_files_of_a_clone_are_built(tmp_path, monkeypatch):
+    def run(*command, cwd=None):
+        if "hatchling" in command:
+            built.append({file.name: file.read_text() for file in cwd.iterdir()})
+        return real_run(*command, cwd=cwd) if command[0] == "git" else ""
+
+    built, real_run = [], _install._run
+    for name, value in {"ROOT": tmp_path, "_run": run, "run_pip": Mock(), "find_pip_wheel": Path}.items():
+        monkeypatch.setattr(_install, name, value)
+    archive = "mkdir signers; printf old > signers/code.py"
+    clone = "git init; git add signers; printf edited > signers/code.py; touch signers/node.key"
+    for script in (archive, clone):
+        subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True, capture_output=True)
+        _install._build("node", tmp_path / "environment", set())
+    assert built == [{"code.py": "old"}, {"code.py": "edited"}]
+
+
 def test_the_users_own_environment_is_never_replaced(existing, quick_build, tmp_path, capsys):
     (existing / "pipx_metadata.json").unlink()
     assert install(tmp_path) == install(existing) == 1
@@ -78,6 +127,8 @@ def test_another_users_environment_is_never_replaced(existing, quick_build, tmp_
     assert install(tmp_path) == 1
     assert "belongs to another user" in capsys.readouterr().err
     assert _install._list_packages(existing) == {"apprise", "own"}
+    existing = existing.rename(existing.with_name(".quorate-signer.old"))
+    assert install(tmp_path) == 1
 
 
 def test_a_unit_that_runs_another_installation_is_named(existing, quick_build, tmp_path, monkeypatch, capsys):
