@@ -4,11 +4,13 @@ Each checkout needs its own `.venv` (`python3 -m bin._bootstrap run`). All check
 are measured in short turns, so a change in the machine's speed affects them alike.
 """
 
+import argparse
 import json
 import statistics
 import subprocess
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from operator import methodcaller
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -74,3 +76,30 @@ def describe(values: Sequence[float], baseline: Sequence[float] = (), digits: in
     median = statistics.median(values)
     text = f"{median:.{digits}f} ({min(values):.{digits}f} to {max(values):.{digits}f})"
     return f"{text}, ratio {median / statistics.median(baseline):.2f}" if baseline else text
+
+
+def make_scheme_parser(description: str, *, runs: int, seconds: float) -> argparse.ArgumentParser:
+    """Return a parser of the options that `compare_schemes` needs."""
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("checkouts", nargs="+", type=Path)
+    parser.add_argument("--runs", type=int, default=runs)
+    parser.add_argument("--seconds", type=float, default=seconds)
+    parser.add_argument("--schemes", nargs="+", default=["ed25519", "bip340", "ecdsa"])
+    return parser
+
+
+def compare_schemes(options: argparse.Namespace, program: str, *arguments: Any, warm_up_s: float) -> None:
+    """Measure each signature scheme in all checkouts, and print the results.
+
+    The program's handler gets the scheme, `arguments` and the seconds of a turn. It returns figures by name.
+    """
+    with ExitStack() as stack:
+        checkouts = [stack.enter_context(running(path, program)) for path in options.checkouts]
+        for scheme in options.schemes:
+            in_turns(checkouts, methodcaller("ask", scheme, *arguments, warm_up_s), 1)
+            measure = methodcaller("ask", scheme, *arguments, options.seconds)
+            results = in_turns(checkouts, measure, options.runs)
+            for name in results[0][0]:
+                series = [[turn[name] for turn in turns] for turns in results]
+                for checkout, values in zip(checkouts, series, strict=True):
+                    print(f"{scheme:8} {name}: {describe(values, series[0])}: {checkout.path}", flush=True)
