@@ -47,13 +47,16 @@ def handle_pair(request: NodeRequest) -> dict[str, Json]:
     proposal = next((each for each in _list_proposals(node) if each.hash() == proposal_hash), None)
     if proposal is None:
         return {"messages": []}
-    with transaction.atomic():
-        lock_vault(Vault.objects.get(pk=proposal.vault_id))
-        _store_message(node, proposal, message)
-        stored = {
-            slot.node_id: PairingMessage(bytes.fromhex(slot.commitment), bytes.fromhex(slot.nonce))
-            for slot in PairingSlot.objects.filter(proposal=proposal_hash.hex())
-        }
+    slots = PairingSlot.objects.filter(proposal=proposal_hash.hex())
+    # All waiting nodes repeat their messages every few seconds, so a repeat must not queue for the vault.
+    if not slots.filter(node=node, **message.to_json()).update(seen_at=timezone.now()):
+        with transaction.atomic():
+            lock_vault(Vault.objects.get(pk=proposal.vault_id))
+            _store_message(node, proposal, message)
+    stored = {
+        slot.node_id: PairingMessage(bytes.fromhex(slot.commitment), bytes.fromhex(slot.nonce))
+        for slot in slots
+    }
     return {"messages": [stored.get(entry.node_id, PairingMessage()).to_json() for entry in proposal.people]}
 
 

@@ -86,14 +86,23 @@ def _store_statements(
     statement: policy_statement.SignedPolicyStatement,
     saved: Sequence[SignedSetStatement],
 ) -> None:
+    def build_values() -> dict[str, Any]:
+        kept = saved_shares.load_for_ended_groups(node, vault)
+        verified = saved_shares.verify_statements(node, vault, saved)
+        return {"statement": statement.to_json(), "saved": kept | verified or None}
+
+    row = PolicyStatement.objects.filter(vault=vault, node=node)
+    stored, values = row.values("statement", "saved"), build_values()
+    # Each change makes all other nodes call, so most calls are repeats, which must not queue for the vault.
+    # A statement that was left out needs the lock, because its set may be published at this moment.
+    if stored.first() == values and all(each.session_id.hex() in (values["saved"] or ()) for each in saved):
+        # No announcement is lost: it holds this row's lock until its commit, and the response is read later.
+        row.filter(has_news=True).update(has_news=False)
+        return
     with transaction.atomic():
         vaults.lock_vault(vault)
-        kept = saved_shares.load_for_ended_groups(node, vault)
-        values = {
-            "statement": statement.to_json(),
-            "saved": kept | saved_shares.verify_statements(node, vault, saved) or None,
-        }
-        if PolicyStatement.objects.filter(vault=vault, node=node).values(*values).first() != values:
+        values = build_values()
+        if stored.first() != values:
             policy_updates.announce_statements(vault.pk, sender=node.pk)
         PolicyStatement.objects.update_or_create(
             vault=vault, node=node, defaults={**values, "has_news": False}

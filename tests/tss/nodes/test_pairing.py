@@ -1,6 +1,7 @@
 """Real nodes pair through the real coordinator, and then get shares with no other comparison (R37)."""
 
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from django.utils import timezone
@@ -12,7 +13,7 @@ from signers.workflow.holders.pairing import PairingRun, fetch_proposals
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
 from tests.tss.simulation import SYSTEM
 from tss.models import NodeSetup, PairingSlot
-from tss.nodes import handlers
+from tss.nodes import handlers, pairing
 from vaults import services
 from vaults.errors import ServiceError
 from vaults.models import Group, Node
@@ -182,3 +183,13 @@ def test_a_group_with_an_older_node_is_not_proposed(new):
 def test_nodes_with_one_name_are_told_apart(new):
     Node.objects.filter(name="Carol").update(name="Bob")
     assert [entry.name for entry in start(new, "Alice").proposal.entries] == ["Alice", "Bob (2)", "Bob (3)"]
+
+
+def test_only_a_new_message_locks_the_vault(new, monkeypatch):
+    monkeypatch.setattr(pairing, "lock_vault", lock := Mock(wraps=pairing.lock_vault))
+    alice = start(new, "Alice")
+    alice.advance()
+    assert lock.call_count == 1
+    agree([alice, start(new, "Bob"), start(new, "Carol")])
+    # Each node has sent a commitment and a nonce.
+    assert lock.call_count == 6

@@ -2,6 +2,7 @@
 
 import shutil
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 from django.db import transaction
@@ -21,8 +22,10 @@ from tss.models import PolicyStatement
 from tss.nodes import saved_shares
 from tss.reports.pending_erasures import list_pending_erasures
 from tss.sync import notify_nodes
+from vaults import services
 from vaults.errors import ServiceError
 from vaults.models import Group, Node
+from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.policy.policy_statement import SignedPolicyStatement
 
 __all__ = ["coordinator"]
@@ -89,6 +92,21 @@ def test_the_option_keeps_the_share_that_matches_the_only_backup(waiting, monkey
     save(waiting, "Alice")
     move_clock(monkeypatch, DAY + 5000)
     assert epochs(waiting, "Alice") & epochs(waiting, "Bob") == {1}
+
+
+def test_the_nodes_that_fetch_a_new_statement_do_not_lock_the_vault(waiting, monkeypatch):
+    monkeypatch.setattr(services, "lock_vault", lock := Mock(wraps=services.lock_vault))
+    save(waiting, "Bob")
+    [saved] = map(SignedSetStatement.from_json, saved_shares.list_statements(waiting.vault))
+    assert PolicyStatement.objects.filter(has_news=True).count() == 2
+    assert [*exchange(waiting, "Alice"), *exchange(waiting, "Carol"), *exchange(waiting, "Bob", saved)] == [
+        saved
+    ] * 3
+    assert not PolicyStatement.objects.filter(has_news=True).exists()
+    assert lock.call_count == 1
+    # The coordinator may be publishing the set of this statement.
+    exchange(waiting, "Bob", saved, replace(saved, session_id=bytes(len(saved.session_id))))
+    assert lock.call_count == 2
 
 
 def test_the_second_backup_wakes_the_nodes_and_lets_them_erase(waiting, monkeypatch):
