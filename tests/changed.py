@@ -19,6 +19,7 @@ _GLOBAL = (
     "bin/_common.sh",
     "tests/__init__.py",
     "tests/services/plugin.py",
+    "tests/shared_files.py",
 )
 # `config` installs these packages by name, and their tests get its settings and routes without an import.
 _COORDINATOR = ("client", "config", "foundation", "quorate", "tss", "vaults")
@@ -76,7 +77,8 @@ class Selector:
             return {"tests"}
         if path.parts[0] == "tests" and path.suffix == ".py" and _module_of(path) in self._modules:
             return self._users_of({_module_of(path), *self._naming(f'"{_module_of(path)}"')})
-        readers = self._naming(file if path.suffix == ".py" else path.name)
+        # The name of a script, such as `install`, is also an ordinary word.
+        readers = self._naming(file if path.suffix in (".py", "") else path.name)
         if path.parts[0] == "tests":
             folder = next(each for each in path.parents if any((ROOT / each).glob("test_*.py")))
             return {str(folder), *self._users_of(readers | self._naming(_module_of(path)))}
@@ -84,6 +86,8 @@ class Selector:
         importers = {each for each in self._importers(_module_of(path)) if each.startswith("tests.")}
         found = self._users_of(readers | importers, without=_ROOT_CONFTEST)
         found |= {tests for source, tests in _TYPESCRIPT.items() if file.startswith(source)}
+        if file.startswith("."):
+            return found
         package = _package_of(".".join(path.parts))
         found.add(_NOT_MIRRORED.get(package, f"tests/{package.replace('.', '/')}"))
         return found | {f"tests/{name.replace('.', '/')}" for name in self._packages_above(package)}

@@ -23,6 +23,7 @@ import time
 from pathlib import Path
 
 import psutil
+from grimp.exceptions import SourceSyntaxError
 
 from bin._bootstrap import ROOT
 from tests import changed, shared_files
@@ -118,16 +119,19 @@ def _parse(arguments: list[str]) -> tuple[argparse.Namespace, list[str]]:
     if (options.quick or options.campaign) and any(each.startswith("-m") for each in chosen):
         parser.error("-m would replace this run's own markers. Use -k, or bin/test -m")
     if options.changed:
-        if any(each.startswith("tests/") for each in chosen):
+        if any(each.startswith(("tests/", "./tests", "--ignore")) for each in chosen):
             parser.error("--changed selects the test files itself")
         base = options.base or "main"
         try:
             files = changed.list_changes(base)
-        except changed.UnknownBase as error:
+            tests = changed.Selector().select(files) if files else []
+        except (changed.UnknownBase, SourceSyntaxError) as error:
             parser.error(str(error))
         if not files:
             parser.error(f"Nothing has changed since `{base}`. Name an earlier commit with --base.")
-        tests = changed.Selector().select(files)
+        if options.quick:
+            # pytest's --ignore does not apply to a file that is named.
+            tests = [each for each in tests if not each.startswith(f"{LIVE}/")]
         print(f"Files changed since {base}: {len(files)}. Test files selected: {len(tests)}.", flush=True)
         if not options.campaign:
             print("Their stories run with: bin/campaign stories --changed", flush=True)

@@ -35,6 +35,8 @@ def files_in(folder):
         ("client/wallet/src/client.ts", "live/browser_wallet", "mpc tss"),
         ("tests/tss/conftest.py", "tss", "mpc"),
         ("docs/api/transfers.md", "interface", "mpc tss"),
+        (".github/workflows/tests.yml", "interface", "mpc tss"),
+        ("bin/install", "packages", "mpc tss"),
     ],
 )
 def test_a_change_selects_its_own_folder_and_the_layers_above_it(select, file, included, left_out):
@@ -45,7 +47,9 @@ def test_a_change_selects_its_own_folder_and_the_layers_above_it(select, file, i
         assert not files_in(folder) & selected, folder
 
 
-@pytest.mark.parametrize("file", ["requirements/run.txt", "tests/conftest.py", "tests/fixture_cache.py"])
+@pytest.mark.parametrize(
+    "file", ["requirements/run.txt", "tests/conftest.py", "tests/fixture_cache.py", "tests/shared_files.py"]
+)
 def test_a_change_to_what_all_tests_use_selects_all(select, file):
     assert set(select([file])) == files_in("")
 
@@ -56,7 +60,15 @@ def test_a_test_file_selects_only_itself_from_its_folder(select):
 
 
 def test_a_file_selects_the_tests_that_read_it(select):
-    assert "tests/test_commit_hooks.py" in select([".pre-commit-config.yaml"])
+    assert "tests/test_run.py" in select([".github/workflows/tests.yml"])
+
+
+def test_a_module_selects_the_tests_that_import_it_from_other_folders(select):
+    assert "tests/test_demo_nodes.py" in select(["quickstart/nodes.py"])
+
+
+def test_a_data_file_of_the_tests_selects_its_folder(select):
+    assert files_in("mpc") <= set(select(["tests/mpc/new/cases.json"]))
 
 
 def test_committed_edited_renamed_and_new_files_are_changes(tmp_path):

@@ -4,9 +4,10 @@ from unittest.mock import Mock
 
 import pytest
 import yaml
+from grimp.exceptions import SourceSyntaxError
 
 from product import ROOT
-from tests import run
+from tests import changed, run
 from tests.conftest import LIFECYCLE, pytest_itemcollected
 from tests.services.migrated_database import hash_migrations
 
@@ -24,12 +25,53 @@ def test_the_hosted_workflow_runs_every_part_and_the_stories():
         ("--part node --quick", "no other arguments"),
         ("--part checks -k name", "no other arguments"),
         ("--stories --quick", "no --quick"),
+        ("--quick -m slow", "own markers"),
+        ("--changed tests/mpc", "selects the test files itself"),
+        ("--changed --ignore=tests/mpc", "selects the test files itself"),
         ("--changed --base no-such-branch", "cannot compare"),
     ],
 )
 def test_an_option_that_would_be_ignored_is_refused(arguments, message, capsys):
     with pytest.raises(SystemExit, match="2"):
         run._parse(arguments.split())
+    assert message in capsys.readouterr().err
+
+
+def test_the_parts_together_run_each_check_and_each_test_file_of_the_whole_once(monkeypatch):
+    def list_work(lanes):
+        for stage in (stage for lane in lanes for stage in lane):
+            if not stage.name.startswith("pytest"):
+                yield tuple(stage.arguments)
+                continue
+            words = stage.arguments[2:]
+            named = tuple(f"{each}/" for each in words if each.startswith("tests")) or "tests/"
+            ignored = tuple(f"{each.partition('=')[2]}/" for each in words if each.startswith("--ignore="))
+            for file in files:
+                if file.startswith(named) and not file.startswith(ignored):
+                    yield file, words[words.index("-m") + 1]
+
+    monkeypatch.setattr(run, "Lane", lambda stages, quiet=False: stages)
+    files = [str(path.relative_to(ROOT)) for path in (ROOT / "tests").rglob("test_*.py")]
+    env = {"QUORATE_STATE": "state"}
+    parts = sorted(list_work(lane for name in run.PARTS for lane in run._part(env, name)))
+    assert parts == sorted(list_work(run._lanes(env, False, [])))
+    assert {(file, run.EVERY_CHANGE) for file in files} < set(parts)
+
+
+def test_a_quick_run_of_the_changes_leaves_out_the_live_tests(monkeypatch):
+    files = ["tests/live/test_one.py", "tests/test_two.py"]
+    monkeypatch.setattr(changed, "list_changes", lambda base: files)
+    monkeypatch.setattr(changed, "Selector", lambda: Mock(select=list))
+    assert run._parse(["--changed"])[1] == files
+    assert run._parse(["--changed", "--quick"])[1] == files[1:]
+
+
+@pytest.mark.parametrize(("files", "message"), [([], "Nothing has changed"), (["new.py"], "new.py, line 3")])
+def test_a_run_of_the_changes_says_why_it_cannot_select_tests(files, message, monkeypatch, capsys):
+    monkeypatch.setattr(changed, "list_changes", lambda base: files)
+    monkeypatch.setattr(changed, "Selector", Mock(side_effect=SourceSyntaxError("new.py", 3, "def")))
+    with pytest.raises(SystemExit, match="2"):
+        run._parse(["--changed"])
     assert message in capsys.readouterr().err
 
 

@@ -133,7 +133,8 @@ def _run(step: str, root: Path, folder: Path) -> bool:
 
 def _clean_commit(root: Path) -> str:
     # The mutation campaign saves its own results in this tracked file.
-    if changes := _git(root, "status", "--porcelain", "--", ".", ":!tests/campaigns/settled.json"):
+    paths = (".", ":!tests/campaigns/settled.json")
+    if changes := _git(root, "status", "--porcelain", "--untracked-files=all", "--", *paths):
         raise Refusal(f"Results belong to a commit, so commit or remove these changes:\n{changes}")
     return _git(root, "rev-parse", "HEAD")
 

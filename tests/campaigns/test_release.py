@@ -3,6 +3,7 @@
 import fcntl
 import os
 import re
+import signal
 import subprocess
 
 import pytest
@@ -63,8 +64,34 @@ def test_a_new_commit_repeats_everything_unless_older_results_are_accepted(check
 
 
 def test_uncommitted_changes_are_refused(checkout):
-    checkout.shell("touch new.py")
+    checkout.shell("git config status.showUntrackedFiles no; touch new.py")
     assert checkout.run() == (2, "")
+
+
+def test_the_results_of_the_mutation_campaign_are_not_a_change(checkout):
+    checkout.shell("mkdir -p tests/campaigns; touch tests/campaigns/settled.json")
+    assert checkout.run() == (0, "abc")
+
+
+def test_ctrl_c_stops_the_step_and_the_next_run_resumes_there(checkout, monkeypatch):
+    def wait(process, timeout=None):
+        if process.args[-1] == "b" and not interrupted:
+            interrupted.append(process)
+            raise KeyboardInterrupt
+        return real_wait(process, timeout)
+
+    interrupted, real_wait = [], subprocess.Popen.wait
+    monkeypatch.setattr(subprocess.Popen, "wait", wait)
+    checkout.shell("echo 'exec sleep 20' > var/b")
+    # In a background job, the step would inherit that SIGINT is ignored.
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        assert checkout.run()[0] == 130
+    finally:
+        signal.signal(signal.SIGINT, previous)
+    assert interrupted[0].returncode == -signal.SIGINT
+    checkout.shell("rm var/b")
+    assert checkout.run() == (0, "bc")
 
 
 def test_a_run_that_would_shrink_or_skip_tests_is_refused(checkout, monkeypatch, capsys):
