@@ -67,9 +67,7 @@ class Selector:
         """Return the test files for the changed files."""
         paths = {ROOT / path for file in files for path in (*self._paths_for(file), *_ALWAYS)}
         tests = {test for path in paths for test in (path, *path.rglob("test_*.py"))}
-        return sorted(
-            str(each.relative_to(ROOT)) for each in tests if each.match("test_*.py") and each.exists()
-        )
+        return sorted(str(each.relative_to(ROOT)) for each in tests if each.match("test_*.py"))
 
     def _paths_for(self, file: str) -> set[str]:
         path = PurePosixPath(file)

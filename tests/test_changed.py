@@ -36,6 +36,7 @@ def files_in(folder):
         ("tests/tss/conftest.py", "tss", "mpc"),
         ("docs/api/transfers.md", "interface", "mpc tss"),
         (".github/workflows/tests.yml", "interface", "mpc tss"),
+        ("foundation/runtime/rate_limiter.py", "foundation", "mpc"),
         ("bin/install", "packages", "mpc tss"),
     ],
 )
@@ -57,6 +58,7 @@ def test_a_change_to_what_all_tests_use_selects_all(select, file):
 def test_a_test_file_selects_only_itself_from_its_folder(select):
     assert set(select([LIFECYCLE])) & files_in("tss") == {LIFECYCLE}
     assert select([]) == []
+    assert "tests/mpc/test_deleted.py" not in select(["tests/mpc/test_deleted.py"])
 
 
 def test_a_file_selects_the_tests_that_read_it(select):

@@ -55,12 +55,20 @@ def test_only_the_steps_that_have_not_passed_are_repeated(checkout, capsys):
 def test_a_new_commit_repeats_everything_unless_older_results_are_accepted(checkout):
     checkout.run()
     checkout.shell(COMMIT)
+    assert checkout.run("--list") == (1, "")
     assert checkout.run("--since", "HEAD~") == (0, "")
     checkout.shell("echo 'exit 1' > var/b")
     assert checkout.run() == (1, "abc")
     assert checkout.run("--since", "HEAD~") == (1, "b")
     checkout.shell("git tag later; git checkout HEAD~")
     assert checkout.run("--since", "later") == checkout.run("--since", "unknown") == (2, "")
+
+
+def test_a_result_from_a_merged_branch_without_the_named_commit_is_not_accepted(checkout):
+    checkout.shell(f"git branch other; {COMMIT} -m Fix; git tag fix; git checkout other; {COMMIT}")
+    checkout.run()
+    checkout.shell("git merge --no-edit fix")
+    assert checkout.run("--since", "fix") == (0, "abc")
 
 
 def test_uncommitted_changes_are_refused(checkout):
