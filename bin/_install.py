@@ -55,7 +55,7 @@ def main(arguments: list[str]) -> int:
     command = options.prefix.resolve() / "bin" / name if options.prefix else find_command(name)
     try:
         if not os.environ.get("QUORATE_PYTHON") and (python := _find_chosen_python(command)):
-            script = ROOT / "bin/install"
+            script = str(ROOT / "bin/install")
             os.execve(script, [script, *arguments], os.environ | {"QUORATE_PYTHON": python})  # noqa: S606
         install(options.program, command, set(options.extra))
     except KeyboardInterrupt:

@@ -95,7 +95,7 @@ def _store_statements(
     stored, values = row.values("statement", "saved"), build_values()
     # Each change makes all other nodes call, so most calls are repeats, which must not queue for the vault.
     # A statement that was left out needs the lock, because its set may be published at this moment.
-    if stored.first() == values and all(each.session_id.hex() in (values["saved"] or ()) for each in saved):
+    if all(each.session_id.hex() in (values["saved"] or ()) for each in saved) and stored.first() == values:
         # No announcement is lost: it holds this row's lock until its commit, and the response is read later.
         row.filter(has_news=True).update(has_news=False)
         return
