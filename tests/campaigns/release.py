@@ -2,11 +2,11 @@
 
 A step that has passed on the current commit is not repeated, so the same command resumes after an
 interruption. All steps run even if one fails. Their output and the results are in var/release-tests/.
+Several runs at the same time share the steps.
 """
 
 import argparse
 import fcntl
-import json
 import os
 import re
 import shlex
@@ -33,6 +33,7 @@ STEPS = [
         for arguments in CAMPAIGNS[name].get("release", [""])
     ),
 ]
+_FAILED = "failed"
 _REQUIRED_FILES = (*FILES, "released")
 # These variables select or shrink tests.
 _OVERRIDES = re.compile(
@@ -47,30 +48,40 @@ class Refusal(Exception):
 def main(arguments: list[str], steps: Sequence[str] = STEPS, root: Path = ROOT) -> int:
     """Return 0 if every step has passed, 1 if one has not, and 2 if the checkout cannot be tested."""
     parser = argparse.ArgumentParser(prog="bin/campaign release-tests", description=__doc__)
+    parser.add_argument(
+        "names", nargs="*", metavar="NAME", help="run only these campaigns, bin/quickstart or bin/test"
+    )
     parser.add_argument("--list", action="store_true", help="show the results so far, and run nothing")
     parser.add_argument(
         "--since", default="HEAD", metavar="COMMIT", help="keep the results of this commit and of later ones"
     )
     options = parser.parse_args(arguments)
-    record = root / "var/release-tests/passed.json"
+    folder = root / "var/release-tests"
     try:
         accepted = _commits_since(root, options.since)
+        chosen = [step for name in options.names for step in _find_steps(steps, name)] or steps
         if not options.list:
             _check_environment()
-            _resume(steps, accepted, root, record)
+            _resume(chosen, accepted, root, folder)
     except Refusal as error:
         print(error, file=sys.stderr)
         return 2
     except KeyboardInterrupt:
         print("The run was interrupted. The same command resumes it.", file=sys.stderr)
         return 130
-    passed = _read(record)
-    done = [step for step in steps if passed.get(step) in accepted]
-    for step in steps:
-        missing = "last run FAILED" if passed.get(step, "") is None else "not run"
-        print(f"{f'passed at {passed[step][:8]}' if step in done else missing:20}{step}")
+    results = {step: _read_result(folder, step) for step in steps}
+    done = [step for step in steps if results[step] in accepted]
+    for step in chosen:
+        missing = "last run FAILED" if results[step] == _FAILED else "not run"
+        print(f"{f'passed at {results[step][:8]}' if step in done else missing:20}{step}")
     print(f"{len(done)} of {len(steps)} steps have passed.")
     return int(len(done) < len(steps))
+
+
+def _find_steps(steps: Sequence[str], name: str) -> list[str]:
+    if not (found := [step for step in steps if name in step.split()]):
+        raise Refusal(f"No step is called `{name}`. `--list` shows the steps.")
+    return found
 
 
 def _check_environment() -> None:
@@ -84,32 +95,35 @@ def _check_environment() -> None:
             )
 
 
-def _read(record: Path) -> dict[str, str | None]:
-    """Return the commit at which each step passed, or None if its last run failed."""
-    return json.loads(record.read_text()) if record.exists() else {}
+def _step_file(folder: Path, step: str, extension: str) -> Path:
+    return folder / (re.sub(r"\W+", "-", step) + extension)
 
 
-def _resume(steps: Sequence[str], accepted: set[str], root: Path, record: Path) -> None:
+def _read_result(folder: Path, step: str) -> str:
+    """Return the commit at which the step passed, `_FAILED`, or "" if it has no result."""
+    file = _step_file(folder, step, ".result")
+    return file.read_text() if file.exists() else ""
+
+
+def _resume(steps: Sequence[str], accepted: set[str], root: Path, folder: Path) -> None:
     commit = _clean_commit(root)
-    record.parent.mkdir(parents=True, exist_ok=True)
-    with record.with_suffix(".lock").open("w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise Refusal("The release tests are already running in this checkout.") from None
-        passed = _read(record)
-        for step in steps:
-            if passed.get(step) not in accepted:
-                passed[step] = commit if _run(step, root, record.parent) else None
+    folder.mkdir(parents=True, exist_ok=True)
+    for step in steps:
+        with _step_file(folder, step, ".lock").open("w") as lock:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                print(f"Another run has taken {step}.", flush=True)
+                continue
+            if _read_result(folder, step) not in accepted:
+                result = commit if _run(step, root, folder) else _FAILED
                 if _clean_commit(root) != commit:
                     raise Refusal(f"The commit changed during `{step}`, so its result was not kept.")
-                partial = record.with_suffix(".partial")
-                partial.write_text(json.dumps(passed, indent=1))
-                partial.replace(record)
+                _step_file(folder, step, ".result").write_text(result)
 
 
 def _run(step: str, root: Path, folder: Path) -> bool:
-    log, began = folder / (re.sub(r"\W+", "-", step) + ".log"), time.monotonic()
+    log, began = _step_file(folder, step, ".log"), time.monotonic()
     print(f"Running {step}, with its output in {log.relative_to(root)} ...", flush=True)
     with log.open("w") as output:
         process = subprocess.Popen(

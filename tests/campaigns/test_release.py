@@ -111,11 +111,18 @@ def test_a_run_that_would_shrink_or_skip_tests_is_refused(checkout, monkeypatch,
     assert "unset QUORATE_RESTORE_SEEDS" in capsys.readouterr().err
 
 
-def test_a_second_run_at_the_same_time_is_refused(checkout):
+def test_a_second_run_at_the_same_time_takes_the_other_steps(checkout):
     checkout.shell("mkdir var/release-tests")
-    with (checkout.root / "var/release-tests/passed.lock").open("w") as lock:
+    with (checkout.root / "var/release-tests/sh-step-b.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        assert checkout.run() == (2, "")
+        assert checkout.run() == (1, "ac")
+    assert checkout.run() == (0, "b")
+
+
+def test_named_steps_run_in_their_order_but_only_all_steps_are_a_success(checkout):
+    assert checkout.run("c", "unknown") == (2, "")
+    assert checkout.run("c", "a") == (1, "ca")
+    assert checkout.run("a", "b") == (0, "b")
 
 
 @pytest.mark.parametrize("change", ["touch new.py", COMMIT])
