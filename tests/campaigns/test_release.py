@@ -3,6 +3,7 @@
 import fcntl
 import os
 import re
+import signal
 import subprocess
 
 import pytest
@@ -54,6 +55,7 @@ def test_only_the_steps_that_have_not_passed_are_repeated(checkout, capsys):
 def test_a_new_commit_repeats_everything_unless_older_results_are_accepted(checkout):
     checkout.run()
     checkout.shell(COMMIT)
+    assert checkout.run("--list") == (1, "")
     assert checkout.run("--since", "HEAD~") == (0, "")
     checkout.shell("echo 'exit 1' > var/b")
     assert checkout.run() == (1, "abc")
@@ -62,9 +64,42 @@ def test_a_new_commit_repeats_everything_unless_older_results_are_accepted(check
     assert checkout.run("--since", "later") == checkout.run("--since", "unknown") == (2, "")
 
 
+def test_a_result_from_a_merged_branch_without_the_named_commit_is_not_accepted(checkout):
+    checkout.shell(f"git branch other; {COMMIT} -m Fix; git tag fix; git checkout other; {COMMIT}")
+    checkout.run()
+    checkout.shell("git merge --no-edit fix")
+    assert checkout.run("--since", "fix") == (0, "abc")
+
+
 def test_uncommitted_changes_are_refused(checkout):
-    checkout.shell("touch new.py")
+    checkout.shell("git config status.showUntrackedFiles no; touch new.py")
     assert checkout.run() == (2, "")
+
+
+def test_the_results_of_the_mutation_campaign_are_not_a_change(checkout):
+    checkout.shell("mkdir -p tests/campaigns; touch tests/campaigns/settled.json")
+    assert checkout.run() == (0, "abc")
+
+
+def test_ctrl_c_stops_the_step_and_the_next_run_resumes_there(checkout, monkeypatch):
+    def wait(process, timeout=None):
+        if process.args[-1] == "b" and not interrupted:
+            interrupted.append(process)
+            raise KeyboardInterrupt
+        return real_wait(process, timeout)
+
+    interrupted, real_wait = [], subprocess.Popen.wait
+    monkeypatch.setattr(subprocess.Popen, "wait", wait)
+    checkout.shell("echo 'exec sleep 20' > var/b")
+    # In a background job, the step would inherit that SIGINT is ignored.
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        assert checkout.run()[0] == 130
+    finally:
+        signal.signal(signal.SIGINT, previous)
+    assert interrupted[0].returncode == -signal.SIGINT
+    checkout.shell("rm var/b")
+    assert checkout.run() == (0, "bc")
 
 
 def test_a_run_that_would_shrink_or_skip_tests_is_refused(checkout, monkeypatch, capsys):
@@ -76,11 +111,18 @@ def test_a_run_that_would_shrink_or_skip_tests_is_refused(checkout, monkeypatch,
     assert "unset QUORATE_RESTORE_SEEDS" in capsys.readouterr().err
 
 
-def test_a_second_run_at_the_same_time_is_refused(checkout):
+def test_a_second_run_at_the_same_time_takes_the_other_steps(checkout):
     checkout.shell("mkdir var/release-tests")
-    with (checkout.root / "var/release-tests/passed.lock").open("w") as lock:
+    with (checkout.root / "var/release-tests/sh-step-b.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        assert checkout.run() == (2, "")
+        assert checkout.run() == (1, "ac")
+    assert checkout.run() == (0, "b")
+
+
+def test_named_steps_run_in_their_order_but_only_all_steps_are_a_success(checkout):
+    assert checkout.run("c", "unknown") == (2, "")
+    assert checkout.run("c", "a") == (1, "ca")
+    assert checkout.run("a", "b") == (0, "b")
 
 
 @pytest.mark.parametrize("change", ["touch new.py", COMMIT])
