@@ -60,10 +60,11 @@ def _run_steps(lease: Lease[NetworkCursor]) -> bool:
     except ProviderUnavailable as outage:
         error = outage.message
     cursor.refresh_from_db()
+    has_all_blocks = not (has_more or error)
     rows = rows.none() if cursor.is_halted else rows
     for account in rows.filter(pk__in=rows.filter(transfers__state__in=OPEN_STATES)):
         try:
-            tracking.track_transfers(lease, account)
+            tracking.track_transfers(lease, account, has_all_blocks=has_all_blocks)
         except (StaleRowError, VaultRestored):
             has_more = True
         except ProviderUnavailable as outage:

@@ -93,7 +93,10 @@ def publish_share_set(ceremony: Ceremony, request: TssRequest, certificate: Cert
     epoch_copies.check_group(group.pk, holders, informed=holders)
     store_keys(group, request, get_root_keys(certificate))
     webhook_events.emit_group_updated(group)
-    if parse_intent(request.intent).source is None:
+    if (intent := parse_intent(request.intent)).source is None:
+        # This is not in `store_keys`, because a key that nodes hand back after a restore may have been used.
+        if intent.importer is None:
+            keys_generated.send(TssRequest, vault_id=request.vault_id)
         vaults.announce_vault(vault, "mpc_vaults.updated")
     policy_updates.mark_policy_update(vault.pk)
     recheck_requests(vault)
@@ -154,8 +157,6 @@ def store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None:
     ]
     RootKey.objects.bulk_create(roots)
     store_key_share_groups(group, keys)
-    if roots and parse_intent(request.intent).importer is None:
-        keys_generated.send(TssRequest, vault_id=request.vault_id)
 
 
 def store_key_share_groups(group: Group, keys: dict[str, str]) -> None:

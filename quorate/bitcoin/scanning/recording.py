@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Sequence
+from functools import cache
 from typing import Any
 from uuid import UUID, uuid5
 
@@ -27,6 +28,7 @@ from quorate.deposits.changes import ROWS_PER_WRITE, BaseChanges
 from quorate.deposits.crediting import NotCreditable
 from quorate.deposits.models import DepositState
 from tss.models import RequestType, State
+from vaults.models import Vault
 
 # This is sent with the arguments `account_id` and `since` when transactions of that time or later change.
 ledger_changed = Signal()
@@ -46,6 +48,8 @@ class BlockRecorder:
         self._transactions: list[MinedTransaction] = []
         self._coins: dict[UUID, Coin] = {}
         self._deposits: dict[UUID, BitcoinDeposit] = {}
+        # Anybody can fill a block with outputs for one account.
+        self._is_imported, self._find_restore = cache(_is_imported), cache(find_unrepaired_restore)
         self._load_matches(Q(pk=rescanned.pk) if rescanned else Q(network=cursor.network))
 
     def _load_matches(self, scope: Q) -> None:
@@ -153,7 +157,7 @@ class BlockRecorder:
         Until then, the change of such a coin looks like a deposit, which could not be taken back.
         """
         is_rescanning = account.rescan_next is not None and not self._is_rescan
-        return is_rescanning or find_unrepaired_restore(account) is not None
+        return is_rescanning or self._find_restore(account) is not None
 
     def _add_coin(
         self, row: MinedTransaction, transaction: BlockTransaction, position: int, address: BitcoinAddress
@@ -179,8 +183,9 @@ class BlockRecorder:
     ) -> None:
         vault, reason = address.account.vault, NotCreditable.UNKNOWN_TRANSFER.value if pays_itself else ""
         # The customers of an imported key may have any of its receiving addresses, including the first ones.
-        imports = vault.tss_requests.filter(type=RequestType.IMPORT, state=State.SUCCEEDED)
-        if address.branch == CHANGE or (address.index < FIRST_CUSTOMER_INDEX and not imports.exists()):
+        if address.branch == CHANGE or (
+            address.index < FIRST_CUSTOMER_INDEX and not self._is_imported(vault)
+        ):
             reason = NotCreditable.OWN_ADDRESS.value
         self._deposits[coin.pk] = BitcoinDeposit(
             id=coin.pk,
@@ -242,6 +247,10 @@ def prune_spent(network: str, number: int) -> None:
     MinedTransaction.objects.filter(pk__in=spent.values("parent"), spent=0).exclude(
         pk__in=needed.values("parent")
     ).update(raw=b"")
+
+
+def _is_imported(vault: Vault) -> bool:
+    return vault.tss_requests.filter(type=RequestType.IMPORT, state=State.SUCCEEDED).exists()
 
 
 def _start_changes() -> BaseChanges[BitcoinDeposit]:

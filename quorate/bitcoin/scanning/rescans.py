@@ -11,6 +11,7 @@ from quorate.bitcoin.models import BitcoinAccount, NetworkCursor, ScannedBlock
 from quorate.bitcoin.provider import BitcoinProvider
 from quorate.bitcoin.scanning.recording import BlockRecorder
 from quorate.payments.errors import ProviderUnavailable
+from tss.models import State
 from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Vault
@@ -49,6 +50,13 @@ def rescan_lost_addresses(account: BitcoinAccount) -> None:
     rescan_since(account, restore.complete_until if restore else None)
 
 
+def rescan_lost_key(account: BitcoinAccount) -> None:
+    """Read the blocks that the scan has passed before the nodes handed back a key that the backup lacked."""
+    creation = account.vault.tss_requests.filter(state=State.SUCCEEDED).order_by("created_at").first()
+    if creation and account.vault.restores.filter(entered_at__gte=creation.created_at).exists():
+        _rescan_at_least(account, find_last_scanned(account.network, creation.created_at))
+
+
 def rescan_since(account: BitcoinAccount, time: datetime | None) -> None:
     """Read the blocks again that were scanned since this time, or else all that the account has."""
     # A worker may be recording the block after the last one now, so there is always a rescan.
@@ -58,7 +66,11 @@ def rescan_since(account: BitcoinAccount, time: datetime | None) -> None:
             min(account.first_block, cursor.tip_number),
             find_last_scanned(account.network, time) if time else 0,
         )
-        _move_rescan(account, first if account.rescan_next is None else min(first, account.rescan_next))
+        _rescan_at_least(account, first)
+
+
+def _rescan_at_least(account: BitcoinAccount, first: int) -> None:
+    _move_rescan(account, first if account.rescan_next is None else min(first, account.rescan_next))
 
 
 def find_last_scanned(network: str, time: datetime) -> int:

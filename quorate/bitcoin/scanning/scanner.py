@@ -1,16 +1,18 @@
 """Following the best chain: new blocks, reorgs and finality."""
 
+from datetime import timedelta
+
 from django.db import transaction
 
 from foundation.app_settings import app_settings
 from foundation.runtime import db_clock
 from foundation.runtime.leases import Lease
 from quorate.bitcoin import accounts, addresses
-from quorate.bitcoin.blocks import Block
+from quorate.bitcoin.blocks import Block, Header
 from quorate.bitcoin.models import BitcoinAccount, NetworkCursor, ScannedBlock
-from quorate.bitcoin.provider import BitcoinProvider
+from quorate.bitcoin.provider import REGTEST, BitcoinProvider
 from quorate.bitcoin.scanning import recording
-from quorate.bitcoin.scanning.rescans import load_header, rescan_since
+from quorate.bitcoin.scanning.rescans import load_header, rescan_lost_key, rescan_since
 from quorate.payments.errors import ProviderUnavailable
 from quorate.payments.restore import state
 from vaults.models import Curve, Vault
@@ -20,6 +22,8 @@ DEFAULT_CONFIRMATIONS = 6
 # long.
 MAX_FINAL_REORG = 1000
 _BLOCKS_PER_PASS = 20
+# Bitcoin Core takes itself to be synchronising by the same limit (-maxtipage).
+_MAX_HEAD_AGE = timedelta(days=1)
 
 
 class FinalBlockRemoved(ProviderUnavailable):
@@ -64,12 +68,21 @@ def _follow(lease: Lease[NetworkCursor], provider: BitcoinProvider, head: int) -
     if head < max(0, cursor.tip_number):
         raise ProviderUnavailable(cursor.network, f"it is at block {head}, behind the scan")
     if cursor.tip_number < 0:
+        _check_synchronised(cursor.network, provider.header(provider.block_hash(head)))
         _record(lease, provider.block(max(0, head - get_confirmations(cursor.network)), None))
     _undo_replaced_blocks(lease, provider)
     # The head was read before this, so no block up to it can have paid a vault that is still missing.
     _watch_new_vaults(lease)
     for number in range(cursor.tip_number + 1, head + 1)[:_BLOCKS_PER_PASS]:
         _record(lease, provider.block(number, load_header(cursor.network, number - 1)))
+    if newest := load_header(cursor.network, head):
+        _check_synchronised(cursor.network, newest)
+
+
+def _check_synchronised(network: str, head: Header) -> None:
+    """Refuse an old head, at which spent coins would look unspent, and past deposits would look new."""
+    if network != REGTEST and db_clock.now() - head.time > _MAX_HEAD_AGE:
+        raise ProviderUnavailable(network, f"it is still synchronising, at a block of {head.time:%Y-%m-%d}")
 
 
 def _watch_new_vaults(lease: Lease[NetworkCursor]) -> None:
@@ -84,6 +97,7 @@ def _watch_new_vaults(lease: Lease[NetworkCursor]) -> None:
         with accounts.locked(account):
             account.first_block, account.complete_from = cursor.tip_number + 1, tip.time if tip else None
             account.save()
+            rescan_lost_key(account)
             if account.unwatched:
                 rescan_since(account, None)
 
@@ -119,7 +133,7 @@ def _undo_replaced_blocks(lease: Lease[NetworkCursor], provider: BitcoinProvider
         cursor.tip_number = number
         cursor.save(update_fields=["tip_number"])
         ScannedBlock.objects.filter(network=cursor.network, number__gt=number).delete()
-        BitcoinAccount.objects.filter(network=cursor.network, rescan_next__gt=number).update(
-            rescan_next=number
-        )
+        rows = BitcoinAccount.objects.filter(network=cursor.network)
+        rows.filter(rescan_next__gt=number).update(rescan_next=number)
+        rows.filter(first_block__gt=number + 1).update(first_block=number + 1)
         recording.undo_later_blocks(cursor)

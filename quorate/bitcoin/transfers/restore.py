@@ -26,7 +26,7 @@ from quorate.payments.restore import held, rebuild, state
 from tss.models import State, TssRequest
 from tss.notes import is_bitcoin_transfer
 from vaults.actors import Actor
-from vaults.models import Vault
+from vaults.models import Curve, Vault
 from wire.signing.signed_request import SignedHttpRequest
 
 
@@ -42,13 +42,14 @@ def explain_unknown_spends(restore: VaultRestore) -> str:
     requests = filter(is_bitcoin_transfer, rebuild.select_reported(restore.vault))
     reported = {signing.get_spend(each).psbt.transaction.txid[::-1].hex() for each in requests}
     sentences = []
-    for account in restore.vault.bitcoin_accounts.filter(
-        network__in=configured_networks(), first_block__isnull=False
-    ):
+    has_key = restore.vault.root_keys.filter(curve=Curve.SECP256K1).exists()
+    for network in configured_networks() if has_key else ():
+        account = accounts.open_account(restore.vault_id, network)
         # A rescan of blocks from before the backup may take days, and is not waited for.
         last_known = rescans.find_last_scanned(account.network, restore.complete_until)
         current = NetworkCursor.objects.filter(pk=account.network, caught_up_at__gte=restore.entered_at)
-        if not current.exists() or (account.rescan_next is not None and account.rescan_next >= last_known):
+        is_rescanning = account.rescan_next is not None and account.rescan_next >= last_known
+        if account.first_block is None or is_rescanning or not current.exists():
             sentences.append(f"The scan of {account.network} has not caught up.")
             continue
         spends = account.transactions.filter(spent__gt=0, block_number__gt=last_known).values_list(

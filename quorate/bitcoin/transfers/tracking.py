@@ -35,7 +35,7 @@ _HAS_BEGUN = (
 _CONFLICT = "Another transaction has spent the coin"
 
 
-def track_transfers(lease: Lease[NetworkCursor], account: BitcoinAccount) -> None:
+def track_transfers(lease: Lease[NetworkCursor], account: BitcoinAccount, *, has_all_blocks: bool) -> None:
     """Compare the open transfers with the recorded blocks, and broadcast what is due.
 
     Raises `ProviderUnavailable`, `StaleRowError` and `LeaseLost`.
@@ -51,7 +51,9 @@ def track_transfers(lease: Lease[NetworkCursor], account: BitcoinAccount) -> Non
         _follow_anchor(transfer, spenders.get(transfer.anchor), lease.row, is_restored=is_restored)
     if is_restored:
         return
-    attempts.follow_requests(DRIVER, "account", account)
+    # After an unnoticed restore, an unread block may have paid a transfer whose request seems unsigned.
+    if has_all_blocks:
+        attempts.follow_requests(DRIVER, "account", account)
     for transfer in rows.filter(outcome="", held=False):
         _show_conflict(transfer, spenders)
         _broadcast(lease, transfer, spenders)

@@ -1,12 +1,17 @@
 """Addresses, deposits and balances come from verified blocks, and survive reorgs and rescans."""
 
 import json
+import time
+from datetime import timedelta
 from io import StringIO
+from types import SimpleNamespace
 
 import httpx2
 import pytest
 from django.conf import settings
 from django.core.management import CommandError, call_command
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
 from embit.bip32 import HDKey
 from embit.networks import NETWORKS
 from embit.script import p2wpkh
@@ -234,6 +239,42 @@ def test_an_error_or_a_false_block_stops_the_scan_and_is_never_a_zero_balance(pi
     settings.QUORATE["BITCOIN_NODES"][NETWORK] = [node.url, f"{node.url}:2"]
     bitcoin.follow()
     assert bitcoin.total("balance", "error") == ("2", None)
+
+
+def test_a_provider_that_is_still_synchronising_neither_begins_nor_completes_a_scan(pipeline, monkeypatch):
+    monkeypatch.setattr(scanner, "REGTEST", "another network")
+    with monkeypatch.context() as past:
+        past.setattr("tests.bitcoin_nodes.time", SimpleNamespace(time=lambda: time.time() - 2 * 86400))
+        bitcoin = Bitcoin(pipeline, SimulatedNode(), monkeypatch)
+        bitcoin.fund("1")
+    assert bitcoin.read("deposits") == []
+    assert "synchronising" in bitcoin.allocate("ann").json["error_message"]
+    bitcoin.fund("2")
+    assert bitcoin.total("balance", "error") == ("2", None)
+    caught_up_at = NetworkCursor.objects.get().caught_up_at
+    monkeypatch.setattr(scanner, "_MAX_HEAD_AGE", timedelta(days=-1))
+    bitcoin.mine()
+    assert "synchronising" in bitcoin.total("error")
+    assert NetworkCursor.objects.get().caught_up_at == caught_up_at
+
+
+def test_a_flood_of_dust_costs_no_query_for_each_output(bitcoin):
+    dust = [(bitcoin.address(0, branch), 0.00000294) for branch in (0, 1)] * 100
+    with CaptureQueriesContext(connection) as queries:
+        bitcoin.spend_elsewhere([f"{'11' * 32}:0"], dust)
+    assert BitcoinDeposit.objects.count() == 200
+    assert len(queries) < 100
+
+
+def test_a_rescan_reaches_the_blocks_that_have_replaced_those_before_the_vault(bitcoin):
+    bitcoin.mine()
+    BitcoinAccount.objects.update(first_block=len(bitcoin.node.blocks))
+    bitcoin.node.reorg(1)
+    bitcoin.node.pay({bitcoin.address(1000): BTC})
+    bitcoin.mine()
+    manage("start-allocation", "--vault", bitcoin.vault.pk, "--index", 1001)
+    bitcoin.follow()
+    assert bitcoin.total("balance") == "1"
 
 
 def test_a_reorg_of_a_final_block_stops_the_network_until_the_operator_accepts_it(bitcoin):

@@ -3,10 +3,16 @@
 import pytest
 
 from quorate.bitcoin.models import BitcoinTransfer
+from quorate.bitcoin.transfers.restore import explain_unknown_spends
 from quorate.payments.restore import state
 from tests.quorate.bitcoin.conftest import BTC, PAYEE, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
+from tests.signers.world import DEMO_POLICY
+from tests.tss.real_vaults import upload_history
+from tests.tss.simulation import SYSTEM
+from tss.models import State, TssRequest
+from vaults.services import create_vault
 
 pytestmark = pytest.mark.paired
 
@@ -87,6 +93,45 @@ def test_a_block_reveals_a_forgotten_restore_and_an_unknown_spend_needs_an_admin
     bitcoin.site.end_by_hand()
     bitcoin.follow()
     assert bitcoin.state(transfer) == "Confirmed"
+
+
+def test_an_expired_request_does_not_end_a_transfer_that_an_unread_block_has_paid(bitcoin):
+    bitcoin.fund("1")
+    transfer = bitcoin.create()
+    bitcoin.site.back_up()
+    bitcoin.node.mine(25)
+    bitcoin.sign()
+    bitcoin.node.mine()
+    bitcoin.site.restore(command=False, keeps_mark=False)
+    TssRequest.objects.filter(pk=transfer.attempts.get().request_id).update(state=State.EXPIRED)
+    bitcoin.node.overrides = {"getblockcount": lambda: 5}
+    bitcoin.follow()
+    bitcoin.node.overrides = {}
+    bitcoin.follow()
+    assert (bitcoin.site.is_restored, bitcoin.state(transfer)) == (True, "AwaitingApproval")
+
+
+def test_a_key_that_the_backup_lacks_gives_no_address_out_twice_and_gets_its_coins_back(bitcoin):
+    def allocate(name):
+        return bitcoin.allocate(name), bitcoin.api.post(f"{bitcoin.path}/addresses", {"external_id": name})
+
+    holders = bitcoin.site.holders
+    vault = create_vault(actor=SYSTEM, organisation=holders.organisation, name="New", type="Org-Controlled")
+    holders.vault = bitcoin.vault = bitcoin.site.vault = vault
+    bitcoin.path, group = f"/vaults/{vault.pk}", holders.group("Alice", "Bob")
+    bitcoin.site.write_rules(DEMO_POLICY)
+    bitcoin.site.back_up()
+    holders.succeed("KeyGen", group)
+    assert [each.status for each in allocate("ann")] == [201, 201]
+    bitcoin.fund("1")
+    bitcoin.site.restore(keeps_mark=False)
+    bitcoin.follow()
+    upload_history(holders)
+    waits_for = explain_unknown_spends(vault.restores.get())
+    bitcoin.follow()
+    bitcoin.site.end_by_hand()
+    refusals = ["first free index" in each.json.get("error_message", "") for each in allocate("bob")]
+    assert (refusals, bitcoin.total("balance"), "not caught up" in waits_for) == ([True, True], "1", True)
 
 
 def test_a_late_report_moves_a_repeated_id_back_to_its_anchor(bitcoin):
