@@ -18,7 +18,13 @@ from quorate.bitcoin.models import BitcoinAccount, BitcoinAddress
 from quorate.bitcoin.provider import configured_networks
 from quorate.bitcoin.scanning import rescans
 from quorate.payments import restore_guard
-from quorate.payments.allocation import MAX_LABEL, AllocationState, check_can_be_spent, judge_counter
+from quorate.payments.allocation import (
+    MAX_LABEL,
+    AllocationState,
+    check_can_be_spent,
+    choose_first_identity,
+    judge_counter,
+)
 from quorate.payments.models import MAX_SKIPPED
 from quorate.payments.restore import detection, state
 from vaults.actors import Actor
@@ -34,7 +40,7 @@ _WATCH_STEP = 2000
 def start_allocation(vault_id: UUID, **_: Any) -> None:
     """Open the accounts of a vault whose keys are new. This receives a Django signal."""
     for network in configured_networks():
-        accounts.open_account(vault_id, network, restore_guard.database_identity())
+        accounts.open_account(vault_id, network, choose_first_identity(vault_id))
 
 
 def derive_addresses(

@@ -2,13 +2,14 @@
 
 from dataclasses import dataclass
 from typing import Any
+from uuid import UUID
 
 from django.db.models import QuerySet
 from django.dispatch import Signal
 
 from mpc.session import MAX_PAIRED
 from quorate.payments import restore_guard
-from quorate.payments.models import BaseCounter, RestoreCause
+from quorate.payments.models import BaseCounter, RestoreCause, VaultRestore
 from vaults.errors import wrong_state
 from vaults.models import Vault
 from vaults.selectors import groups_in_use, signing_groups
@@ -33,6 +34,12 @@ def check_can_be_spent(vault: Vault) -> None:
             f"The vault could not spend a deposit, because only a group of at most {MAX_PAIRED} holders can "
             "sign ECDSA. Add a smaller Signing group first."
         )
+
+
+def choose_first_identity(vault_id: UUID) -> str:
+    """Return the identity for the counter of a new key, or "" if an administrator must state its index."""
+    # A backup may have all messages of a KeyGen, which then succeeds a second time with a key that is in use.
+    return "" if VaultRestore.objects.filter(vault=vault_id).exists() else restore_guard.database_identity()
 
 
 def judge_counter(counter: BaseCounter, mark: int) -> AllocationState:

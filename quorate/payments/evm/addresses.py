@@ -9,7 +9,13 @@ from django.db.models import QuerySet, prefetch_related_objects
 
 from mpc.xpub import HARDENED
 from quorate.payments import restore_guard
-from quorate.payments.allocation import MAX_LABEL, AllocationState, check_can_be_spent, judge_counter
+from quorate.payments.allocation import (
+    MAX_LABEL,
+    AllocationState,
+    check_can_be_spent,
+    choose_first_identity,
+    judge_counter,
+)
 from quorate.payments.evm import accounts
 from quorate.payments.models import AddressCounter, WatchedAddress
 from quorate.payments.restore import detection, state
@@ -28,7 +34,7 @@ _WATCH_STEP = 1000
 
 def start_allocation(vault_id: UUID, **_: Any) -> None:
     """Create the counter of a vault whose keys are new. This receives a Django signal."""
-    create_counters([vault_id], restore_guard.database_identity())
+    create_counters([vault_id], choose_first_identity(vault_id))
 
 
 def create_counters(vault_ids: Iterable[UUID], identity: str = "") -> None:

@@ -1,17 +1,20 @@
-"""Settings connect a network, an unfinished upgrade delays it, and a read-only token sees no signature."""
+"""The settings and conditions under which a vault gets Bitcoin, and what a read-only token sees of it."""
 
 import pytest
 
 from config.environment import InvalidSetting, read_bitcoin_confirmations, read_bitcoin_nodes
 from quorate.bitcoin import accounts, tasks, worker
+from quorate.payments.models import AddressCounter, RestoreCause
+from quorate.payments.restore import state
 from tests.quorate.bitcoin.conftest import NETWORK, connect_network
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.tss.simulation import SYSTEM
 from tests.vaults.api.tokens import Reader
+from tss.signals import keys_generated
 from vaults import upgrades
 from vaults.errors import ServiceError
 from vaults.models import Vault
-from vaults.services import create_vault
+from vaults.services import create_organisation, create_vault
 
 
 def test_a_network_may_have_several_urls_and_one_number_of_confirmations(monkeypatch):
@@ -58,6 +61,22 @@ def test_bitcoin_waits_until_the_upgrade_is_finished(monkeypatch):
     upgrades.finish(SYSTEM)
     tasks.follow_networks()
     assert started == [NETWORK]
+
+
+@pytest.mark.django_db
+@pytest.mark.security
+def test_a_key_generation_that_ends_after_a_restore_starts_no_allocation(monkeypatch):
+    def add_vault(name):
+        return create_vault(actor=SYSTEM, organisation=organisation, name=name, type="Org-Controlled")
+
+    connect_network(monkeypatch, SimulatedNode())
+    organisation = create_organisation(actor=SYSTEM, name="Exchange")
+    restored = add_vault("Restored")
+    state.enter_all(SYSTEM, RestoreCause.LOST_COMMITS)
+    for vault, is_started in ((restored, False), (add_vault("New"), True)):
+        keys_generated.send(None, vault_id=vault.pk)
+        counters = AddressCounter.objects.get(vault=vault), vault.bitcoin_accounts.get()
+        assert [bool(each.database_identity) for each in counters] == [is_started] * 2
 
 
 @pytest.mark.paired

@@ -111,6 +111,7 @@ def test_an_expired_request_does_not_end_a_transfer_that_an_unread_block_has_pai
     assert (bitcoin.site.is_restored, bitcoin.state(transfer)) == (True, "AwaitingApproval")
 
 
+@pytest.mark.security
 def test_a_key_that_the_backup_lacks_gives_no_address_out_twice_and_gets_its_coins_back(bitcoin):
     def allocate(name):
         return bitcoin.allocate(name), bitcoin.api.post(f"{bitcoin.path}/addresses", {"external_id": name})
