@@ -61,6 +61,8 @@ class Chain:
         match request["params"]:
             case (int(number),):
                 result = self.hashes[number]
+            case (str(block_hash), False):
+                result = self._blocks[block_hash][:160]
             case (str(block_hash), 0):
                 result = self._blocks[block_hash]
         return 200, json.dumps({"result": result}).encode()
@@ -137,6 +139,8 @@ def _measure(chain: Chain) -> None:
             f"A rescan of {length} small blocks peaks at {tracemalloc.get_traced_memory()[1] / 1e6:.2f} MB."
         )
         tracemalloc.stop()
+        if accounts.get_account(vault, NETWORK).rescan_next is not None:
+            raise RuntimeError("The rescan has not ended.")
     if BitcoinDeposit.objects.count() != len(SIZES) * _SAMPLES * _DEPOSITS + max(RESCANS):
         raise RuntimeError("The scan has missed or doubled a deposit.")
 
@@ -152,7 +156,10 @@ def _follow() -> float:
     started = time.perf_counter()
     while worker.follow_network(NETWORK):
         pass
-    return time.perf_counter() - started
+    seconds = time.perf_counter() - started
+    if error := NetworkCursor.objects.get().error:
+        raise RuntimeError(error)
+    return seconds
 
 
 if __name__ == "__main__":
