@@ -20,6 +20,16 @@ from tests.quorate.bitcoin.simulated_node import SimulatedNode, read_transaction
 from tests.quorate.payments.conftest import pipeline  # noqa: F401
 
 NETWORK, CONFIRMATIONS, BTC = "btc-regtest", 3, 10**8
+# With these rules, real nodes sign every transfer.
+RULES = """
+version = 6
+[[rule]]
+types = ["Sign"]
+vaults = ["*"]
+requesters = ["*"]
+per_day = { "test BTC" = "10" }
+action = "auto"
+"""
 _ids = itertools.count(1)
 
 

@@ -5,7 +5,7 @@ import pytest
 from quorate.bitcoin.models import BitcoinTransfer
 from quorate.bitcoin.transfers.restore import explain_unknown_spends
 from quorate.payments.restore import state
-from tests.quorate.bitcoin.conftest import BTC, PAYEE, Bitcoin
+from tests.quorate.bitcoin.conftest import BTC, PAYEE, RULES, Bitcoin
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
 from tests.signers.world import DEMO_POLICY
@@ -15,16 +15,6 @@ from tss.models import State, TssRequest
 from vaults.services import create_vault
 
 pytestmark = pytest.mark.paired
-
-RULES = """
-version = 6
-[[rule]]
-types = ["Sign"]
-vaults = ["*"]
-requesters = ["*"]
-per_day = { "test BTC" = "10" }
-action = "auto"
-"""
 
 
 @pytest.fixture

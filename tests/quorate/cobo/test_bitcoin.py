@@ -7,9 +7,8 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from quorate.cobo import opt_in, wallets
-from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin, outside_address
+from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, RULES, Bitcoin, outside_address
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
-from tests.quorate.bitcoin.test_restore import RULES
 from tests.quorate.cobo.backend import Backend, adopt, succeeded
 from tests.quorate.cobo.guide import CHAIN
 from tests.quorate.payments.restore.conftest import site  # noqa: F401

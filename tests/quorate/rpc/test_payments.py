@@ -14,8 +14,9 @@ from django.utils import timezone
 from chains.decoders import rlp
 from chains.decoders.ethereum import EvmTransaction
 from mpc.message_hash import hash_message
+from quorate.payments.attempts import follow_requests
 from quorate.payments.evm import accounts
-from quorate.payments.evm.tracking.signing import follow_requests
+from quorate.payments.evm.driver import DRIVER
 from quorate.payments.models import Account, Attempt, Transfer
 from quorate.rpc import deduplication
 from quorate.rpc.models import Asked
@@ -355,7 +356,7 @@ def test_a_speed_up_behind_a_blocked_nonce_does_not_get_the_old_hash(pipeline, s
     send(faster)
     pipeline.sign()
     Account.objects.update(blocked_nonce=0)
-    follow_requests(Account.objects.get())
+    follow_requests(DRIVER, "account", Account.objects.get())
     assert send(faster)[0] == PENDING
 
 

@@ -191,6 +191,7 @@ def test_a_bitcoin_payment_names_its_inputs_and_its_change():
         ("Network", "Bitcoin"),
         ("Change", "0.99999 BTC back to this vault", back),
         ("Maximum fee", "0.00001 BTC"),
+        ("Locked until", "Block 800,000"),
     ]
 
 

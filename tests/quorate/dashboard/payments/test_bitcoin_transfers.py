@@ -15,9 +15,17 @@ from quorate.bitcoin.representation import format_btc
 from quorate.cobo import wallets
 from quorate.dashboard.payments import payment_history
 from quorate.dashboard.vaults.vault_health import HELD
-from tests.quorate.bitcoin.conftest import BTC, NETWORK, PAYEE, Bitcoin, bitcoin, outside_address, pipeline
+from tests.quorate.bitcoin.conftest import (
+    BTC,
+    NETWORK,
+    PAYEE,
+    RULES,
+    Bitcoin,
+    bitcoin,
+    outside_address,
+    pipeline,
+)
 from tests.quorate.bitcoin.simulated_node import SimulatedNode
-from tests.quorate.bitcoin.test_restore import RULES
 from tests.quorate.dashboard.browsing import hidden_fields, page, preview_and_submit, submit_form, words
 from tests.quorate.dashboard.conftest import recently_logged_in
 from tests.quorate.dashboard.payments.paying import exported, olga
