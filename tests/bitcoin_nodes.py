@@ -4,9 +4,6 @@ The blocks and the outside payments are built here with the library embit, so bo
 """
 
 import json
-import os
-import shutil
-import subprocess
 import time
 from collections import deque
 from contextlib import contextmanager
@@ -21,9 +18,9 @@ from embit.script import Script, Witness, address_to_scriptpubkey, p2wsh
 from embit.transaction import Transaction, TransactionInput, TransactionOutput
 
 from bin._bitcoind import provide_commands
-from bin._bootstrap import CACHE, file_lock
 from quickstart.bitcoin_node import SETTINGS
-from tests.services.server import Server, ServiceError, free_port, private_folder, running
+from tests.services.go_programs import install_go_program
+from tests.services.server import Server, free_port, private_folder, running
 
 BTCD_VERSION = "v0.26.2"
 _USER, _PASSWORD = "quorate", "regtest"
@@ -145,19 +142,7 @@ class Btcd(RegtestNode):
 
 
 def install_btcd():
-    """Build btcd unless it is in the cache, and return its path. Go verifies the modules' checksums."""
-    program = CACHE / f"btcd-{BTCD_VERSION}" / "btcd"
-    with file_lock("btcd.lock"):
-        if not program.exists():
-            if not shutil.which("go"):
-                raise ServiceError("Building btcd needs Go on PATH.")
-            subprocess.run(
-                ["go", "install", f"github.com/btcsuite/btcd@{BTCD_VERSION}"],
-                env=os.environ | {"GOBIN": str(program.parent), "CGO_ENABLED": "0"},
-                stdin=subprocess.DEVNULL,
-                check=True,
-            )
-    return program
+    return install_go_program("github.com/btcsuite/btcd", BTCD_VERSION)
 
 
 @contextmanager

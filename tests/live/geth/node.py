@@ -1,15 +1,10 @@
 """A private geth in developer mode, built from its Go module. It listens on loopback and has no peers."""
 
-import os
-import shutil
-import subprocess
-
 import urllib3
 
-from bin._bootstrap import CACHE, file_lock
 from tests.live.chains.ethereum import AnvilChain
 from tests.live.stack import Stack
-from tests.services.server import ServiceError
+from tests.services.go_programs import install_go_program
 
 VERSION = "v1.17.10"
 CHAIN_ID = 1337
@@ -21,19 +16,7 @@ FEE_CAP = "0.01"
 
 
 def install_geth():
-    """Build geth unless it is in the cache, and return its path. Go verifies the modules' checksums."""
-    program = CACHE / f"geth-{VERSION}" / "geth"
-    with file_lock("geth.lock"):
-        if not program.exists():
-            if not shutil.which("go"):
-                raise ServiceError("Building geth needs Go 1.25 or later on PATH.")
-            subprocess.run(
-                ["go", "install", f"github.com/ethereum/go-ethereum/cmd/geth@{VERSION}"],
-                env=os.environ | {"GOBIN": str(program.parent), "CGO_ENABLED": "0"},
-                stdin=subprocess.DEVNULL,
-                check=True,
-            )
-    return program
+    return install_go_program("github.com/ethereum/go-ethereum/cmd/geth", VERSION)
 
 
 class GethChain(AnvilChain):
