@@ -18,7 +18,7 @@ class ComposeCase(Case):
         return (
             *(self.boot, self.load_images, self.create_database, self.start, self.become_ready),
             *(self.create_organisation, self.check_gateway, self.enrol_service_signer, self.start_nodes),
-            *(self.generate_key, self.cut_power, self.become_ready, self.check_nodes, self.sign),
+            *(self.generate_key, self.cut_power, self.become_ready, self.start_nodes, self.sign),
         )
 
     def drives(self):
@@ -66,11 +66,8 @@ class ComposeCase(Case):
 
     def start_nodes(self):
         """The service signer and the demo's three nodes start."""
+        # The guide repeats this after a boot, when Docker may try a node before the owner of its network.
         self.run(f"{_COMPOSE} --profile service-signer --profile demo up --detach")
-        self.check_nodes()
-
-    def check_nodes(self):
-        """The service signer and the demo's three nodes are running."""
         for name in _NODES:
             started = f"$(docker inspect --format '{{{{.State.StartedAt}}}}' quorate-{name}-1)"
             self.guest.wait_for(f"docker logs --since {started} quorate-{name}-1 2>&1 | grep event=started")
