@@ -48,6 +48,9 @@ def payment(
     inputs = [TransactionInput(each.txid(), 1, sequence=0xFFFFFFFD) for each in previous]
     paid = [TransactionOutput(each[0], _script(vault, each)) for each in outputs]
     psbt = PSBT(Transaction(vin=inputs, vout=paid, locktime=800_000))
+    # By default, embit gives all of its objects the same dictionary.
+    for scope in (psbt, *psbt.inputs, *psbt.outputs):
+        scope.unknown = {}
     for scope, transaction, coin in zip(psbt.inputs, previous, coins, strict=True):
         scope.non_witness_utxo = transaction
         if coin.kind != "p2pkh":

@@ -46,6 +46,8 @@ def _value(field, rows):
         return create_row(field.related_model, rows)
     if field.name == "template_key":
         return None
+    if field.name == "network" and not field.primary_key:
+        return "btc"
     if field.choices:
         return field.choices[0][0]
     values = {

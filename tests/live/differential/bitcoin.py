@@ -82,6 +82,7 @@ class Bitcoin:
         scripts to their accounts.
         """
         coin = effects[-1].asset.symbol
+        network = NETWORKS["main" if coin == "BTC" else "test"]
         changes, said, strange = Counter(), Counter(), Counter()
         for each in effects:
             said[each.to] += each.amount
@@ -90,7 +91,7 @@ class Bitcoin:
             party = self._watcher(script) or accounts.get(script, script)
             changes[party] += change
             if change > 0:
-                address = Script(script).address(NETWORKS["main" if coin == "BTC" else "test"])
+                address = Script(script).address(network)
                 strange[party] += min(change, said[address])
         for party, change in changes.items():
             if party != coin:
@@ -98,8 +99,21 @@ class Bitcoin:
         for name in CHAINS:
             decoded = sum(said.values()) if name == coin else 0
             assert -changes[name] <= decoded, f"the wallet loses {-changes[name]} {name}; decoded: {decoded}"
-        # A changed byte may have taken away the path by which change is recognised.
-        assert not honest or not strange[coin], "the wallet's own change is decoded as a payment"
+        # A receiving address takes as change only what it has paid in itself.
+        paid_in, deposits = Counter(), Counter()
+        for script, change in (each for each in moves if self._watcher(each[0]) == coin):
+            is_deposit = self._is_receiving(script, coin) and change > paid_in[script]
+            paid_in[script] -= 0 if is_deposit else change
+            deposits[script] += change if is_deposit else 0
+        for script, amount in deposits.items():
+            decoded = said[Script(script).address(network)]
+            assert decoded >= amount, "a payment to a receiving address is decoded as change"
+            # A changed byte may have taken away the path by which change is recognised.
+            assert not honest or decoded == amount, "the wallet's own change is decoded as a payment"
+
+    def _is_receiving(self, script, coin):
+        places = (wallet.derivation_of_spk(bdk.Script(script)) for wallet in self._wallets[coin])
+        return any(place and place.keychain == bdk.KeychainKind.EXTERNAL for place in places)
 
     def _watcher(self, script):
         """Return the coin of the wallet that finds the script, or None."""

@@ -521,7 +521,7 @@ def test_a_psbt_is_returned_signed_with_its_final_transaction(keyed_api: KeyedAp
 def test_an_oversized_psbt_is_refused_with_the_advice_to_spend_fewer_coins(keyed_api: KeyedApi) -> None:
     root = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(bytes(31) + b"\1").encoded, bytes(32))
     psbt = payment(root, [Coin(10**8)], [(10**7, PAYEE)])
-    psbt.inputs[0].non_witness_utxo.vout += [TransactionOutput(1, Script(bytes(50_000)))] * 2
+    psbt.inputs[0].non_witness_utxo.vout += [TransactionOutput(1, Script(bytes(50_000)))] * 5
     payload = {"as": "psbt", "data": psbt.to_base64()}
     reply = keyed_api.client.post(
         keyed_api.requests, {"type": "Sign", "sign": {"scheme": "ecdsa", "payloads": [payload]}}

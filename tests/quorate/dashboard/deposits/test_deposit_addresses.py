@@ -24,8 +24,10 @@ def page(browser: Browser, coordinator: SimulatedCoordinator, query: str = "") -
 
 
 def test_each_chain_and_address_type_shows_its_addresses_with_qr_codes(
-    keyed: SimulatedCoordinator, ann: Browser
+    keyed: SimulatedCoordinator, ann: Browser, settings
 ) -> None:
+    assert "Bitcoin Regtest" not in page(ann, keyed)
+    settings.QUORATE = settings.QUORATE | {"BITCOIN_NODES": {"btc-regtest": ["http://127.0.0.1:1"]}}
     for chain, type in CHOICES:
         wanted = AddressQuery(chain=chain, type=type, first=5, count=PAGE_SIZE)
         shown = page(ann, keyed, f"?addresses={chain}/{type}&from=5")

@@ -191,7 +191,7 @@ def test_a_group_that_is_too_large_for_ecdsa_is_flagged_and_gets_no_such_request
     for module in (
         "wire.summaries.warnings",
         "tss.builders.signing",
-        "quorate.payments.evm.addresses",
+        "quorate.payments.allocation",
         "quorate.dashboard.vaults.vault_state",
         "tss.reports.lockouts",
     ):
