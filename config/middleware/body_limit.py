@@ -25,7 +25,7 @@ from config.middleware.asgi_types import (
     json_messages,
 )
 from config.middleware.response_signing import SIGNED_PREFIX
-from vaults.api.body_size import may_have_address_book
+from vaults.api.body_size import takes_large_bodies
 
 logger = logging.getLogger("quorate.api")
 
@@ -57,7 +57,7 @@ class BodyLimitMiddleware:
             await _refuse(scope, send, problem, problem)
             return
         is_client_api = is_under(scope, SIGNED_PREFIX) or is_under(scope, WALLETS_PREFIX)
-        has_lower_limit = is_client_api and not may_have_address_book(scope["path"])
+        has_lower_limit = is_client_api and not takes_large_bodies(scope["path"])
         limit = settings.MAX_API_BODY_BYTES if has_lower_limit else settings.MAX_BODY_BYTES
         body = await _read_body(scope, receive, limit)
         if body is None:

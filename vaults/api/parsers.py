@@ -6,7 +6,7 @@ from typing import IO, Any
 from django.conf import settings
 from rest_framework.parsers import BaseParser
 
-from vaults.api.body_size import has_address_book, may_have_address_book
+from vaults.api.body_size import may_be_large, takes_large_bodies
 from wire.codec.canonical_json import CanonicalError, parse_json
 
 
@@ -22,9 +22,9 @@ class StrictJsonParser(BaseParser):
         parser_context: Mapping[str, Any] | None = None,
     ) -> Any:
         path = parser_context["request"].path if parser_context else ""
-        limit: int = settings.MAX_BODY_BYTES if may_have_address_book(path) else settings.MAX_API_BODY_BYTES
+        limit: int = settings.MAX_BODY_BYTES if takes_large_bodies(path) else settings.MAX_API_BODY_BYTES
         data = stream.read(limit + 1)
         body = parse_json(data, max_bytes=limit, compose=True)
-        if len(data) > settings.MAX_API_BODY_BYTES and not has_address_book(path, body):
+        if len(data) > settings.MAX_API_BODY_BYTES and not may_be_large(path, body):
             raise CanonicalError(f"the document is larger than {settings.MAX_API_BODY_BYTES} bytes")
         return body

@@ -7,7 +7,7 @@ import pytest
 from quorate.bitcoin.models import Coin
 from tests.bitcoin_nodes import Btcd, Knots, start_node
 from tests.live.bitcoind.watch_only import read_wallet_balance
-from tests.quorate.bitcoin.conftest import BTC, Bitcoin
+from tests.quorate.bitcoin.conftest import BTC, Bitcoin, outside_address
 from tests.quorate.payments.restore.conftest import site  # noqa: F401
 
 RULES = """
@@ -78,3 +78,22 @@ def test_deposits_payments_replacements_and_reorgs(bitcoin):
     assert Decimal(bitcoin.total("available")) == sum(each["value"] for each in unspent) == balance
     if isinstance(node, Knots):
         assert read_wallet_balance(node, bitcoin.vault) == balance
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("bitcoin", [Knots], indirect=True)
+def test_two_coins_of_the_largest_parents_pay_200_outputs_and_come_back_after_a_restore(bitcoin, site):  # noqa: F811
+    crowd = {outside_address(each): 1000 for each in range(1000, 4190)}
+    for _ in range(2):
+        bitcoin.node.pay({bitcoin.address(): BTC} | crowd)
+    bitcoin.mine()
+    site.back_up()
+    outputs = [{"to": outside_address(each), "amount": "0.009"} for each in range(200)]
+    transfer = bitcoin.send(
+        to=None, amount=None, outputs=outputs, target_group_id=str(bitcoin.vault.groups.get().pk)
+    )
+    site.restore()
+    bitcoin.mine()
+    site.answer()
+    bitcoin.follow()
+    assert (bitcoin.state(transfer), len(transfer.outputs), bitcoin.paid()) == ("Confirmed", 200, [0.009])

@@ -518,6 +518,24 @@ def test_a_psbt_is_returned_signed_with_its_final_transaction(keyed_api: KeyedAp
     assert [each.hex() for each in sent.vin[0].witness.items] == [answer["signatures"][0]["signature"]]
 
 
+def test_a_psbt_with_two_of_the_largest_parents_may_exceed_the_usual_size_of_a_body(
+    keyed_api: KeyedApi,
+) -> None:
+    xpub = keyed_api.coordinator.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
+    psbt = payment(ExtendedPublicKey.parse(xpub, "secp256k1"), [Coin(10**8)] * 2, [(10**7, PAYEE)])
+    for each in psbt.inputs:
+        each.non_witness_utxo.vout += [TransactionOutput(1, Script(bytes(50_000)))] * 2
+        each.txid = each.non_witness_utxo.txid()
+    payload = {"as": "psbt", "data": psbt.to_base64()}
+    assert keyed_api.row(
+        keyed_api.ask(type="Sign", external_id="large", sign={"payloads": [payload]})
+    ).signed_request
+    other = keyed_api.client.post(
+        keyed_api.requests, {"type": "Sign", "sign": {"payloads": [payload | {"as": "raw"}]}}
+    )
+    assert "larger than 262144 bytes" in other.json["error_message"]
+
+
 def test_an_oversized_psbt_is_refused_with_the_advice_to_spend_fewer_coins(keyed_api: KeyedApi) -> None:
     root = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(bytes(31) + b"\1").encoded, bytes(32))
     psbt = payment(root, [Coin(10**8)], [(10**7, PAYEE)])
