@@ -220,6 +220,7 @@ def test_an_error_or_a_false_block_stops_the_scan_and_is_never_a_zero_balance(pi
         ("getblock", lambda *_: rival, "another hash"),
         ("getblock", lambda *_: node.blocks[3].raw.hex(), "does not follow"),
         ("getblock", lambda *_: None, "malformed"),
+        ("getblockhash", lambda _: "11", "malformed"),
         ("getblock", pruned, "(it has pruned the block)"),
         ("getblockcount", lambda: 5, "behind the scan"),
     ):

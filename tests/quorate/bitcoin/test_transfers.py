@@ -136,12 +136,18 @@ def test_no_answer_to_a_broadcast_ends_a_transfer(bitcoin):
     def refuse(_):
         raise RpcError(-25, "bad-txns-inputs-missingorspent")
 
+    def throttle(_):
+        raise RpcError(-32005, "the key secret has no credits")
+
     bitcoin.fund("1")
     bitcoin.node.overrides = {"sendrawtransaction": refuse}
     transfer = bitcoin.send()
     bitcoin.mine()
     assert bitcoin.state(transfer) == "Signed"
-    assert "missingorspent" in transfer.state_reason
+    bitcoin.node.overrides = {"sendrawtransaction": throttle}
+    bitcoin.follow()
+    assert "(JSON-RPC error -32005)" in bitcoin.total("error")
+    assert (bitcoin.state(transfer), "missingorspent" in transfer.state_reason) == ("Signed", True)
     bitcoin.node.overrides = {}
     bitcoin.follow()
     assert (bitcoin.state(transfer), transfer.state_reason) == ("Broadcast", "")
