@@ -68,9 +68,15 @@ class ComposeCase(Case):
         """The service signer and the demo's three nodes start."""
         # The guide repeats this after a boot, when Docker may try a node before the owner of its network.
         self.run(f"{_COMPOSE} --profile service-signer --profile demo up --detach")
+        self._wait_for_nodes()
+
+    def _wait_for_nodes(self):
         for name in _NODES:
-            started = f"$(docker inspect --format '{{{{.State.StartedAt}}}}' quorate-{name}-1)"
-            self.guest.wait_for(f"docker logs --since {started} quorate-{name}-1 2>&1 | grep event=started")
+            inspect = "docker inspect --format '{{.LogPath}} {{.State.StartedAt}}'"
+            log, started = self.run(f"{inspect} quorate-{name}-1").split()
+            # A power cut leaves zero bytes in the file, which `docker logs` cannot parse.
+            newest = f'grep --text event=started {log} | tail -1 | grep --text -oP \'time":"\\K[^"]+\''
+            self.guest.wait_for(f"[[ $({newest}) > {started} ]]")
         running = self.run("docker ps --filter status=running --format '{{.Names}}'").split()
         assert {f"quorate-{name}-1" for name in _NODES} <= set(running), running
 
