@@ -168,6 +168,8 @@ def create_vault(ann, bob, carol):
     laptop.fill("Name", "Treasury")
     for person in (ann, bob, carol):
         laptop.field(person.name).check()
+    # test_three_members.py covers the default, under which holders approve their own requests too.
+    laptop.field("Count a holder's approval of their own request").uncheck()
     laptop.keep("new-vault")
     _submit(laptop, "vault")
     for person in (bob, carol, ann):
