@@ -9,7 +9,8 @@ from quorate.deposits.evm.holding import Holding
 from quorate.deposits.models import AddressBalance, Adjustment, BalanceReading, ChainCursor, Deposit, Outflow
 from quorate.payments.evm.provider import Block
 from quorate.payments.evm.queue import COIN
-from quorate.payments.models import WatchedAddress
+from quorate.payments.models import RestoreCause, WatchedAddress
+from quorate.payments.restore import state
 from vaults.models import Organisation, Vault
 from vaults.policies import initial_policy
 
@@ -60,8 +61,8 @@ class Rows:
 
     def new_deposit(self, number, amount=100, **columns):
         usual = self._in_block(number) | {"id": uuid.uuid4(), "decimals": 18, "mined_at": timezone.now()}
-        owner = {"organisation": self.organisation, "vault": self.vault}
-        return Deposit(amount=amount, position=0, internal=False, **owner | usual | columns)
+        owner = {"organisation": self.organisation, "vault": self.vault, "internal": False}
+        return Deposit(amount=amount, position=0, **owner | usual | columns)
 
     def deposit(self, number, amount=100, **columns):
         usual = {"state": "Mined", "is_final": True, "sightings": 1}
@@ -87,6 +88,9 @@ class Rows:
 
     def balance(self, **columns):
         return _save(AddressBalance(**self.holding._asdict(), vault=self.vault, decimals=18, **columns))
+
+    def enter_restored_state(self):
+        state.enter_all(state.ACTOR, RestoreCause.LOST_COMMITS)
 
     def _in_block(self, number):
         asset = {"address": self.address, "chain_id": CHAIN, "token": self.token}

@@ -178,3 +178,11 @@ def test_during_the_upgrade_a_skipped_deposit_is_only_read_again(rows, beside_0_
     reread_skipped(CHAIN, 5)
     assert stored(deposit, "is_final", "doubt") == (False, "")
     assert stored(deposit, "reread_at")
+
+
+def test_after_a_restore_only_an_internal_deposit_waits_for_its_transfer(rows):
+    rows.enter_restored_state()
+    rows.reading(5, 200)
+    internal, external = rows.deposit(5, internal=True), rows.deposit(5)
+    judge(rows)
+    assert outcomes(internal, external) == ["unknown_transfer", "Confirmed"]

@@ -8,6 +8,7 @@ from quorate.deposits.evm.reading.blocks import BlockContents
 from quorate.deposits.evm.recording import Recorder
 from quorate.deposits.models import AddressBalance, BalanceReading, Outflow
 from quorate.payments.evm.queue import COIN
+from quorate.payments.restore.detection import load_counter
 from tests.quorate.deposits.rows import CHAIN, ORPHANED, block_hash, events, header, outcomes, stored
 from tests.quorate.payments.fake_chain import TOKEN
 
@@ -158,3 +159,34 @@ def test_an_earlier_proof_holds_only_for_the_same_amount(rows, lacked, amount, l
     rows.outflow(5, 40, lacks_proof=lacked)
     record(outflows=[rows.new_outflow(5, amount, lacks_proof=True)])
     assert Outflow.objects.get().lacks_proof == lacks
+
+
+OLD_PARTS, NEW_PARTS = [["0x01", None, "40"]], [["0x02", None, "10"]]
+
+
+@pytest.mark.parametrize(
+    ("parts_before", "amount", "traced", "expected"),
+    [
+        pytest.param(OLD_PARTS, 10, 0, OLD_PARTS, id="the trace is missing"),
+        pytest.param([], 10, 0, NEW_PARTS, id="the row had no parts"),
+        pytest.param(OLD_PARTS, 11, 0, NEW_PARTS, id="the amount has changed"),
+        pytest.param(OLD_PARTS, 40, 30, NEW_PARTS, id="nothing is missing"),
+    ],
+)
+def test_a_reading_without_a_trace_keeps_the_parts_that_it_cannot_see(
+    rows, parts_before, amount, traced, expected
+):
+    rows.outflow(5, 40, signed_amount=5, traced_amount=30, parts=parts_before)
+    new = rows.new_outflow(5, amount, signed_amount=10, traced_amount=traced, parts=NEW_PARTS)
+    record(outflows=[new], has_trace=False)
+    assert Outflow.objects.get().parts == expected
+
+
+@pytest.mark.parametrize("count", [0, 1])
+def test_only_a_commit_with_events_is_counted_for_the_detection_of_a_restore(
+    rows, django_capture_on_commit_callbacks, count
+):
+    before = load_counter().count
+    with django_capture_on_commit_callbacks(execute=True):
+        record(*[rows.new_deposit(5)] * count)
+    assert load_counter().count == before + count

@@ -1,13 +1,15 @@
 """The conditions and the effects of an administrator's decisions on deposits and balances."""
 
 import json
+from datetime import timedelta
 
 import pytest
 from django.utils import timezone
 
 from foundation.audit.models import PendingEvent
 from quorate.deposits.evm.settlement import book_adjustment, settle_deposit
-from quorate.deposits.models import AddressBalance, ChainCursor, Deposit
+from quorate.deposits.models import AddressBalance, ChainCursor, DayTotals, Deposit
+from quorate.payments.errors import VaultRestored
 from tests.quorate.deposits.rows import CHAIN, events, outcomes, stored
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -107,3 +109,21 @@ def test_an_adjustment_ends_the_searches_up_to_its_block(rows):
 def test_a_difference_without_a_block_is_booked_at_the_last_final_block(rows, final, number):
     ChainCursor.objects.filter(chain_id=CHAIN).update(final_number=final)
     assert book(rows.balance(unexplained=7), 7).block_number == number
+
+
+def test_after_a_restore_only_an_external_deposit_can_be_settled(rows):
+    rows.enter_restored_state()
+    internal, external = (rows.deposit(5, hold_reason="unreadable", internal=each) for each in (True, False))
+    with pytest.raises(VaultRestored):
+        settle(internal, arrived=True)
+    settle(external, arrived=True)
+    assert outcomes(internal, external) == ["unreadable", "Confirmed"]
+
+
+def test_an_adjustment_drops_the_cached_totals_from_the_first_unrecorded_amount_on(rows):
+    before, since = (timezone.now() - timedelta(days=days) for days in (2, 1))
+    for number, time, amount in ((4, before, 0), (5, since, 7)):
+        rows.reading(number, amount, mined_at=time, unrecorded=amount)
+        DayTotals.objects.create(vault=rows.vault, chain_id=CHAIN, through=time, sums=[])
+    book(rows.balance(balance=7, unexplained=7, block_number=5), 7)
+    assert DayTotals.objects.get().through == before

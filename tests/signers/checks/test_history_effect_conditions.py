@@ -333,3 +333,14 @@ def test_r6_an_erased_group_does_not_hide_that_another_group_needs_a_replaced_no
     needing = reshare(ROOT, ROOT, "ae")
     node.add(ROOT, SPARE, erase(ROOT, ROOT, SPARE), needing, SIGNING, RESHARED)
     assert not node.anchors.revoked(VAULT)
+
+
+@pytest.mark.parametrize(("state", "is_frozen"), [(PREPARED, True), (FINAL, False)])
+@pytest.mark.unproved
+def test_r40_a_node_without_a_certified_share_forgets_the_lifts_that_it_was_shown(node, state, is_frozen):
+    node.hold(ROOT, state=state)
+    freeze(node)
+    node.store.freezes.lift(change_policy(None, ROOT).intent)
+    node.add(ROOT)
+    freeze(node)
+    assert bool(node.store.freezes.active(VAULT)) == is_frozen

@@ -14,6 +14,7 @@ from signers.checks.history.proved_history import (
     UNKNOWN_HISTORY,
     UNPROVED_REQUEST,
     ProvedHistory,
+    check_kind,
     check_link,
     verify_for_vault,
 )
@@ -21,6 +22,7 @@ from signers.checks.share_sets.source_and_target import check_new_group_id
 from signers.checks.unproved.governance_changes import apply_change
 from signers.checks.unproved.switch import SwitchChecks
 from signers.errors import RefusalError
+from signers.store.tables import vault_kinds
 from signers.store.tables.anchors import first_anchor
 from signers.store.tables.history import HistoryStatus
 from signers.store.tables.notice_queue import EVENT
@@ -446,3 +448,51 @@ def test_a_set_without_an_entry_is_never_promoted_and_deals_only_if_named_or_acc
 def test_r36_a_derived_group_id_must_be_a_uuid_in_lower_case(store, salt, code):
     built = new_group(ROOT, ROOT, derive_group_id(VAULT, "signing", SIGNING.manifest.node_ids, salt), "de")
     assert refusal(check_new_group_id, store, built.intent, built.manifest) == code
+
+
+@pytest.mark.parametrize(
+    ("kind", "codes"),
+    [
+        (vault_kinds.UNPROVED, ["", "", ""]),
+        (vault_kinds.SWITCHED, [UNPROVED_REQUEST, "", ""]),
+        (vault_kinds.UNKNOWN, [UNPROVED_REQUEST, UNPROVED_REQUEST, ""]),
+    ],
+)
+def test_r40_a_change_may_rely_on_identity_keys_only_in_a_vault_that_is_known_to_be_unproved(kind, codes):
+    changes = change_policy(None, ROOT), SWITCH, CHANGE
+    assert [refusal(check_kind, each.intent, kind) for each in changes] == codes
+
+
+@pytest.mark.unproved
+def test_a_recovery_that_arrives_before_its_switch_is_not_checked_as_a_switch(node):
+    node.hold(ROOT)
+    node.add(recovery := recover(SWITCH, SPARE, ROOT, "ax"))
+    assert node.has(recovery)
+
+
+def test_an_entry_that_was_stored_since_its_verification_is_not_judged_again(node):
+    node.add(ROOT, CHANGE)
+    revoke(node, "bc")
+    verified = verify_for_vault(documents(CHANGE), node.anchor)
+    assert node.checks.history.add_verified(node.anchor, [verified]) == {}
+
+
+def test_only_a_recovery_reinstates_a_set_and_only_if_that_set_has_ended(node):
+    source = new_group(None, ROOT, "legacy", "fg", "recovery")
+    recovery = recover(ROOT, source, ROOT, "ax")
+    assert [
+        node.checks.history.reinstate(
+            node.anchor, built.intent, source.entry.created_set, has_ended=has_ended
+        )
+        for built, has_ended in ((recovery, True), (recovery, False), (reshare(ROOT, source), True))
+    ] == [True, False, False]
+
+
+def test_a_recovery_that_other_nodes_deal_from_a_dropped_set_does_not_revive_the_nodes_share(node):
+    node.hold(dropped := reshare(ROOT, SPARE, "fga"))
+    node.add(ROOT, SPARE, KEPT, dropped, keep(ROOT, ROOT, KEPT))
+    recovery = recover(ROOT, dropped, ROOT, "ax").but(eligible=SPARE.manifest.node_ids)
+    assert node.checks.history.reinstate(
+        node.anchor, recovery.intent, dropped.entry.created_set, has_ended=False
+    )
+    assert node.share(dropped).state == ABANDONED

@@ -8,7 +8,7 @@ import pytest
 
 from signers.checks.governance.approvals import list_replaced_voters, load_exclusions
 from signers.checks.history.removed_holders import list_removed_since_approval
-from signers.checks.holders.roster_warnings import list_roster_warnings
+from signers.checks.holders.roster_warnings import list_returning_nodes, list_roster_warnings
 from signers.store.tables.requests import OPERATOR, RULE
 from tests.signers.history_node import HistoryNode
 from tests.signers.holder_actions import record_acceptance
@@ -180,3 +180,17 @@ def test_an_old_refresh_that_arrives_late_does_not_make_a_known_removal_new(node
     node.now += 1
     node.add(refresh)
     assert list_removed_since_approval(node.store, built.intent, built.manifest) == []
+
+
+@pytest.mark.parametrize(
+    ("built", "names"),
+    [
+        pytest.param(recover(ROOT, SPARE, ROOT, "bcfz", into="new"), "bc", id="Recovery into a new group"),
+        pytest.param(recover(None, SPARE, ROOT, "bcfz", into="new"), "", id="unproved Recovery"),
+        pytest.param(recover(ROOT, SPARE, ROOT, "bdfz"), "", id="Recovery in place"),
+        pytest.param(new_group(ROOT, ROOT, "new", "dez"), "e", id="new group"),
+    ],
+)
+def test_a_receiver_is_returning_if_it_was_removed_or_a_recovery_group_cannot_tell(node, built, names):
+    node.add(ROOT, SIGNING, SPARE, reshare(ROOT, SIGNING, "dx"))
+    assert set(list_returning_nodes(node.store, built.intent, built.manifest)) == set(node_ids(*names))

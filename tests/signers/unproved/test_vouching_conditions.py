@@ -246,3 +246,18 @@ def test_a_recovery_set_outside_its_groups_line_needs_that_groups_holders_or_els
     if is_retired:
         node.anchors.retire_group(VAULT, "spare")
     assert [names for names in ("fg", "eh", "xy") if is_vouched(node, take_over(SPARE, names))] == [vouchers]
+
+
+def test_a_filed_set_stays_filed_while_its_ceremony_runs(node):
+    node.file(FIRST, SIGNING)
+    node.join(SIGNING, RUNNING)
+    assert vouching(node).file(SIGNING.certificate, "signing")
+
+
+def test_only_a_vouched_set_that_is_neither_filed_nor_replaced_may_be_a_missed_live_set(node):
+    assert not vouching(node).may_be_live(SIGNING.certificate)
+    node.file(SIGNING, third := reshare(None, SECOND, "cd"))
+    node.file(reshare(None, new_group(None, FIRST, "signing", "ex")))
+    assert vouching(node).may_be_live(deal(third, "xy").certificate)
+    for built in (third, SIGNING, SECOND, deal(FIRST, "xy")):
+        assert not vouching(node).may_be_live(built.certificate)

@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from signers.checks.decision_facts import was_erased
+from signers.coordinator.transport import TransportError
 from signers.workflow.context import NodeContext
 from signers.workflow.history import history_sync
 from tests.signers.history_node import HistoryNode, documents
@@ -165,3 +166,53 @@ def test_r40_former_holders_cannot_repeat_a_true_recovery_whatever_the_order_of_
     assert node.is_filed(replaced)
     node.learn(recover(None, spare, second, "xy"))
     assert not node.share(second).erase_at
+
+
+def test_after_the_switch_the_request_of_a_set_that_it_names_is_still_stored(node):
+    node.add(switch(FIRST, SIGNING))
+    node.learn(SIGNING)
+    assert node.has(SIGNING)
+
+
+def test_r40_a_switch_that_waits_in_its_batch_already_ends_requests_without_proofs(node):
+    answer = [documents(SWITCH), documents(SIGNING)]
+    node.download([each.entry_id for each in answer], answer)
+    assert (node.has(SWITCH), node.has(SIGNING), node.is_filed(SIGNING)) == (True, False, False)
+
+
+def test_an_entry_that_needs_the_holders_acceptance_is_logged(node):
+    node.hold(reshare(None, FIRST, "abx"))
+    node.learn(SWITCH)
+    assert (node.has(SWITCH), node.logged()) == (False, ["bad_decree"])
+
+
+def test_a_failed_call_stores_the_batch_and_ends_the_download(node):
+    node.transport.fetch_entries.side_effect = [
+        [documents(SWITCH)],
+        TransportError("unreachable", "The coordinator is offline."),
+    ]
+    with pytest.raises(TransportError):
+        node.sync.download(node.transport, VAULT, [SWITCH.digest.hex(), "other"])
+    assert node.has(SWITCH)
+    assert not node.sync.resume(node.transport, VAULT)
+
+
+@pytest.mark.parametrize(
+    ("known", "unfetched", "spare_bytes", "expected"),
+    [
+        pytest.param(2, "ab", 1, (False, 2), id="it waits"),
+        pytest.param(1, "ab", 1, (True, 2), id="it doubles the history"),
+        pytest.param(2, "ab", 0, (True, 1), id="it has the maximum size"),
+        pytest.param(2, "", 1, (True, 1), id="it is the last"),
+    ],
+)
+def test_a_batch_is_stored_when_it_is_full_or_the_last(
+    node, monkeypatch, known, unfetched, spare_bytes, expected
+):
+    node.add(*[SWITCH, new_group(SWITCH, FIRST, "earlier", "de")][:known])
+    entry = documents(built := new_group(SWITCH, FIRST, "new", "xy"))
+    monkeypatch.setattr(history_sync, "MAX_HISTORIC_REQUESTS", 1)
+    monkeypatch.setattr(history_sync, "_CALLS_PER_TURN", 2)
+    monkeypatch.setattr(history_sync, "_MAX_BATCH_BYTES", len(entry.encode()) + spare_bytes)
+    _, calls = node.download([entry.entry_id, *unfetched], [entry])
+    assert (node.has(built), len(calls)) == expected
