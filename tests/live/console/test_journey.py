@@ -334,8 +334,7 @@ def request_replacement(ann, bob, carol):
     laptop.field(NEW_NODE).check()
     laptop.keep("choose-the-replacement")
     laptop.press("Set replacement")
-    # Only Ann and Bob can approve, so neither of them can make the request.
-    laptop.see("Ask Carol to submit it", "another-member-must-request")
+    laptop.see("This needs 2 holders of the Main group (Ann, Bob)", "replacement-chosen")
 
     laptop = carol.laptop
     laptop.open_console()
