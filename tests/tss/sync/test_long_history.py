@@ -216,7 +216,11 @@ def test_a_sign_reads_no_entries_and_no_erased_sets(vault: CoordinatorWithRealNo
 def test_signing_cost_stays_flat_after_1000_proved_refreshes(vault: CoordinatorWithRealNodes) -> None:
     refresh_quickly(vault)
     young = cost_of_signing(vault)
-    for _ in range(999):
+    for number in range(999):
+        # Autovacuum cannot see this transaction's rows, so Postgres would keep its plans for empty tables.
+        if number % 50 == 0:
+            with connection.cursor() as cursor:
+                cursor.execute("ANALYZE")
         refresh_quickly(vault)
     old = cost_of_signing(vault)
     for name, cost in (("1 Refresh", young), ("1,000 Refreshes", old)):
