@@ -1,14 +1,17 @@
 """Each condition under which a mined transaction pays a transfer, or ends it, matters by itself."""
 
+import httpx2
 import pytest
 from django.db import transaction
 
 from chains.bitcoin.transaction import BitcoinTransaction, TxInput
 from quorate.bitcoin.models import BitcoinTransfer, MinedTransaction
+from quorate.bitcoin.transfers.restore import release_transfers
 from quorate.bitcoin.transfers.tracking import _pays
-from quorate.payments.models import AttemptState, RestoreCause
+from quorate.payments.models import AttemptState, RestoreCause, RestoreFinding
 from quorate.payments.restore import state
 from tests.tss.simulation import SYSTEM
+from wire.intents.sign_batch import MAX_PSBT_BYTES
 
 pytestmark = pytest.mark.paired
 
@@ -62,3 +65,38 @@ def test_no_replacement_is_built_while_a_reorg_has_removed_the_anchor(bitcoin):
     for action in ("speed_up", "cancel"):
         assert f"The anchor {transfer.anchor}" in bitcoin.change(transfer, action).json["error_message"]
     assert transfer.attempts.count() == 1
+
+
+def test_a_transaction_is_announced_once_however_often_it_is_sent(bitcoin):
+    bitcoin.fund("1")
+    transfer = bitcoin.send()
+    first, events = transfer.attempts.get().broadcast_at, bitcoin.events("transfer")
+    bitcoin.follow()
+    assert first is not None
+    assert (transfer.attempts.get().broadcast_at, bitcoin.events("transfer")) == (first, events)
+
+
+def test_a_signature_that_only_the_chain_has_is_stored(bitcoin):
+    bitcoin.fund("1")
+    transfer = bitcoin.send()
+    signed = transfer.attempts.get().signed
+    transfer.attempts.update(signed="", state=AttemptState.LOST, finding=RestoreFinding.SIGNED)
+    bitcoin.mine(1)
+    assert transfer.attempts.get().signed == signed
+
+
+def test_a_repeated_id_requests_no_second_signature_on_any_network(bitcoin):
+    bitcoin.fund("1")
+    transfer = bitcoin.create(external_id="june")
+    release_transfers([transfer], bitcoin.pipeline.coordinator.actor, "")
+    # The answer must not depend on the other network's provider.
+    bitcoin.pipeline.chain.intercept = lambda *_: httpx2.Response(503)
+    assert bitcoin.pipeline.post(external_id="june").json["error_code"] == 2040
+    assert transfer.attempts.count() == 1
+
+
+def test_the_outputs_and_the_chosen_coins_count_towards_the_size_of_the_psbt(bitcoin):
+    bitcoin.fund("1", "1")
+    # Two such inputs fit into a PSBT, but not beside its outputs.
+    MinedTransaction.objects.update(size=MAX_PSBT_BYTES // 2 - 200)
+    assert "fewer if large transactions paid them" in bitcoin.post(amount="1.5").json["error_message"]

@@ -8,7 +8,8 @@ from django.utils import timezone
 from chains.addresses import evm_account
 from foundation.events.models import OutboxEvent
 from mpc.message_hash import hash_message
-from quorate.cobo.models import Entry
+from quorate.cobo.models import Entry, Order
+from quorate.cobo.orders import find_earlier
 from quorate.deposits.evm.settlement import settle_deposit
 from quorate.deposits.models import ChainCursor
 from quorate.payments.models import Transfer
@@ -24,6 +25,7 @@ from tests.wire.cobo_bodies import GWEI, TEXT, contract, fee, output, typed
 from tss.models import TssRequest
 from tss.services import retry_request
 from vaults.actors import Actor
+from vaults.models import Organisation
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 
@@ -329,3 +331,15 @@ def test_an_estimate_must_describe_the_replaced_transaction(backend):
 def test_a_chain_without_a_base_fee_refuses_the_fee_type(backend, pipeline):
     pipeline.chain.base_fee = None
     assert backend.post(fee=fee(5, 1)).error == (400, 2006, "fee.fee_type")
+
+
+def test_a_request_id_of_another_organisation_is_no_repetition(backend):
+    id, order = backend.create(), Order.objects.get()
+    assert str(find_earlier(order)) == id
+    order.organisation = Organisation.objects.create(name="Other")
+    assert find_earlier(order) is None
+
+
+def test_a_drop_is_not_replaced_under_its_own_id(backend):
+    drop = succeeded(backend.replace(backend.broadcast(), "drop"))["transaction_id"]
+    assert "This is a drop" in backend.replace(drop, "speedup").json["error_message"]
