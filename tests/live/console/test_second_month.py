@@ -250,9 +250,7 @@ def freeze_and_lift(team):
     approve([team.carol, team.alice], "lifting")
     see_state(team)
     for each in (laptop, other):
-        # Only the advice about the share that matches Carol's lost laptop remains.
-        expect(each.page.locator(".banner")).to_contain_text(["a node was replaced"])
-        expect(each.page.locator(".banner")).to_have_count(1)
+        expect(each.page.locator(".banner")).to_have_count(0)
     expect(laptop.page.get_by_text("never reached this node")).to_be_hidden()
     # Bob's limit has moved to his new laptop, so nobody is asked.
     with payment(team, 1.5):
