@@ -25,6 +25,10 @@ def test_events_announce_a_broadcast_but_never_carry_the_signed_transaction(pipe
     assert signed in str(pipeline.get(transfer))
     assert signed not in str([each.data for each in OutboxEvent.objects.all()])
     assert pipeline.payment_events() == ["sent"]
+
+
+def test_a_nonce_is_unused_while_its_transaction_is_only_in_the_mempool(pipeline):
+    transfer = pipeline.broadcast()
     assert queue.first_unused_nonce(transfer.account, transfer.nonce) == transfer.nonce
 
 
