@@ -12,6 +12,7 @@ from django.db.migrations.recorder import MigrationRecorder
 
 from product import VERSION
 from vaults import upgrades
+from vaults.late_locking import late_locking
 
 # Requests queue behind a migration that waits for a lock. The limit is well below Postgres's deadlock_timeout
 # of one second, so in a deadlock the migration gives way, and the request does not fail.
@@ -52,7 +53,7 @@ class Command(migrate.Command):
         """Apply each migration as soon as it gets its locks without holding up other transactions."""
         for _ in range(_MAX_TRIES):
             try:
-                with connection.execute_wrapper(_limit_lock_wait):
+                with late_locking(), connection.execute_wrapper(_limit_lock_wait):
                     super().handle(*args, **options)
             except OperationalError as error:
                 if getattr(error.__cause__, "sqlstate", None) != _LOCK_NOT_AVAILABLE:
