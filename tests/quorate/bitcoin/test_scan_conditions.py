@@ -1,12 +1,13 @@
 """Single conditions under which an account is opened, watched and rescanned."""
 
+from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
 
 from quorate.bitcoin import accounts
 from quorate.bitcoin.models import BitcoinAccount, BitcoinAddress, BitcoinDeposit, Coin, NetworkCursor
-from quorate.bitcoin.scanning import rescans
+from quorate.bitcoin.scanning import rescans, scanner
 from tests.quorate.bitcoin.conftest import BTC, NETWORK
 from tests.tss.simulation import SYSTEM
 from vaults.errors import ServiceError
@@ -51,3 +52,10 @@ def test_a_rescan_that_a_reorg_has_left_above_the_newest_block_waits(bitcoin):
     BitcoinAccount.objects.update(rescan_next=number)
     bitcoin.follow()
     assert (bitcoin.account.rescan_next, bitcoin.account.rescan_error) == (number, "")
+
+
+def test_a_new_account_with_addresses_that_are_not_watched_yet_gets_a_rescan(bitcoin):
+    BitcoinAccount.objects.update(first_block=None, rescan_next=None, unwatched=[[1000, 1001]])
+    cursor = NetworkCursor.objects.get()
+    scanner._watch_new_vaults(Mock(row=cursor))
+    assert bitcoin.account.rescan_next == cursor.tip_number

@@ -11,6 +11,7 @@ from quorate.payments.models import Transfer
 from tests.quorate.cobo.backend import adopt
 from tests.quorate.deposits.recorded import deposit, record_block
 from tests.quorate.payments.conftest import RECIPIENT
+from tests.quorate.payments.fake_chain import TOKEN
 from tests.wire.cobo_bodies import output
 from tss.documents import parse_intent
 from tss.models import TssRequest
@@ -57,6 +58,10 @@ def test_only_a_customers_money_is_creditable(backend, pipeline):
     TssRequest.objects.update(note_details="")
     older = serialize_deposits(Deposit.objects.filter(internal=True))
     assert {each["not_creditable_reason"] for each in older} == {"gas", "unknown_transfer"}
+    # A token cannot be gas, so its transfer needs no mark.
+    Transfer.objects.update(token=TOKEN)
+    older = serialize_deposits(Deposit.objects.filter(internal=True))
+    assert [each["creditable"] for each in older].count(True) == 2
     TssRequest.objects.filter(type="KeyGen").update(type="Import")
     assert reason(deposit(pipeline.sender)) is None
 

@@ -7,6 +7,7 @@ from foundation.events.models import Delivery
 from quorate.cobo.models import Order
 from quorate.deposits.models import Deposit
 from quorate.payments.evm import addresses
+from quorate.payments.models import Transfer
 from tests.quorate.cobo.backend import KINDS, Backend, adopt, succeeded
 from tests.quorate.deposits.recorded import allocate, deposit
 from tests.quorate.deposits.sweeping import Customers
@@ -19,7 +20,7 @@ from tests.wire.cobo_bodies import fee, group
 from vaults import upgrades
 from vaults.errors import ServiceError
 from vaults.models import Vault
-from wire.signing.cobo_ids import derive_wallet_id
+from wire.signing.cobo_ids import derive_transaction_id, derive_wallet_id
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 
@@ -194,3 +195,9 @@ def test_a_test_event_cannot_name_a_real_transaction(pipeline, receiver):
     for name in ("transaction_id", "transaction_hash", "request_id", "wallet_id", "source", "destination"):
         assert trigger(**{name: "real"}).error == (400, 2006, "override_data")
     succeeded(trigger(status="Completed"))
+
+
+def test_a_transfer_has_the_id_that_nodes_derive_from_its_request_id(backend):
+    backend.create(request_id="a")
+    transfer = Transfer.objects.get()
+    assert str(transfer.pk) == derive_transaction_id(str(transfer.vault_id), "a")

@@ -99,3 +99,11 @@ def test_only_a_signed_outflow_needs_a_proof_and_only_an_internal_call_needs_a_t
         for each in Matcher(1, [block], None).list_outflows()
     }
     assert found == {sender: (30, 30, 0, True), rows.address.address: (7, 0, 7, False)}
+
+
+def test_a_transaction_whose_internal_call_pays_a_watched_address_needs_its_receipt(rows):
+    outer = Movement(HASH, COIN, ADDRESS, ADDRESS, 0, is_transaction_value=True)
+    block = BlockContents(
+        header(5), 0, [outer], inner=[Movement(HASH, COIN, ADDRESS, rows.address.address, 7)]
+    )
+    assert Matcher(1, [block], None).list_missing_receipts() == [(block, HASH)]

@@ -1,5 +1,7 @@
 """The readings of a balance that changes by itself do not pile up."""
 
+from datetime import UTC, datetime
+
 import pytest
 
 from quorate.deposits.evm import differences
@@ -27,3 +29,11 @@ def test_old_differences_are_merged_except_around_a_deposit(vault, monkeypatch):
         (51, 90, 40),
         (91, 100, 10),
     ]
+
+
+def test_the_last_reading_of_a_day_is_not_merged(rows, monkeypatch):
+    monkeypatch.setattr(differences, "KEPT_DIFFERENCES", 1)
+    for number, day in ((1, 1), (2, 1), (3, 1), (4, 2)):
+        rows.reading(number, number, difference=1, mined_at=datetime(2026, 1, day, tzinfo=UTC))
+        differences.merge_old_differences(rows.holding)
+    assert sorted(BalanceReading.objects.values_list("block_number", flat=True)) == [1, 3, 4]

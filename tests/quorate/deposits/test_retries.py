@@ -49,3 +49,10 @@ def test_a_failed_trace_is_recorded_although_an_earlier_gap_exists(db):
     block = BlockContents(header(5), 0, [], untraced={"0xaa"}, has_trace_error=True)
     retries.record_gaps(CHAIN, [block], None, seen=4)
     assert gaps() == [(1, 2), (5, 5)]
+
+
+def test_only_the_first_attempts_to_trace_a_gap_are_urgent(rows):
+    retries.add_gap(CHAIN, range(3, 5))
+    assert retries.has_urgent_retries(CHAIN)
+    TraceGap.objects.update(attempts=3)
+    assert not retries.has_urgent_retries(CHAIN)

@@ -9,16 +9,19 @@ from django.conf import settings
 from django.utils import timezone
 
 from foundation.runtime.leases import Lease
-from quorate.deposits.evm import balance_check, delegations, scanner, search
+from quorate.deposits.evm import balance_check, delegations, scanner, search, selection
 from quorate.deposits.evm.leased_chain import LeasedChain
-from quorate.deposits.evm.reading.blocks import BlockContents
-from quorate.deposits.evm.retries import add_gap
-from quorate.deposits.models import BalanceReading, ChainCursor, TraceGap, VaultScan
+from quorate.deposits.evm.reading.blocks import BlockContents, Movement
+from quorate.deposits.evm.retries import Retry, add_gap
+from quorate.deposits.evm.selection import Selection
+from quorate.deposits.models import AddressBalance, BalanceReading, ChainCursor, TraceGap, VaultScan
 from quorate.payments.errors import ProviderUnavailable, RateLimited
 from quorate.payments.evm.provider import RpcProvider
+from quorate.payments.evm.queue import COIN
 from quorate.payments.models import WatchedAddress
-from tests.quorate.deposits.rows import CHAIN, ORPHANED, OTHER_CHAIN, block_hash, header, stored
+from tests.quorate.deposits.rows import CHAIN, ORPHANED, OTHER_CHAIN, block_hash, events, header, stored
 from tests.quorate.payments.fake_chain import TOKEN
+from vaults.models import Vault
 
 DAY = timedelta(days=1)
 
@@ -106,3 +109,103 @@ def test_a_rate_limit_is_not_taken_for_a_delegation(chain, rows, monkeypatch):
     chain.provider.read_optional.side_effect = RateLimited(CHAIN, "too many requests")
     with pytest.raises(RateLimited):
         delegations.may_change_delegation(chain, [BlockContents(header(21), 0, [], fields={"0xaa": {}})])
+
+
+def test_no_block_is_read_while_the_finalized_block_stays_the_same(chain):
+    chain.provider.finalized_block.return_value = header(20)
+    assert not scanner.Scanner(chain, header(30)).scan_final_blocks()
+    assert stored(chain.cursor, "final_number") == 20
+
+
+def test_a_rescan_can_cover_a_single_block(chain, rows):
+    scan = VaultScan.objects.create(
+        vault=rows.vault, chain_id=CHAIN, rescan_next=5, rescan_last=5, rescan_at=timezone.now() - DAY
+    )
+    scanner.Scanner(chain, header(30)).rescan()
+    assert stored(scan, "rescan_next", "rescan_at") == (6, None)
+
+
+def test_a_retry_across_the_final_block_leaves_the_final_part_for_later(chain):
+    add_gap(CHAIN, range(19, 23))
+    scanner.Scanner(chain, header(30)).reread(Retry(19, 22, None))
+    assert TraceGap.objects.values_list("first", "last").get() == (19, 20)
+
+
+def test_a_changed_balance_is_reported_and_leaves_the_other_assets_alone(chain, rows):
+    coin, rows.token = rows.balance(balance=70, is_due=True), TOKEN
+    token = rows.balance(balance=5, is_due=False)
+    balance_check.check_changed_balances(chain)
+    assert [stored(each, "balance", "unexplained") for each in (coin, token)] == [(100, 30), (5, 0)]
+    assert (events(), VaultScan.objects.get().totals) == (["unexplained"], {COIN: ["30", "30"]})
+    assert BalanceReading.objects.values_list("balance", "unrecorded").get() == (100, 100)
+
+
+def test_the_comparison_names_the_tokens_that_it_could_not_read(chain, rows, monkeypatch):
+    monkeypatch.setattr(balance_check, "read_tip_balances", lambda *_: (header(20), {}))
+    rows.token = TOKEN
+    assert balance_check._compare(chain, [rows.balance(balance=5)]) == {TOKEN}
+
+
+def test_the_round_of_a_vault_reads_only_its_own_addresses(chain, rows):
+    other = Vault.objects.create(organisation=rows.organisation, name="Other", policy=rows.vault.policy)
+    WatchedAddress.objects.create(vault=other, index=101, address=f"0x{'22' * 20}")
+    VaultScan.objects.create(vault=rows.vault, chain_id=CHAIN, check_at=timezone.now() - DAY)
+    balance_check.check_next_addresses(chain)
+    assert {each.address for each in AddressBalance.objects.all()} == {rows.address}
+
+
+@pytest.fixture
+def search_logs(rows, monkeypatch):
+    """Select a token, and return the mock of the search for its logs, which finds none."""
+    rows.token = TOKEN
+    monkeypatch.setattr(search, "search_transfers", mock := Mock(return_value=[]))
+    return mock
+
+
+@pytest.mark.parametrize(
+    ("chain_id", "blocks", "searches"), [(OTHER_CHAIN, [5], 1), (CHAIN, [], search.MAX_SEARCHES - 1)]
+)
+def test_a_token_is_searched_only_by_its_logs_on_the_chain_where_it_rebases(
+    chain, rows, search_logs, monkeypatch, chain_id, blocks, searches
+):
+    monkeypatch.setattr(search, "_REBASING_DIFFERENCES", 1)
+    earlier, read_again = rows.reading(3, 7, chain_id=chain_id, difference=7, searches=2), []
+    rows.reading(4, 0)
+    reading = rows.reading(5, 100, difference=100)
+    search._Search(chain, reading).run(read_again.append)
+    assert [each.first for each in read_again] == blocks
+    assert (stored(reading, "searches"), stored(earlier, "searches")) == (searches, 2)
+
+
+@pytest.mark.parametrize("difference", [-50, 50])
+def test_without_old_state_a_gain_is_searched_by_recipient_and_a_loss_by_sender(
+    chain, rows, search_logs, monkeypatch, difference
+):
+    monkeypatch.setattr(search, "read_pinned_balance", lambda *_: None)
+    rows.reading(4, 100)
+    search._Search(chain, rows.reading(9, 100 + difference, difference=difference)).run(Mock())
+    address = rows.address.address
+    assert search_logs.call_args.args[3] == ((None, address) if difference > 0 else (address,))
+
+
+def test_the_searches_of_a_pass_stop_at_their_limit_of_blocks(chain, rows, search_logs, monkeypatch):
+    monkeypatch.setattr(search, "_MAX_BLOCKS", 1)
+    rows.reading(4, 0)
+    for number, balance in ((5, 50), (6, 100)):
+        rows.reading(number, balance, difference=50, search_at=timezone.now() - DAY)
+    search.search_differences(chain, (read_again := []).append)
+    assert [each.first for each in read_again] == [6]
+
+
+def test_only_nearby_blocks_are_read_in_one_step(chain, rows):
+    for number in (21, 23, 40, 44, 48):
+        rows.outflow(number, 1)
+    assert list(Selection(chain, set(), range(21, 50)).list_runs(6)) == [(21, 23), (40, 44), (48, 48)]
+
+
+def test_the_selective_reading_reads_the_events_of_a_watched_senders_transaction(chain, rows, monkeypatch):
+    monkeypatch.setattr(selection, "LogReader", Mock(return_value=(reader := Mock())))
+    sent = Movement("0xaa", COIN, rows.address.address, TOKEN, 0, is_transaction_value=True)
+    block = BlockContents(header(21), 0, [sent], fields={"0xaa": {}, "0xbb": {}})
+    Selection(chain, set(), range(21, 22)).add_details([block])
+    assert list(reader.add_events_of.call_args.args[0]) == ["0xaa"]

@@ -208,7 +208,7 @@ def test_a_speed_up_raises_a_gas_limit_that_the_caller_left_open_and_never_lower
     ("base_fee", "needed", "gas", "fits"),
     [
         (1, TOKEN_TO_EMPTY_BALANCE, 255_204, True),
-        (45, TOKEN_TO_EMPTY_BALANCE, 157_284, True),
+        (45, 157_284, 157_284, True),
         (45, 157_285, 267_285, False),
     ],
 )

@@ -9,6 +9,7 @@ from django.db import connection
 from quorate.payments.attempts import follow_requests
 from quorate.payments.evm import queue, replacement
 from quorate.payments.evm.driver import DRIVER
+from quorate.payments.evm.services import _withdraw_gap_fillers
 from quorate.payments.evm.tracking import gaps
 from quorate.payments.models import Transfer
 from tests.quorate.payments.conftest import RECIPIENT
@@ -219,3 +220,13 @@ def test_the_cancellation_of_a_transfer_that_failed_during_signing_reserves_only
     follow_requests(DRIVER, "account", transfer.account)
     assert pipeline.api.post(f"/transfers/{transfer.pk}/cancel").status == 201
     assert queue.QueueSnapshot(transfer.account, 0).reserved_funds() == {queue.COIN: 21_000 * 5 * GWEI}
+
+
+@pytest.mark.variation
+def test_a_filler_that_the_holders_have_approved_is_not_withdrawn(pipeline):
+    account = pipeline.create().account
+    replacement.fill_gap(replacement.prepare_gap_filler(account, 1))
+    filler = Transfer.objects.get(fills_gap=True)
+    TssRequest.objects.filter(pk=pipeline.newest_request(filler).pk).update(state="Approved")
+    _withdraw_gap_fillers(account, [1])
+    assert pipeline.newest_request(filler).state == "Approved"

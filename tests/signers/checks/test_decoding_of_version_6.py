@@ -26,6 +26,7 @@ from verifier import quorate_read as reader
 from verifier import quorate_verify
 from wire.codec.fields import WireError
 from wire.intents.intent import Intent
+from wire.intents.payloads import is_repeated
 from wire.intents.sign_batch import BatchItem, SignBatch
 from wire.policy.address_book import AddressBook, NamedRecipient, NamedToken
 from wire.policy.required_approvals import source_approvals_needed
@@ -144,6 +145,8 @@ def test_an_older_file_with_a_bitcoin_limit_is_told_what_it_does_not_count():
 
 
 def test_holders_see_the_solana_amounts_once():
+    payloads = intent("Sign", sign=CASES["two signers"][0]).decoded_payloads
+    assert list(map(is_repeated, payloads)) == [False, True]
     assert [row for row in rows(CASES["two signers"][0]) if row.startswith(("Total", "Signs", "Amount"))] == [
         "Signs: 1 transaction",
         "Amount: 2 SOL",

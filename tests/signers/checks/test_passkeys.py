@@ -370,6 +370,8 @@ def test_a_stored_vote_is_ignored_once_its_passkey_has_been_removed(
     assert (kept_vote.code, stored_record(passkey_world, request).verdict) == ("", "ask")
     passkey_world.nodes["a"].remove_passkey(device.credential("blue key").fingerprint().hex())
     write_policies(passkey_world, PASSKEY_ALONE_POLICY.replace("KeyGen", "KeyGenFromKeyGroup", 1), "a")
+    node = passkey_world.nodes["a"]
+    assert not node.passkey_handler.apply_votes(node.policy())
     passkey_world.sync("a")
     assert stored_decision(passkey_world, request) is None
 

@@ -332,3 +332,17 @@ def test_the_recovery_script_takes_a_typed_code_and_combines_only_one_set(rig, w
     assert wallet.state.root_key in capsys.readouterr().out
     assert quorate_recover.main([*command, str(rig.folder / "device")]) == 1
     assert "another share set" in capsys.readouterr().out
+
+
+def test_an_old_file_with_the_current_shares_is_written_again(rig, wallet):
+    old_store = rig.copy_store()
+    wallet.run("guard", wallet.device, wallet.backup, guarded=True)
+    old_store()
+    rig.store.load(wallet.id)
+    assert rig.in_file(wallet).state.guarded
+
+
+def test_a_wallet_that_is_damaged_in_both_stores_is_counted_as_unusable(rig, wallet):
+    rig.database.execute("DELETE FROM local_keys")
+    rig.files_of(wallet)[0].write_bytes(b"damaged")
+    assert rig.store.sweep(read_all=True) == 1

@@ -248,3 +248,9 @@ def test_R32_rules_1_store_nothing_for_a_device_that_the_relay_merely_lists(rig,
     assert refusal(rig.next_report, order) == "unknown_room"
     assert not any(rows(rig))
     assert not rig.relay.sent[order.room_id]
+
+
+def test_a_guarded_wallet_refreshes_and_signs_without_the_backup(wallet):
+    wallet.run("guard", wallet.device, wallet.backup, guarded=True)
+    (refreshed,) = wallet.run("refresh", wallet.device)
+    assert wallet.signs(refreshed)

@@ -10,10 +10,12 @@ import pytest
 
 from chains.addresses import evm_checksum_address
 from product import ROOT
+from signers.checks.rules.rule_advice import list_rule_warnings
 from signers.errors import NodeError
 from signers.web.rule_file import RuleFile
 from signers.web.rule_form import fill_form, read_rule
 from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
+from tests.signers.checks.local_rules import rules
 from tests.signers.holder_actions import change_policy
 from tests.signers.node_records import own_decision
 from tests.signers.sign_requests import evm_batch, pay, sign
@@ -344,3 +346,9 @@ def test_a_bitcoin_limit_for_a_requester_says_that_it_needs_version_6(holder, fi
         file.write_text(f"version = {version}\n")
         page = review(holder, asset_0=symbol, any_requester="", requesters="ab" * 32)
         assert (f"4 {symbol} in 24" in page, "no Bitcoin transfer" in page) == (True, version == 5)
+
+
+def test_a_fee_limit_in_an_unknown_coin_gets_a_warning():
+    (rule,) = rules({"action": "ask", "fee": {"ETH": "1", "EHT": "1"}}).rules
+    (warning,) = list_rule_warnings(rule, [AddressBook()])
+    assert warning.startswith("`fee` names EHT")

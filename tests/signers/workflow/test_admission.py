@@ -2,6 +2,7 @@
 
 import pytest
 
+from mpc.certificate import Certificate
 from mpc.signing import EARLY
 from signers.coordinator.responses import PresentedRequest, StartOrder, StreamEvent
 from signers.errors import RefusalError
@@ -15,6 +16,7 @@ from tests.signers.node_records import stored_decision, stored_record
 from tests.signers.sign_requests import TEXT
 from tests.signers.tampering import approved_keygen
 from tests.signers.world import DEMO_POLICY, GROUP, VAULT
+from wire.intents.sign_batch import SignBatch
 
 
 def start_order(world, request):
@@ -31,10 +33,10 @@ def check_start(world, request):
     return lambda: node.runner.start(start, checked)
 
 
-def approve_by_rule(world):
+def approve_by_rule(world, batch=TEXT):
     """Return a Sign request that node a got as a pushed event, and node b in a sync response."""
     write_policies(world, DEMO_POLICY)
-    node, request = world.nodes["a"], world.ask.sign(TEXT)
+    node, request = world.nodes["a"], world.ask.sign(batch)
     event = StreamEvent(requests=(PresentedRequest(world.mailbox.shown(request)),))
     node.updates.handle_events([event], node.policy())
     world.sync("b")
@@ -91,3 +93,40 @@ def test_r26_a_keygen_does_not_start_if_its_group_got_a_key_after_the_checks(wor
     world.store("a").shares.add(ShareRecord.for_ceremony(request.ceremony.context, VAULT, GROUP, FINAL))
     assert refusal_code(RefusalError, start) == "group_has_key"
     assert world.store("a").sessions.not_closed() == []
+
+
+def test_a_node_that_is_full_during_a_sync_asks_again_when_it_has_room(keyed, monkeypatch):
+    node = keyed.nodes["a"]
+    with monkeypatch.context() as patch:
+        patch.setattr(admission, "_MAX_STARTS_BY_EVENT", 0)
+        node.admission.before_sync()
+    assert node.admission.needs_sync
+
+
+def test_a_pushed_start_order_that_is_stale_causes_a_sync_and_no_refusal(world):
+    node, request = world.nodes["a"], approved_keygen(world)
+    assert node.store.requests.enter_attempt(request.digest, 1)
+    assert not node.admission.handle_start(start_order(world, request), node.policy(), from_sync=False)
+    assert (node.admission.needs_sync, stored_record(world, request).code) == (True, "")
+
+
+def test_r13_a_ceremony_does_not_start_if_its_holder_rejected_after_the_checks(world):
+    start = check_start(world, request := approved_keygen(world))
+    world.nodes["a"].reject(stored_record(world, request), "a mistake")
+    assert refusal_code(RefusalError, start) == "rejected"
+    assert world.store("a").sessions.not_closed() == []
+
+
+@pytest.mark.paired
+def test_r31_no_early_session_is_prepared_with_a_banned_peer(make_world):
+    def count_prepared():
+        digest = approve_by_rule(world, SignBatch("ecdsa", "sha256", TEXT.items)).digest
+        return len(world.nodes["a"].signing.prepared_messages(digest))
+
+    world = make_world(*"ab")
+    world.keygen("ab")
+    assert count_prepared() == 1
+    certificate = Certificate.parse(world.store("a").shares.active()[0].certificate)
+    ids = [each.node_id for each in certificate.statement.context.participants]
+    world.store("a").bans.add(certificate.hash(), ids.index(world.node_id("b")) + 1, "ot_check")
+    assert count_prepared() == 0

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from signers.coordinator.responses import NodeSyncResponse
+from signers.coordinator.responses import NodeSyncResponse, PresentedRequest, StreamEvent
 from signers.coordinator.transport import TransportError
 from signers.workflow import node as node_module
 from tests.quorate.accounts.authenticator import Authenticator
@@ -107,3 +107,15 @@ def test_an_approval_that_follows_a_passkey_vote_counts_as_progress_once(world):
     world.sync("a")
     node.passkey_handler.receive([vote(world, request, device)])
     assert [node.passkey_handler.apply_votes(node.policy()) for _ in range(2)] == [True, False]
+
+
+def test_a_repeated_passkey_vote_does_not_hide_the_progress_of_other_events(world):
+    node, device = world.nodes["a"], Authenticator()
+    node.add_passkey(device.credential("blue key"))
+    node.set_method("both")
+    first = world.open_request()
+    world.sync("a")
+    node.passkey_handler.receive(votes := (vote(world, first, device),))
+    second = PresentedRequest(world.mailbox.shown(world.open_request()))
+    assert not node.updates.handle_events([StreamEvent(passkeys=votes)], node.policy())
+    assert node.updates.handle_events([StreamEvent(requests=(second,), passkeys=votes)], node.policy())

@@ -152,3 +152,19 @@ def test_a_shortened_notification_leaves_room_for_the_advice_and_the_link() -> N
     assert len(text.encode()) <= approval_notification._MAX_BYTES
     assert text.count("Warning") == 10
     assert "200 more new or changed entries in the address book, of which 200 look like" in text
+
+
+def test_a_shortened_notification_counts_only_the_entries_that_do_not_fit() -> None:
+    entry = ChangeRow("Recipient", "none", "payroll", alarm=True, in_book=True)
+    few, many = (
+        approval_notification._abridge("Change the policy", [], [entry] * count) for count in (2, 200)
+    )
+    assert (few.count("payroll"), "more new or changed" in few) == (2, False)
+    assert "more new or changed entries in the address book.\n" in many
+
+
+def test_a_notification_lists_only_the_changes_of_holders_that_happen(world: World, monkeypatch) -> None:
+    phone = NotificationInbox(world, monkeypatch)
+    world.open_request()
+    (text,) = phone.news()
+    assert ("Gets a share" in text, "Loses its share" in text) == (True, False)

@@ -320,3 +320,9 @@ def test_the_address_is_sealed_and_never_shown(
             notification_transport.make_sender(address)
         assert caught.value.code == code
         assert PASSWORD not in caught.value.message
+
+
+def test_r33_a_holder_without_a_passkey_gets_no_confirmation_code(world: World, phone: Receiver) -> None:
+    world.nodes["a"].notifier.address = phone.url
+    world.open_request()
+    assert "because your node's card has no passkey" in received_notification(world, phone)

@@ -5,8 +5,10 @@ from unittest.mock import Mock
 import pytest
 
 from signers.checks.history.proved_history import MISSING_ENTRIES
+from signers.store.engine.database import LockTakenOver
 from signers.workflow.history import history_sync
 from tests.signers.node_records import code_after_sync, logged_codes
+from tests.signers.world import VAULT
 
 
 def test_a_download_continues_although_the_policy_statement_has_not_changed(keyed, monkeypatch):
@@ -34,3 +36,24 @@ def test_r38_a_joining_node_accepts_a_request_in_the_sync_that_downloads_its_ent
     world.run(world.ask.refresh())
     assert code_after_sync(world, world.ask.reshare("abx"), "x") == ""
     assert MISSING_ENTRIES in logged_codes(world, "x")
+
+
+def test_a_restarted_node_does_not_send_an_unchanged_policy_statement_again(keyed):
+    keyed.announce("a")
+    keyed.restart("a")
+    keyed.nodes["a"].policy_sync.exchange(transport := Mock(), ())
+    assert transport.mock_calls == []
+
+
+def test_a_vault_that_has_not_had_its_turn_causes_another_sync(keyed, monkeypatch):
+    monkeypatch.setattr("signers.workflow.history.policy_sync._VAULTS_PER_TURN", 0)
+    node = keyed.nodes["a"]
+    node.policy_sync.exchange(node.transport, [VAULT])
+    assert node.policy_sync.has_more
+
+
+def test_a_node_that_has_lost_its_lock_stops_instead_of_trying_again(keyed, monkeypatch):
+    node = keyed.nodes["a"]
+    monkeypatch.setattr(node.policy_sync, "_exchange", Mock(side_effect=LockTakenOver()))
+    with pytest.raises(LockTakenOver):
+        node.policy_sync.exchange(node.transport, [VAULT])

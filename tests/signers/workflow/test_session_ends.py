@@ -7,12 +7,13 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from mpc.dealing_messages import parse_hello
+from mpc.dealing_messages import parse_activated, parse_hello
 from signers.coordinator.responses import RoundMessages
-from signers.errors import RefusalError
+from signers.errors import NodeError, RefusalError
 from signers.store import store as store_module
 from signers.workflow.ceremonies.ceremony_runner import DEADLINE_MS
 from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED
@@ -240,3 +241,41 @@ def test_r3_a_share_of_another_key_than_the_request_expects_is_not_stored(keyed:
     ceremony.intent = replace(ceremony.intent, expected=expected)
     sync_until_ceremony_ends(keyed, request)
     assert (request.ceremony.reason, states(keyed, "a")) == ("key_mismatch", [])
+
+
+def test_r26_a_bound_node_keeps_waiting_after_the_deadline(world: World) -> None:
+    approved_keygen(world)
+    sync_until_round(world, "a", BOUND)
+    world.store("a").database.execute("UPDATE sessions SET started_at = started_at - ?", (DEADLINE_MS + 1,))
+    world.nodes["a"].runner.enforce_deadlines()
+    assert session_states(world, "a") == ["waiting"]
+
+
+def test_r26_a_bound_node_finishes_its_ceremony_after_its_disk_was_full(world: World, monkeypatch) -> None:
+    request = approved_keygen(world)
+    sync_until_round(world, "a", BOUND)
+    with monkeypatch.context() as patch:
+        full = Mock(side_effect=NodeError("storage_failed", "the disk is full"))
+        patch.setattr(world.store("a").sessions, "advance", full)
+        with pytest.raises(NodeError, match="the disk is full"):
+            sync_until_ceremony_ends(world, request)
+    sync_until_ceremony_ends(world, request)
+    assert request.state == SUCCEEDED
+
+
+def test_r26_a_peers_shares_of_another_group_do_not_stop_a_keygen(world: World) -> None:
+    request = approved_keygen(world)
+    world.sync("a")
+    runner, record = world.nodes["a"].runner, world.store("a").sessions.get(request.ceremony.session_id)
+    held = ShareSetNote("group-2", 1, 1, session_id=bytes(32), base=b"", state="activated")
+    runner._hello._check_sets(runner._ceremonies.load(record), 2, [held])
+    sync_until_ceremony_ends(world, request)
+    assert request.state == SUCCEEDED
+
+
+@pytest.mark.unproved
+def test_the_last_round_of_an_unproved_vault_has_no_proof_that_older_nodes_would_refuse(keyed: World) -> None:
+    keyed.run(request := keyed.ask.refresh())
+    ceremony = request.ceremony
+    proofs = [parse_activated(ceremony.dealing, *each).proof for each in ceremony.transcript()[LAST].items()]
+    assert proofs == [b""] * 3

@@ -1,8 +1,12 @@
 """Tests of a running signing session that gets an unexpected round or is aborted."""
 
+from unittest.mock import Mock
+
 import pytest
 
+from mpc.errors import MPCError
 from signers.coordinator.responses import PeerAbort, RoundMessages, StreamEvent
+from signers.errors import RefusalError
 from signers.store import store as store_module
 from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.sign_requests import TEXT, sync_until_ended
@@ -45,3 +49,10 @@ def test_a_peers_abort_drops_the_signing_session(keyed, started, monkeypatch):
     event = StreamEvent(aborts=(PeerAbort(started.ceremony.session_id, *abort.body),))
     assert node.updates.handle_events([event], node.policy())
     assert (node.signing.rounds(), node.signing.undelivered()) == ({}, [])
+
+
+@pytest.mark.parametrize("error", [RefusalError("frozen", "the vault is frozen"), MPCError("no nonce")])
+def test_a_refusal_or_an_error_in_a_round_is_sent_as_an_abort(keyed, started, monkeypatch, error):
+    monkeypatch.setattr(keyed.nodes["a"].signing, "_advance", Mock(side_effect=error))
+    keyed.sync("b", "a", "a", "a")
+    assert started.ceremony.reason == error.code

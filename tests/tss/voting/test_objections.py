@@ -16,7 +16,7 @@ from tests.tss.real_nodes import CoordinatorWithRealNodes
 from tests.tss.real_vaults import SIGN, current_main_group
 from tests.tss.restore.helpers import add_nodes, deal_group, run_with_consent, sync
 from tests.tss.simulation import SYSTEM
-from tss.models import Objection
+from tss.models import Objection, TssRequest
 from tss.nodes.sync_response import build_sync_response
 from tss.nodes.sync_rows import SyncCursor
 from tss.services import cancel_request
@@ -221,3 +221,12 @@ def test_an_objection_after_the_end_is_shown_as_refused_and_is_not_sent_again(te
     alice.reject(record, REASON)
     assert "has stopped sending it: the request has ended" in node_page(team, "Alice", request)
     assert (alice.store.unsent.of_kind(DECISION), Objection.objects.count()) == ([], 0)
+
+
+def test_a_holder_can_object_to_a_failed_request_that_can_be_retried(team):
+    request = ask_recovery(team)
+    record = record_of(team, "Alice", request)
+    TssRequest.objects.filter(pk=request.pk).update(state="Failed", retryable=True)
+    team.real.nodes["Alice"].reject(record, REASON)
+    sync(team.real, "Alice")
+    assert Objection.objects.get().request == request

@@ -364,3 +364,11 @@ def test_second_valid_signature_is_not_counted_again(
     again = a.decision(request_, reason="once more")
     assert decision_refusal(a, again) == "already_decided"
     assert serialize_request(reload_request(request_))["approvals"]["votes"][0]["received"] == 1
+
+
+def test_a_node_that_is_being_replaced_can_still_withdraw_its_approval(keyed: SimulatedCoordinator) -> None:
+    old, request = keyed.signers[0], keyed.request(type="PolicyChange", policy={"erase_grace": 5})
+    old.decide(request)
+    replace_holder(keyed, old, *keyed.join("Gina"))
+    old.decide(request, "withdraw")
+    assert request.approvals.get().decision == "withdraw"

@@ -15,7 +15,7 @@ from tests.chains.psbt_builders import PAYEE, Coin, payment
 from tests.wire.builders import EXPECTED, intent
 from wire.codec.fields import WireError
 from wire.intents.intent import Intent
-from wire.intents.payloads import complete_new_batch
+from wire.intents.payloads import complete_new_batch, is_repeated
 from wire.intents.sign_batch import MAX_MESSAGE_BYTES, BatchItem, SignBatch, SignPayload
 from wire.policy.address_book import EMPTY_ADDRESS_BOOK
 from wire.signing.batch_input import resolve_batch
@@ -198,3 +198,9 @@ def test_a_field_of_an_absent_factory_or_paymaster_is_accepted_only_if_it_is_emp
     assert batch_of(user_operation(**{name: empty})).items == batch_of(user_operation()).items
     with pytest.raises(WireError, match=f"'{name}', which would not be signed"):
         batch_of(user_operation(**{name: "0x01"}))
+
+
+def test_an_evm_transaction_that_two_keys_sign_is_two_payments() -> None:
+    items = tuple(BatchItem(usdc_transfer(), (*PATH[:-1], index)) for index in (0, 1))
+    payloads = make_sign_intent(SignBatch("ecdsa", "keccak256", items)).decoded_payloads
+    assert list(map(is_repeated, payloads)) == [False, False]

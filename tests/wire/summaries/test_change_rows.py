@@ -11,7 +11,7 @@ from wire.codec.fields import WireError
 from wire.intents.intent import REQUEST_TYPES
 from wire.policy.address_book import AddressBook, NamedContract, NamedRecipient
 from wire.policy.vault_policy import SpendingTier
-from wire.summaries.changes import SHARE_EPOCH, list_changes
+from wire.summaries.changes import JOINS, SHARE_EPOCH, list_changes, member_changes
 from wire.summaries.policy_changes import MAX_ADDRESS_BOOK_ROWS, policy_changes
 
 
@@ -65,3 +65,7 @@ def test_a_new_contract_names_its_underlying_token_if_it_has_one(asset, ending):
     contract = NamedContract("Savings", "chain 1", STRANGER, asset=asset)
     (row,) = compare("book", AddressBook(), AddressBook(contracts=(contract,)))
     assert row.after.endswith(ending)
+
+
+def test_every_holder_of_a_first_key_joins():
+    assert {each.fate for each in member_changes(documents_of("KeyGen"))} == {JOINS}

@@ -14,6 +14,8 @@ from tests.tss.real_nodes import NAMES
 from tests.tss.real_vaults import SIGN
 from tests.tss.restore.helpers import reshare, succeed_with_consent, sync
 from tests.tss.simulation import SYSTEM
+from tss.models import ReportedSet
+from tss.reports.readiness import GroupReadiness, load_readiness
 from tss.services import cancel_request
 from vaults.errors import ServiceError
 from vaults.models import Holder
@@ -161,3 +163,20 @@ def test_a_new_signing_group_is_explained_and_needs_only_the_chosen_dealers(team
     assert "approval of 2 of the 2 holders of the Signing group. " in team.read("vault_policy")
     simulated = team.admin.get(reverse("admin:vault_recovery", args=[vault_id]), {"gone": alice})
     assert "nothing can be signed until the Signing group" in words(simulated)
+
+
+def test_only_a_holder_with_older_shares_is_counted_as_unable_to_sign(team):
+    group = team.groups()[0]
+    for name, step in (("Alice", -1), ("Bob", 1)):
+        ReportedSet.objects.create(group=group, node_id=team.id(name), epoch=group.epoch + step)
+    (readiness,) = load_readiness([group.vault_id])[group.vault_id]
+    assert (readiness.able, readiness.is_behind) == (2, True)
+
+
+@pytest.mark.parametrize("both_are_online", [False, True])
+def test_a_ban_stops_two_online_holders_only_if_it_is_between_them(both_are_online):
+    counts = {"threshold": 2, "needed": 2, "needed_at_most": 2, "voters": 3, "able": 3, "online": 2}
+    readiness = GroupReadiness(
+        "MainGroup", **counts, is_frozen=False, is_behind=False, has_ban=True, has_online_ban=both_are_online
+    )
+    assert readiness.can_sign != both_are_online

@@ -124,3 +124,8 @@ def test_an_address_can_pay_by_its_index_and_is_then_skipped_by_allocation(pipel
     assert post("").error == post("from_index=101").error == (400, 2006, "from")
     assert post("from_index=100").json["from"] == address
     assert allocate(pipeline).json["index"] == 101
+
+
+def test_a_copy_is_identified_by_everything_but_its_timeline(monkeypatch):
+    monkeypatch.setattr(restore_guard, "database_identity", lambda: "cluster/2/table")
+    assert restore_guard.copy_identity() == restore_guard.copy_identity("cluster/1/table") == "cluster/table"

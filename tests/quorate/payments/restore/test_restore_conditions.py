@@ -5,10 +5,12 @@ from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
+from django.db import OperationalError
 
+from quorate.deposits.evm import lost_transfers
 from quorate.payments.evm.receipts import Receipt
 from quorate.payments.evm.tracking.evidence import Verdict, judge
-from quorate.payments.models import ReportedRequest, RestoreCause, RestoreFinding, VaultRestore
+from quorate.payments.models import ReportedRequest, RestoreCause, RestoreFinding, Transfer, VaultRestore
 from quorate.payments.restore import ending, held, progress, rebuild, state
 from tests.tss.simulation import SYSTEM
 from tss.errors import StaleRowError
@@ -71,3 +73,12 @@ def test_an_equal_transaction_is_doubtful_only_if_the_nodes_were_silent(pipeline
     assert judge(provider, transfer, receipt) == Verdict("Confirmed")
     transfer.attempts.update(finding=RestoreFinding.UNKNOWN)
     assert judge(provider, transfer, receipt) == Verdict("Mined", may_be_other=True)
+
+
+def test_a_failure_to_wake_held_deposits_does_not_fail_the_committed_transfer(
+    db, monkeypatch, django_capture_on_commit_callbacks
+):
+    monkeypatch.setattr(lost_transfers.db_clock, "now_for_write", clock := Mock(side_effect=OperationalError))
+    with django_capture_on_commit_callbacks(execute=True):
+        lost_transfers.judge_again_soon(Transfer(state="Mined", included_hash=f"0x{'ab' * 32}"))
+    clock.assert_called_once()
