@@ -30,14 +30,14 @@ import sys
 import tempfile
 import time
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from bin._bootstrap import CACHE, ROOT
 from tests.campaigns.mutant_sample import draw_sample
 from tests.campaigns.mutation_plugin import Record, cover_of
 from tests.campaigns.settled import entries_for, entry_matches, may_survive, save_settled_results
-from tests.services import ServiceError, provide_postgres, provide_redis
+from tests.services import ServiceError, migrated_database, provide_postgres, provide_redis
 
 _TARGETS = tomllib.loads(Path(__file__).with_name("mutation_targets.toml").read_text())
 HELD = tuple((tuple(group["modules"]), tuple(group["tests"])) for group in _TARGETS["group"])
@@ -103,7 +103,10 @@ def main(arguments: list[str]) -> int:
         try:
             raise_loopback()
             choice = [f"--only={options.only}", "-k", options.k, *["--quick"] * options.quick]
-            failing = _try_all(selected, time.time() + 60 * options.minutes, choice)
+            due = selected if options.only else _without_finished_modules(selected)
+            # An interrupted run may have finished a module without saving it.
+            _save_results(selected.keys() - due.keys())
+            failing = _try_all(due, time.time() + 60 * options.minutes, choice)
         except (ServiceError, NetworkNotIsolated) as error:
             print(f"bin/campaign mutants: {error}", file=sys.stderr)
             return 2
@@ -122,6 +125,15 @@ def _select(modules: list[str], size: int | None, seed: int) -> dict[str, list[s
         return {module: list(Record(module, _RECORDS).functions) for module in modules}
     sample = draw_sample({module: Record(module, _RECORDS).functions for module in _SAMPLED}, size, seed)
     return {module: sample[module] for module in modules if module in sample}
+
+
+def _without_finished_modules(selected: dict[str, list[str]]) -> dict[str, list[str]]:
+    """Leave out the modules with nothing to try, because merely collecting their tests takes long."""
+    return {
+        module: changes
+        for module, changes in selected.items()
+        if not all(map(Record(module, _RECORDS).is_final, changes))
+    }
 
 
 class NetworkNotIsolated(Exception):
@@ -167,6 +179,8 @@ def _try_all(selected: dict[str, list[str]], until: float, choice: list[str]) ->
         env = os.environ | {
             "DATABASE_URL": stack.enter_context(provide_postgres()).url,
             "REDIS_URL": stack.enter_context(provide_redis()).url,
+            # Otherwise each group of modules would run all migrations again.
+            migrated_database.DUMP_VARIABLE: str(migrated_database.dump_path()),
             # The bytecode of a mutated module must not be left in the checkout.
             "PYTHONDONTWRITEBYTECODE": "1",
         }
@@ -178,10 +192,14 @@ def _try_all(selected: dict[str, list[str]], until: float, choice: list[str]) ->
                     options = [f"--until={until}", f"--selected={file}", *choice]
                     if not _try(chosen, tests, env, covers, options):
                         failing += chosen
-                for each in chosen:
-                    record = Record(each, _RECORDS)
-                    save_settled_results(each, record.functions, record.results)
+                _save_results(chosen)
     return failing
+
+
+def _save_results(modules: Iterable[str]) -> None:
+    for module in modules:
+        record = Record(module, _RECORDS)
+        save_settled_results(module, record.functions, record.results)
 
 
 @contextlib.contextmanager

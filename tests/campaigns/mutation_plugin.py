@@ -63,7 +63,7 @@ class Record:
             self._file.parent.mkdir(parents=True, exist_ok=True)
             self._file.write_text("".join(f"{json.dumps(each)}\n" for each in (head, *tried)))
         self.functions: dict[str, str] = head["functions"]
-        here = {change for change, *_ in tried}
+        here = self._tried_here = {change for change, *_ in tried}
         elsewhere = load_settled_results(module, self.functions)
         # A caught mutant stays caught when tests are added.
         self.results: dict[str, str] = {each: elsewhere[each] for each in elsewhere if each not in here} | {
@@ -76,6 +76,10 @@ class Record:
         self.results[change] = caught_by
         with self._file.open("a") as file:
             file.write(json.dumps([change, caught_by, self._tests, self.functions[change]]) + "\n")
+
+    def is_final(self, change: str) -> bool:
+        """Return whether the change has a result that stays valid when a test changes."""
+        return change in self.results and bool(self.results[change] or change not in self._tried_here)
 
     def survivors(self) -> list[str]:
         return [change for change, caught_by in self.results.items() if not caught_by]

@@ -243,3 +243,17 @@ def test_a_mutant_keeps_the_assignment_in_its_condition():
         exec(mutant.code, names := {})  # noqa: S102
         results.add(tuple(map(names["check"], (0, 1, 2))))
     assert results == {(0, 1, 2), ("refused", "refused", 2), (0, "refused", "refused")}
+
+
+def test_a_module_is_skipped_only_without_untried_mutants_and_local_survivors(tmp_path, monkeypatch):
+    module = "wire/votes/passkey_approval.py"
+    monkeypatch.setattr(campaign, "_RECORDS", tmp_path)
+    monkeypatch.setattr(settled, "SETTLED", tmp_path / "settled.json")
+    record = Record(module, tmp_path)
+    caught, survivor, untried, *_ = record.functions
+    record.add(caught, "a test")
+    record.add(survivor, "")
+    due = [
+        campaign._without_finished_modules({module: [caught, each]}) for each in (caught, survivor, untried)
+    ]
+    assert list(map(bool, due)) == [False, True, True]
