@@ -53,8 +53,15 @@ def expire_if_overdue(fresh: TssRequest) -> bool:
 def expire_overdue(limit: int = 200) -> None:
     """Expire up to `limit` overdue requests that have not started."""
     overdue = TssRequest.objects.filter(state__in=CANCELLABLE_STATES, expires_at__lte=timezone.now())
-    # The order is random, so that requests which cannot expire yet do not hold up the others for ever.
-    for request_id in list(overdue.order_by("?").values_list("pk", flat=True)[:limit]):
+    ids = overdue.values_list("pk", flat=True)
+    _expire_each(oldest := list(ids.order_by("expires_at")[:limit]))
+    # Requests that cannot expire yet must not hold up the others. A random order reads all overdue rows.
+    if len(oldest) == limit and (waiting := ids.filter(pk__in=oldest).count()):
+        _expire_each(list(ids.exclude(pk__in=oldest).order_by("?")[:waiting]))
+
+
+def _expire_each(request_ids: list[str]) -> None:
+    for request_id in request_ids:
         try:
             expire_request(request_id)
         except Exception:  # A request that cannot be expired must not stop the sweeper.

@@ -243,3 +243,10 @@ def test_running_request_does_not_expire(coordinator: SimulatedCoordinator) -> N
     overdue(ceremony.request)
     services.expire_overdue()
     assert reload_request(ceremony.request).state == "Running"
+
+
+def test_a_full_batch_of_requests_that_cannot_expire_yet_holds_up_no_other(coordinator, monkeypatch):
+    held, later = overdue(coordinator.request()), overdue(coordinator.request(coordinator.new_group()))
+    monkeypatch.setattr(expiry, "waits_for_restore", lambda request: request == held)
+    services.expire_overdue(limit=1)
+    assert [reload_request(each).state for each in (held, later)] == ["AwaitingApproval", "Expired"]
