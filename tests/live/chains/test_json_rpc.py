@@ -94,13 +94,15 @@ def test_a_client_that_is_run_again_after_a_timeout_pays_once(
 
 @pytest.mark.long_story
 def test_the_client_gets_a_user_rejected_error_when_approvers_reject(
-    ethereum, rpc_payment, approvers, rpc_client, transfers
+    stack, ethereum, rpc_payment, approvers, rpc_client, transfers
 ):
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(until_answered, lambda: rpc_client(rpc_payment))
         approvers.reject()
         with pytest.raises(AssertionError, match=r"(?i)User (denied|rejected)"):
             waiting.result()
+    # A call that reaches its deadline reports the rejection before the worker has recorded it.
+    stack.wait_for(lambda: transfers()[0]["state"] != "AwaitingApproval", "the worker to end the transfer")
     assert ([each["state"] for each in transfers()], ethereum.balance(rpc_payment.to)) == (["Cancelled"], 0)
 
 
