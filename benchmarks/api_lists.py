@@ -21,7 +21,7 @@ from typing import Any
 import psycopg
 
 from client import Quorate
-from quickstart.processes import ProcessSupervisor, python_command, run_python
+from quickstart.processes import ProcessSupervisor, coordinator_command, run_python
 from tests.live.stack import with_path
 from tests.services import provide_postgres, provide_redis
 from tests.services.server import free_port
@@ -108,10 +108,7 @@ def _start_coordinator(
     prepared = json.loads(_run(environment, "-c", PREPARE, wanted).splitlines()[-1])
     print(f"{name}: {prepared['made']} in {time.monotonic() - began:.0f} s", flush=True)
     port = free_port()
-    command = python_command(
-        "-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(port)
-    )
-    processes.start(f"coordinator-{name}", (*command, "--no-access-log"), environment)
+    processes.start(f"coordinator-{name}", coordinator_command(port), environment)
     url = f"http://127.0.0.1:{port}"
     key = _response_key(url)
     return BenchmarkCoordinator(

@@ -25,7 +25,7 @@ from quickstart.errors import DemoFailed
 from quickstart.local_chain import CHAIN_ID, LocalChain
 from quickstart.nodes import DemoNode, DemoNodeError, in_parallel
 from quickstart.output import DemoOutput
-from quickstart.processes import ProcessDied, ProcessSupervisor, python_command, run_python
+from quickstart.processes import ProcessDied, ProcessSupervisor, coordinator_command, run_python
 from quickstart.scenario import DemoScenario
 from quickstart.site_setup import NODES
 from quickstart.state_file import DemoStateFile
@@ -248,16 +248,9 @@ class Demo:
     def _start_coordinator(self, port: int, setup: dict[str, Any]) -> None:
         self.output.show(f"Starting the coordinator on 127.0.0.1, port {port}")
         self._environment["SITE_URL"] = f"http://localhost:{port}"
-        command = python_command(
-            "-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(port)
-        )
-        command += ("--timeout-keep-alive", str(product.KEEP_ALIVE_S))
         # There is no proxy in front of the demo, so a forwarded address could only be forged by the client.
-        self.processes.start(
-            "site",
-            (*command, "--no-access-log", "--no-proxy-headers", "--timeout-graceful-shutdown", "3"),
-            self._environment,
-        )
+        command = coordinator_command(port, "--no-proxy-headers", "--timeout-graceful-shutdown", "3")
+        self.processes.start("site", command, self._environment)
         origin = f"http://127.0.0.1:{port}"
         response = self.processes.wait_for(
             lambda: _get_json(f"{origin}/.well-known/quorate-response-key"), "the coordinator to respond", 120

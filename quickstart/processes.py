@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from product import KEEP_ALIVE_S
 from quickstart.errors import DemoFailed
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -137,6 +138,14 @@ class ProcessSupervisor:
 def python_command(*arguments: str) -> tuple[str, ...]:
     """Return the process arguments that run `arguments` with the product's interpreter."""
     return (interpreter, *arguments)
+
+
+def coordinator_command(port: int, *options: str) -> tuple[str, ...]:
+    """Return the process arguments of a coordinator on loopback, with further `options` for uvicorn."""
+    return python_command(
+        *("-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(port)),
+        *("--no-access-log", "--timeout-keep-alive", str(KEEP_ALIVE_S), *options),
+    )
 
 
 def run_python(environment: Mapping[str, str], arguments: Sequence[str], failure: str) -> str:

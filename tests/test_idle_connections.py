@@ -25,6 +25,7 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 import product
 from client import AsyncQuorate, Quorate, steps
 from client.signing import _double_sha256
+from quickstart.processes import coordinator_command
 from quickstart.wallets import DemoWalletUser
 from quorate import cli
 from quorate.payments.evm.provider import RpcProvider
@@ -228,3 +229,9 @@ def test_the_web_process_keeps_idle_connections_longer_than_caddy(monkeypatch, a
     with pytest.raises(SystemExit):
         cli._run_uvicorn(*arguments)
     assert started["timeout_keep_alive"] == seconds
+
+
+def test_the_coordinator_of_the_demo_and_of_live_tests_keeps_idle_connections_equally_long():
+    """A Node.js client that computes for some seconds does not notice that its connection was closed."""
+    _python, _flag, program, *arguments = coordinator_command(8000)
+    assert uvicorn.main.make_context(program, arguments).params["timeout_keep_alive"] == 130

@@ -22,7 +22,7 @@ import urllib3
 
 from benchmarks.sign_throughput import hash_of, verify
 from product import VERSION
-from quickstart.processes import ROOT, ProcessSupervisor
+from quickstart.processes import ROOT, ProcessSupervisor, coordinator_command
 from quickstart.wallets import USER, DemoWalletUser
 from tests.services import provide_postgres, provide_redis
 from tests.waiting import wait_for
@@ -222,12 +222,13 @@ class Installation:
     def restart(self, name: str, program: Program, **settings: str) -> None:
         """Restart one of the coordinator's processes as `program`."""
         self._end(name)
+        celery = ("-m", "celery", "-A", "config")
         command = {
-            "site": f"uvicorn config.asgi:application --host 127.0.0.1 --port {self.port} --no-access-log",
-            "worker": "celery -A config worker --concurrency 2 --queues coordinator",
-            "beat": "celery -A config beat",
+            "site": coordinator_command(self.port)[1:],
+            "worker": (*celery, "worker", "--concurrency", "2", "--queues", "coordinator"),
+            "beat": (*celery, "beat"),
         }[name]
-        self.processes.start(name, program.argv("-m", *command.split()), self.environment | settings)
+        self.processes.start(name, program.argv(*command), self.environment | settings)
 
     def client(self, program: Program) -> Any:
         """Return the API client of `program`, as soon as the coordinator responds."""

@@ -16,6 +16,7 @@ from nacl.signing import VerifyKey
 
 from config.asgi import application
 from config.middleware.response_signing import public_key
+from product import KEEP_ALIVE_S
 from tests.vaults.client import SignedApiRequest, double_sha256
 
 PATIENCE = 20.0
@@ -23,9 +24,8 @@ PATIENCE = 20.0
 
 @pytest.fixture(scope="module")
 def port() -> Iterator[int]:
-    server = uvicorn.Server(
-        uvicorn.Config(application, host="127.0.0.1", port=0, log_level="warning", lifespan="on")
-    )
+    options = {"log_level": "warning", "lifespan": "on", "timeout_keep_alive": KEEP_ALIVE_S}
+    server = uvicorn.Server(uvicorn.Config(application, host="127.0.0.1", port=0, **options))
     thread = threading.Thread(target=server.run)
     thread.start()
     while not server.started:

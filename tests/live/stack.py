@@ -21,7 +21,7 @@ import urllib3
 
 from client import Quorate
 from quickstart.nodes import DemoNode, in_parallel
-from quickstart.processes import ROOT, ProcessSupervisor, python_command
+from quickstart.processes import ROOT, ProcessSupervisor, coordinator_command, python_command
 from quickstart.site_setup import NODES
 from tests.live.recording_proxy import RecordingProxy
 from tests.services import PgBouncer, migrated_database, provide_postgres, provide_redis
@@ -118,15 +118,9 @@ class Stack:
         )
         assert setup.returncode == 0, setup.stderr
         self.setup: dict[str, Any] = json.loads(setup.stdout)
-        web = python_command(
-            "-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(self.port)
-        )
         many = ("--workers", str(self._web_processes)) if self._web_processes > 1 else ()
-        self.processes.start(
-            "site",
-            (*web, *many, "--no-access-log", "--timeout-graceful-shutdown", "2"),
-            self._environment_of("site"),
-        )
+        web = coordinator_command(self.port, *many, "--timeout-graceful-shutdown", "2")
+        self.processes.start("site", web, self._environment_of("site"))
         worker = python_command("-m", "celery", "-A", "config", "worker", "--loglevel", "INFO")
         options = ("--concurrency", "2", "--queues", "coordinator", "--without-gossip", "--without-mingle")
         self.processes.start("worker", (*worker, *options), self._environment_of("worker"))

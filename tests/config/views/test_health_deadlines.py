@@ -17,7 +17,7 @@ from config.views import readiness
 from foundation.audit import services as audit
 from foundation.audit.sequencer import CHAIN_LOCK
 from foundation.runtime import thread_pool
-from quickstart.processes import ProcessSupervisor, python_command
+from quickstart.processes import ProcessSupervisor, coordinator_command, python_command
 from tests.foundation.db.other_sessions import other_session
 from tests.services import migrated_database, provide_postgres
 from tests.services.server import free_port
@@ -136,11 +136,7 @@ def test_a_primary_without_its_synchronous_standby_is_not_ready(tmp_path):
             python_command("manage.py", "migrate", "-v", "0"), env=os.environ | environment, check=True
         )
         processes, port = ProcessSupervisor(tmp_path), free_port()
-        processes.start(
-            "web",
-            python_command("-m", "uvicorn", "config.asgi:application", "--port", str(port)),
-            environment,
-        )
+        processes.start("web", coordinator_command(port), environment)
 
         def wait_for(status, failed):
             deadline = time.monotonic() + 120

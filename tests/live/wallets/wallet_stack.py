@@ -15,7 +15,7 @@ from nacl.signing import VerifyKey
 
 from mpc.base58 import b58decode
 from quickstart.nodes import DemoNode
-from quickstart.processes import ROOT, ProcessSupervisor, python_command
+from quickstart.processes import ROOT, ProcessSupervisor, coordinator_command, python_command
 from quickstart.wallets import OPERATIONS, DemoWalletService, DemoWalletUser
 from signers.rooms.key_store import RoomKeyStore
 from signers.rooms.relay_client import HttpRelay
@@ -47,9 +47,8 @@ class WalletStack:
 
     def start(self) -> None:
         setup = self._run(python_command("-m", "quickstart.site_setup"))
-        command = python_command("-m", "uvicorn", "config.asgi:application", "--port", str(self.port))
-        options = ("--host", "127.0.0.1", "--no-access-log", "--timeout-graceful-shutdown", "2")
-        self.processes.start("site", (*command, *options), self._environment)
+        command = coordinator_command(self.port, "--timeout-graceful-shutdown", "2")
+        self.processes.start("site", command, self._environment)
         self.wait_for(self._answers, "the coordinator")
         service = DemoWalletService(DemoNode("wallets", self.folder / "wallets"), self.processes, self.manage)
         operations = (*OPERATIONS, "import", "export")

@@ -21,6 +21,7 @@ from django.urls import reverse
 from playwright.sync_api import expect
 
 from config.asgi import application
+from product import KEEP_ALIVE_S
 from quorate.accounts.models import Passkey
 from quorate.accounts.services import recovery
 from tests.chains.eip712_builders import encode_document, permit
@@ -201,7 +202,8 @@ def _create_users(coordinator: SimulatedCoordinator) -> dict[str, str]:
 @contextlib.contextmanager
 def serve() -> Iterator[str]:
     """Run the web server in a thread of this process, and yield its origin."""
-    server = uvicorn.Server(uvicorn.Config(application, host="127.0.0.1", port=0, log_level="warning"))
+    options = {"log_level": "warning", "timeout_keep_alive": KEEP_ALIVE_S}
+    server = uvicorn.Server(uvicorn.Config(application, host="127.0.0.1", port=0, **options))
     thread = threading.Thread(target=server.run)
     thread.start()
     try:
