@@ -2,6 +2,7 @@
 
 import re
 import time
+from unittest.mock import Mock
 
 import pytest
 
@@ -199,11 +200,13 @@ def test_an_unreadable_request_does_not_block_a_freeze_during_the_wizard(keyed):
 
 def test_the_app_leaves_a_node_alone_that_another_process_runs(world, tmp_path, monkeypatch):
     monkeypatch.setattr("pathlib.Path.home", lambda: tmp_path)
-    for name in ("webbrowser.open", "logging.basicConfig", "signers.desktop.process.RotatingFileHandler"):
+    monkeypatch.setattr("signers.desktop.launcher.Launcher.open_browser", opened := Mock())
+    for name in ("logging.basicConfig", "signers.desktop.process.RotatingFileHandler"):
         monkeypatch.setattr(name, lambda *arguments, **options: True)
     monkeypatch.setattr("signers.web.server.PageServer.preferring", lambda port: pytest.fail("it started"))
     assert world.store("a").database.lock()
     assert "already_running" in world.command("a", "app").output
+    opened.assert_called_once_with()
     assert not AutomaticBackups(world.nodes["a"]).has_password
 
 
