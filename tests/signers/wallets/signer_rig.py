@@ -1,5 +1,6 @@
 """A real wallet signer in the test's process. The test takes the place of the coordinator."""
 
+import json
 import shutil
 import sqlite3
 import time
@@ -100,7 +101,7 @@ class SignerRig:
         return result.output
 
     def allow(self, operations=OPERATIONS, *, has_store=True):
-        setting = f'second_store = "{self.second}"\n' if has_store else ""
+        setting = f"second_store = {json.dumps(str(self.second))}\n" if has_store else ""
         rules = rules_text(*map(str, operations), ceremonies=1, version=2)
         other_issuer = rules[rules.index("[[environment.issuer]]") :].replace('"shop"', '"other"')
         (self.state / "wallets.toml").write_text(setting + rules + other_issuer)
