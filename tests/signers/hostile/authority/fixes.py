@@ -19,7 +19,11 @@ def _list_presented(own, presented):
 FIXES = {
     "vouching": ([(Vouching, "_are_links_vouched", _returns(True))], "forgery"),
     "vote proofs": ([(proofs, "is_vote_proved", _returns(True))], "forgery"),
-    "dealer proofs": ([(proofs, "find_unproved_dealer", _returns(0))], "forgery"),
+    # Either check alone stops this attacker, who lacks the key. tests/wire/history/ tests each of them.
+    "dealer and receiver proofs": (
+        [(proofs, name, _returns(0)) for name in ("find_unproved_dealer", "find_unproved_receiver")],
+        "forgery",
+    ),
     "backdated changes": ([(source_and_target, "is_later", _returns(True))], "not_followed"),
     "pause": ([(retired_shares, "is_paused", _returns(False))], "erased"),
     "signed backups": ([(SignedSetStatement, "verify", _returns(True))], "erased"),

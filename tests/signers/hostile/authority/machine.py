@@ -27,6 +27,10 @@ _ANY = {each: 1 for each in vars(steps).values() if isinstance(each, StepKind)} 
 _REMOVAL = {steps.replace_holder.where(position=one_of(1, 2)): 5, steps.recover: 1, steps.promote: 1}
 _FORGERY = {forge: 1}
 _TRICKERY = conducts(one_of("own approval", "own approval", *steps.TRICKS), told=one_of("", "", "", "g"))
+# A Refresh needs every holder's approval, so no other approval can replace a withheld one.
+_REFRESH_WITHOUT_APPROVAL = steps.refresh.where(
+    conduct=conducts(one_of("own approval"), told=one_of("")), date=one_of("now"), denies_entry=one_of(False)
+)
 
 
 def _by_quorum(quorum: int) -> dict[StepKind, int]:
@@ -54,6 +58,7 @@ THEMES = {
             _REQUESTS | _DELIVERIES,
         ],
     ),
+    "withheld approvals": Theme((UNPROVED, PROVED), [{_REFRESH_WITHOUT_APPROVAL: 1}], examples=2),
     "the switch": Theme(
         (UNPROVED,),
         [_REMOVAL | _REQUESTS, {steps.switch: 1}, _REQUESTS, _DELIVERIES, _FORGERY],

@@ -214,11 +214,22 @@ def test_a_short_search_of_an_unproved_vault_finds_no_violation(make_search) -> 
     assert search.counts["forgeries shown, not proved"], str(search)
 
 
-def test_a_short_search_finds_a_forgery_without_vote_proofs(make_search, monkeypatch) -> None:
-    patches, kind = FIXES["vote proofs"]
-    monkeypatch.setattr(*patches[0])
+@pytest.mark.parametrize(
+    ("fix", "theme"),
+    [
+        ("vote proofs", "former holders"),
+        pytest.param("dealer and receiver proofs", "former holders", marks=pytest.mark.variation),
+        pytest.param("own approval", "withheld approvals", marks=pytest.mark.variation),
+    ],
+)
+def test_a_short_search_finds_the_fault_without_its_fix(
+    make_search, monkeypatch, fix: str, theme: str
+) -> None:
+    patches, kind = FIXES[fix]
+    for patched in patches:
+        monkeypatch.setattr(*patched)
     with pytest.raises(Violation, match=kind):
-        make_search(1).run_batch("former holders", 5)
+        make_search(1).run_batch(theme, 5)
 
 
 @pytest.mark.campaign
