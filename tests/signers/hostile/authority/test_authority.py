@@ -214,6 +214,13 @@ def test_a_short_search_of_an_unproved_vault_finds_no_violation(make_search) -> 
     assert search.counts["forgeries shown, not proved"], str(search)
 
 
+@pytest.mark.variation
+def test_a_vault_continues_after_withheld_approvals(make_search, both_kinds) -> None:
+    search = make_search(1)
+    search.run_batch("withheld approvals", 5)
+    assert search.counts["vaults continued by the real coordinator"], str(search)
+
+
 @pytest.mark.parametrize(
     ("fix", "theme"),
     [
