@@ -124,13 +124,16 @@ class Coordinator:
         rosters: Iterable[Group] = (),
         statements: Iterable[SignedPolicyStatement] = (),
         entries: Iterable[Request] = (),
+        withheld: Iterable[Group] = (),
     ) -> None:
         """Answer the node's policy statement with these changes, rosters and statements of other nodes.
 
-        The node can also download the `entries`.
+        The node can also download the `entries`, and gets every certificate but those of the `withheld` sets.
         """
+        hidden = {each.certificate.encode() for each in withheld}
         self.mailbox.entries = {each.digest: self._as_completed(each) for each in entries}
         self._news = {
+            "certificates": _encoded(each for each in self.mailbox.certificates if each not in hidden),
             "history": list(self.mailbox.entries_by_id()),
             "decrees": self._decrees(changes),
             "groups": [

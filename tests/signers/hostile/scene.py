@@ -270,12 +270,16 @@ class Scene:
         """Deliver changes, rosters and policy statements. The service signer claims to agree with all."""
         real_changes = [self.real.requests[each] for each in changes]
         rosters = [self.real.sets[each] for each in _last_of_each_roster(sets)]
+        # A dealer that sees a hidden set's certificate ends its ceremony. A set that is in use is no secret.
+        in_use = {*sets, *(each.source for each in self.real.requests)}
+        withheld = [self.real.sets[each] for each in self.hidden - in_use]
         for name in to:
             statements = dict(self.world.mailbox.policy_statements)
             if own := statements.get(self.world.node_id(name)):
                 statements[self.world.node_id(SERVICE)] = self.coordinator.forge_statement(SERVICE, own)
+            shown = statements.values() if sets else ()
             self.coordinator.announce(
-                name, real_changes, rosters, statements.values() if sets else (), self._entries_behind(sets)
+                name, real_changes, rosters, shown, self._entries_behind(sets), withheld
             )
 
     def quorum(self, shares: ShareSet, choice: int) -> str:
