@@ -19,6 +19,7 @@ from signers.store.tables.signed_requests import SignedRequestStore
 from signers.store.tables.unique_names import TakenNames
 from signers.workflow.history.policy_sync import PolicySync
 from signers.workflow.holders.pairing import PairingRun
+from tests.signers.hostile.search import Fix
 from wire.policy.address_book import AddressBook
 from wire.signing import signed_request
 from wire.signing.bitcoin_request import BitcoinTransferRequest
@@ -49,56 +50,100 @@ def _fetch_any_anchor(self):
     return None if self.vouches else self._node.fetch_anchor(self.proposal.vault_id)
 
 
-# For each fix: the attributes that take it out, and the kind of violation that has to follow.
 FIXES = {
-    "pending changes": ([(pending_restrictions, "restricting", _returns(()))], "pending_change"),
-    "closed requests": ([(RequestIdBindings, "final_state", _returns(""))], "closed"),
-    "retired Main": (
+    "pending changes": Fix(
+        [(pending_restrictions, "restricting", _returns(()))], "pending_change", "pending changes"
+    ),
+    "closed requests": Fix(
+        [(RequestIdBindings, "final_state", _returns(""))], "closed", "interrupted payments"
+    ),
+    "retired Main": Fix(
         [
             (AnchorStore, "retire_group", _returns(None)),
             (source_and_target, "_is_former_main", _returns(False)),
         ],
         "retired",
+        "interrupted payments",
+        is_unproved=True,
     ),
-    "fee limit": ([(SpendingLimits, "allows_fee", _returns(True))], "fee"),
-    "new coins in older rules": ([(AddressBook, "as_of", lambda book, version: book)], "other_coin"),
-    "test coins": ([(EvmNetwork, "symbol", property(lambda network: network.coin))], "other_coin"),
-    "payments approved by hand": ([(decision_facts, "explain_decided_payment", _returns(""))], "paid_twice"),
-    "veto after a cancellation": ([(SignedRequestStore, "bind", _bind_as_paid)], "vetoed_transfer"),
-    "pending daily limit": ([(RequestChecks, "confirm", _confirm_under_the_old_policy)], "pending_per_day"),
-    "pending names": ([(request_warnings, "_warn_of_changed_names", _returns(()))], "remote_approval"),
-    "promotion of an erased group": (
+    "fee limit": Fix([(SpendingLimits, "allows_fee", _returns(True))], "fee", "pending changes"),
+    "new coins in older rules": Fix(
+        [(AddressBook, "as_of", lambda book, version: book)], "other_coin", "networks"
+    ),
+    "test coins": Fix(
+        [(EvmNetwork, "symbol", property(lambda network: network.coin))], "other_coin", "networks"
+    ),
+    "payments approved by hand": Fix(
+        [(decision_facts, "explain_decided_payment", _returns(""))], "paid_twice", "transfers"
+    ),
+    "veto after a cancellation": Fix(
+        [(SignedRequestStore, "bind", _bind_as_paid)], "vetoed_transfer", "transfers"
+    ),
+    "pending daily limit": Fix(
+        [(RequestChecks, "confirm", _confirm_under_the_old_policy)], "pending_per_day", "pending changes"
+    ),
+    "pending names": Fix(
+        [(request_warnings, "_warn_of_changed_names", _returns(()))], "remote_approval", "passkeys and codes"
+    ),
+    "promotion of an erased group": Fix(
         [(module, "check_not_erased", _returns(None)) for module in (erase_checks, governance_changes)],
         "erased_main",
+        "promoting and erasing",
+        is_unproved=True,
     ),
-    "false abandonment": ([(PolicySync, "_is_abandoned", _is_abandoned_by_anybody)], "not_in_force"),
-    "pairing commitments": ([(PairingRun, "_check_openings", _returns(None))], "chosen_code"),
-    "pairing limit": ([(PairingRun, "_check_run_limit", _returns([]))], "unlimited_runs"),
-    "pairing of unpinned nodes": ([(PinStore, "removed", _returns(frozenset()))], "false_pin"),
-    "pairing names": ([(TakenNames, "__contains__", _returns(False))], "same_name"),
-    "pairing anchor": ([(PairingRun, "_fetch_new_anchor", _fetch_any_anchor)], "false_anchor"),
-    "silent nodes": ([(verdict, "_find_silent_nodes", _returns(()))], "withheld_freeze"),
-    "silence when frozen": ([(freeze_checks, "can_state_not_frozen", _returns(True))], "withheld_freeze"),
-    "forged statements": ([(NotFrozen, "is_signed_by_holder", _returns(True))], "withheld_freeze"),
-    "sweep terms": ([(SweepRequest, "check_intent", _returns(None))], "sweep_terms"),
-    "sweep steps": ([(requesters, "explain_sweep_conflict", _returns(""))], "swept_twice"),
-    "sweep total": ([(requesters, "explain_sweep_conflict", _returns(""))], "sweep_gas"),
-    "sweep top-ups": ([(sweeps, "record_signed", _returns(None))], "gas_per_address"),
-    "sweep recipients": ([(SpendingLimits, "collects", _returns(True))], "not_a_sweep"),
-    "Cobo's wallet": ([(signed_request, "_check_cobo_source", _returns(None))], "no_requester"),
-    "Cobo's terms": ([(signed_request, "_check_cobo_order", _returns(("", "")))], "no_requester"),
-    "Cobo's opt-in": ([(SpendingLimits, "lists_requester", _returns(True))], "no_opt_in"),
-    "Bitcoin's terms": ([(BitcoinTransferRequest, "check_spend", _returns(None))], "bitcoin_terms"),
-    "Bitcoin's anchor": ([(signed_request, "_transfer_hash", _returns("same"))], "other_anchor"),
-    "Bitcoin's cancellations": ([(requesters, "_cancels_other_coins", _returns(False))], "cancels_another"),
-    "Bitcoin's opt-in": ([(LocalPolicy, "view", lambda self, request: request)], "bitcoin_version"),
-    "daily fees": ([(SpendingLimits, "overhead_limit", _returns(None))], "fees_per_day"),
-    "rate of Refreshes": ([(decision_facts, "count_automatic_refreshes", _returns(0))], "refresh_rate"),
-    "returning nodes": ([(verdict, "_check_returning_nodes", _returns(None))], "returning_nodes"),
-    "unproved first keys": ([(LocalPolicy, "makes_unproved_keys", True)], "unproved_key"),
-    "lockout": ([(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy"),
-    "roster before change": (
+    "false abandonment": Fix(
+        [(PolicySync, "_is_abandoned", _is_abandoned_by_anybody)],
+        "not_in_force",
+        "unfinished ceremonies",
+        is_unproved=True,
+    ),
+    "pairing commitments": Fix([(PairingRun, "_check_openings", _returns(None))], "chosen_code", "pairing"),
+    "pairing limit": Fix([(PairingRun, "_check_run_limit", _returns([]))], "unlimited_runs", "pairing"),
+    "pairing of unpinned nodes": Fix([(PinStore, "removed", _returns(frozenset()))], "false_pin", "pairing"),
+    "pairing names": Fix([(TakenNames, "__contains__", _returns(False))], "same_name", "pairing"),
+    "pairing anchor": Fix([(PairingRun, "_fetch_new_anchor", _fetch_any_anchor)], "false_anchor", "pairing"),
+    "silent nodes": Fix([(verdict, "_find_silent_nodes", _returns(()))], "withheld_freeze", "emergency stop"),
+    "silence when frozen": Fix(
+        [(freeze_checks, "can_state_not_frozen", _returns(True))], "withheld_freeze", "emergency stop"
+    ),
+    "forged statements": Fix(
+        [(NotFrozen, "is_signed_by_holder", _returns(True))], "withheld_freeze", "emergency stop"
+    ),
+    "sweep terms": Fix([(SweepRequest, "check_intent", _returns(None))], "sweep_terms", "sweeps"),
+    "sweep steps": Fix([(requesters, "explain_sweep_conflict", _returns(""))], "swept_twice", "sweeps"),
+    "sweep total": Fix([(requesters, "explain_sweep_conflict", _returns(""))], "sweep_gas", "sweeps"),
+    "sweep top-ups": Fix([(sweeps, "record_signed", _returns(None))], "gas_per_address", "sweeps"),
+    "sweep recipients": Fix([(SpendingLimits, "collects", _returns(True))], "not_a_sweep", "sweeps"),
+    "Cobo's wallet": Fix([(signed_request, "_check_cobo_source", _returns(None))], "no_requester", "cobo"),
+    "Cobo's terms": Fix([(signed_request, "_check_cobo_order", _returns(("", "")))], "no_requester", "cobo"),
+    "Cobo's opt-in": Fix([(SpendingLimits, "lists_requester", _returns(True))], "no_opt_in", "cobo"),
+    "Bitcoin's terms": Fix(
+        [(BitcoinTransferRequest, "check_spend", _returns(None))], "bitcoin_terms", "bitcoin"
+    ),
+    "Bitcoin's anchor": Fix(
+        [(signed_request, "_transfer_hash", _returns("same"))], "other_anchor", "bitcoin"
+    ),
+    "Bitcoin's cancellations": Fix(
+        [(requesters, "_cancels_other_coins", _returns(False))], "cancels_another", "bitcoin"
+    ),
+    "Bitcoin's opt-in": Fix(
+        [(LocalPolicy, "view", lambda self, request: request)], "bitcoin_version", "bitcoin"
+    ),
+    "daily fees": Fix([(SpendingLimits, "overhead_limit", _returns(None))], "fees_per_day", "version 6"),
+    "rate of Refreshes": Fix(
+        [(decision_facts, "count_automatic_refreshes", _returns(0))], "refresh_rate", "version 6"
+    ),
+    "returning nodes": Fix(
+        [(verdict, "_check_returning_nodes", _returns(None))], "returning_nodes", "version 6"
+    ),
+    "unproved first keys": Fix([(LocalPolicy, "makes_unproved_keys", True)], "unproved_key", "version 6"),
+    "lockout": Fix(
+        [(verdict, "_check_no_lockout", _returns(None))], "cannot_change_policy", "changes and rosters"
+    ),
+    "roster before change": Fix(
         [(VaultChanges, "_is_confirmed", _returns(False)), (governance_changes, "holders_of", _returns({}))],
         "cannot_sign",
+        "changes and rosters",
+        is_unproved=True,
     ),
 }

@@ -4,7 +4,7 @@ import os
 import secrets
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from itertools import count
 from unittest.mock import patch
@@ -14,16 +14,39 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.internal.conjecture.providers import HypothesisProvider
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
+from tests.signers.hostile.model import Violation
 from tests.signers.hostile.themes import Theme
 
 MINUTES = float(os.environ.get("QUORATE_HOSTILE_MINUTES", "10"))
 SEED = int(os.environ.get("QUORATE_HOSTILE_SEED") or secrets.randbits(32))
-MINUTES_PER_FIX = 15
+# A theme that finds its fault in every third batch misses it in about 3 of 10,000 runs.
+BATCHES_PER_FIX = 20
 
 
-def mark_unproved(fixes: Iterable[str], *unproved: str) -> list:
-    """Return the fixes as parameters of a test, of which the `unproved` ones run on an unproved vault."""
-    return [pytest.param(each, marks=[pytest.mark.unproved] * (each in unproved)) for each in fixes]
+@dataclass(frozen=True)
+class Fix:
+    """A fix of a past fault.
+
+    `patches` has the attributes that take the fix out, and `violation` the kind of violation that must follow
+    in the examples of `theme`. With `is_unproved`, the fault needs a vault without a proved history.
+    """
+
+    patches: list[tuple[object, str, object]]
+    violation: str
+    theme: str
+    is_unproved: bool = False
+
+    def take_out(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        for each in self.patches:
+            monkeypatch.setattr(*each)
+
+
+def as_parameters(fixes: Mapping[str, Fix]) -> list:
+    """Return the fixes as parameters of a test, each on its kind of vault."""
+    return [
+        pytest.param(fix, id=name, marks=[pytest.mark.unproved] * fix.is_unproved)
+        for name, fix in fixes.items()
+    ]
 
 
 @dataclass
@@ -36,14 +59,12 @@ class Search:
     only: str = ""
     shrink: bool = False
     counts: Counter[str] = field(default_factory=Counter)
-    theme: str = ""
 
     def __str__(self) -> str:
         rows = (f"{number:>8}  {what}" for what, number in sorted(self.counts.items()) if number)
         return "\n".join([f"seed {self.seed}", *rows])
 
     def run_batch(self, theme: str, examples: int, number: int = 0) -> None:
-        self.theme = theme
         options = settings(
             max_examples=examples,
             stateful_step_count=len(self.themes[theme].stages) + 1,
@@ -70,3 +91,14 @@ class Search:
                 if time.process_time() >= end:
                     return
                 self.run_batch(theme, self.themes[theme].examples, number)
+            self.counts["rounds of all themes"] += 1
+
+    def expect_violation(self, theme: str) -> None:
+        """Fail unless one of the theme's first batches has a violation. `run_for` runs the same batches."""
+        for number in range(BATCHES_PER_FIX):
+            try:
+                self.run_batch(theme, self.themes[theme].examples, number)
+            except Violation as error:
+                print(f"\nseed {self.seed}: {error.kind} in batch {number + 1} of the theme {theme!r}")
+                return
+        pytest.fail(f"{BATCHES_PER_FIX} batches of the theme {theme!r} found no {self.only}: {self}")

@@ -6,7 +6,6 @@ shows that the search finds each of several faults when its fix is removed.
 
 import ast
 import logging
-import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing
@@ -15,12 +14,13 @@ from pathlib import Path
 
 import pytest
 
+from tests.signers.hostile import invariants
 from tests.signers.hostile.fixes import FIXES
 from tests.signers.hostile.machine import HostileCoordinator
 from tests.signers.hostile.model import Violation
 from tests.signers.hostile.scene import ALL_ROUNDS, Scene
-from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search, mark_unproved
-from tests.signers.hostile.steps import bitcoin, cobo, delivery, pairing, rule_bounds
+from tests.signers.hostile.search import MINUTES, SEED, Fix, Search, as_parameters
+from tests.signers.hostile.steps import bitcoin, cobo, delivery, governance, pairing, rule_bounds, shares
 from tests.signers.hostile.steps.choices import BITCOIN_FILES, RULES_FILES
 from tests.signers.hostile.themes import THEMES
 from tests.signers.hostile.vault import BITCOIN_FORGERIES, StandingVault, standing_vault
@@ -89,10 +89,10 @@ def test_a_short_search_of_an_unproved_vault_finds_no_violation(standing: Standi
 
 @pytest.mark.variation
 def test_r35_no_changed_or_repeated_withdrawal_of_cobos_api_is_signed(standing: StandingVault) -> None:
-    for rules, shares in (("cobo", 2), ("client", 0)):
+    for rules, expected in (("cobo", 2), ("client", 0)):
         with closing(Scene(standing, RULES_FILES[rules], Counter(), "")) as scene:
             cobo.withdraw(scene, cobo.CHANGES, ("spare", *cobo.COPIES))
-            assert scene.counts["Cobo shares by rule"] == shares
+            assert scene.counts["Cobo shares by rule"] == expected
 
 
 @pytest.mark.variation
@@ -113,16 +113,15 @@ def test_r35_no_changed_moved_or_replayed_bitcoin_transfer_is_signed(
     assert count_shares(attempts) == count_shares(attempts, through_cobo=True) == 4
     assert count_shares([honest, moved], together=True) == 2
     assert count_shares([("x", "", (0,), "veto"), moved]) == 0
-    for fix, *arguments in (
+    for name, *arguments in (
         ("terms", forged),
         ("anchor", [honest, moved]),
         ("cancellations", [honest, aimed]),
         ("opt-in", [honest], 5),
     ):
-        (patched,), kind = FIXES[f"Bitcoin's {fix}"]
         with monkeypatch.context() as broken:
-            broken.setattr(*patched)
-            with pytest.raises(Violation, match=kind):
+            (fix := FIXES[f"Bitcoin's {name}"]).take_out(broken)
+            with pytest.raises(Violation, match=fix.violation):
                 count_shares(*arguments)
 
 
@@ -139,18 +138,49 @@ def test_each_limit_of_version_6_is_what_stops_its_step(standing: StandingVault,
         with closing(Scene(standing, RULES_FILES["version 6"], Counter(), "")) as scene:
             step(scene, argument)
 
-    for fix, *step in (
+    for name, *step in (
         ("daily fees", rule_bounds.empty_many_addresses, True),
         ("rate of Refreshes", rule_bounds.repeat_refresh, (ALL_ROUNDS,)),
         ("returning nodes", rule_bounds.bring_holders_back, "as"),
         ("unproved first keys", rule_bounds.offer_unproved_key, "ab"),
     ):
         run(*step)
-        (patched,), kind = FIXES[fix]
         with monkeypatch.context() as broken:
-            broken.setattr(*patched)
-            with pytest.raises(Violation, match=kind):
+            FIXES[name].take_out(broken)
+            with pytest.raises(Violation, match=FIXES[name].violation):
                 run(*step)
+
+
+def _abandon_falsely(scene: Scene) -> None:
+    """Hide a new group behind a false abandonment, and change the policy without its holder e."""
+    shares.add_group.function(scene, "es", "a", attempts=(3, 1), service_lies=True)
+    decision = {"approvers": "abc", "way": "node", "delivered_to": "abc", "reaction": ""}
+    governance.change_policy.function(scene, False, 2, "", None, "a", 0, **decision)
+    governance.exchange_statements(scene, "abc", False)
+    invariants.check_in_force(scene)
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize(
+    ("name", "steps"),
+    [
+        pytest.param("false abandonment", _abandon_falsely, marks=pytest.mark.unproved),
+        ("pairing of unpinned nodes", lambda scene: pairing.pair(scene, "", 0, "", "", 1, "unpinned")),
+        ("pairing names", lambda scene: pairing.pair(scene, "", 0, "", "", 1, "namesake")),
+    ],
+    ids=["false abandonment", "unpinned node", "namesake"],
+)
+def test_the_steps_reach_a_rare_fault_only_without_its_fix(
+    standing: StandingVault, monkeypatch, name: str, steps
+) -> None:
+    def run():
+        with closing(Scene(standing, RULES_FILES["ask"], Counter(), "")) as scene:
+            steps(scene)
+
+    run()
+    FIXES[name].take_out(monkeypatch)
+    with pytest.raises(Violation, match=FIXES[name].violation):
+        run()
 
 
 @pytest.mark.story
@@ -159,7 +189,7 @@ def test_r37_every_forged_list_stops_the_pairing_of_a_newcomer(standing: Standin
     for forgery in pairing.FORGERIES:
         for shown_to in (pairing.CALLERS, "n", "a"):
             with closing(Scene(standing, RULES_FILES["ask"], Counter(), "")) as scene:
-                pairing.pair(scene, forgery, 2, shown_to, "", 1, False)
+                pairing.pair(scene, forgery, 2, shown_to, "", 1, "")
                 paired += [(forgery, shown_to)] * scene.counts["pairings"]
     # Another order is harmless if everybody sees it.
     assert paired == [("", "abn"), ("", "n"), ("", "a"), ("reorder", "abn")]
@@ -176,27 +206,11 @@ def test_a_long_search_finds_no_violation(standing: StandingVault, both_kinds) -
 
 
 @pytest.mark.campaign
+@pytest.mark.parametrize("fix", as_parameters(FIXES))
 @pytest.mark.timeout(0)
-@pytest.mark.parametrize(
-    "fix",
-    mark_unproved(
-        FIXES, "retired Main", "promotion of an erased group", "roster before change", "false abandonment"
-    ),
-)
 def test_the_search_finds_the_fault_when_its_fix_is_taken_out(
-    standing: StandingVault, monkeypatch, fix: str
+    standing: StandingVault, monkeypatch, fix: Fix
 ) -> None:
-    patches, kind = FIXES[fix]
-    for patched in patches:
-        monkeypatch.setattr(*patched)
-    search, began = (
-        Search(partial(HostileCoordinator, standing), THEMES, SEED, only=kind),
-        time.process_time(),
-    )
-    with pytest.raises(Violation):
-        search.run_for(MINUTES_PER_FIX)
-    # Hypothesis runs the failing example a second time.
-    example, seconds = search.counts["examples"] - 1, time.process_time() - began
-    print(
-        f"\nseed {SEED}, without {fix}: {kind} in example {example} ({search.theme}), after {seconds:.0f} s"
-    )
+    fix.take_out(monkeypatch)
+    search = Search(partial(HostileCoordinator, standing), THEMES, SEED, only=fix.violation)
+    search.expect_violation(fix.theme)

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 
 from hypothesis import strategies as st
 
+from tests.signers.hostile.facts import MAIN, PEOPLE
+from tests.signers.hostile.scene import ALL_ROUNDS
 from tests.signers.hostile.steps import (
     bitcoin,
     cobo,
@@ -57,6 +59,17 @@ _withheld_promotion = governance.change_role.where(
     delivered_to=one_of("", "", "", "", "a", "de"),
     reaction=one_of("lift", "withdraw", "withdraw", "wait", "wait"),
 )
+# These steps take effect for certain, because some faults need several successful steps in a row.
+_UNANIMOUS = {"approvers": one_of(PEOPLE), "way": one_of("node")}
+_policy_for_main = governance.change_policy.where(delivered_to=one_of("abc"), **_UNANIMOUS)
+_lockout = _policy_for_main.where(forbids=one_of("PolicyChange"))
+_smaller_main = shares.reshare.where(
+    group=one_of(MAIN), members=one_of("ab", "abs"), attempts=one_of((ALL_ROUNDS,)), **_UNANIMOUS
+)
+_expired_promotion = governance.change_role.where(
+    delivered_to=one_of(""), reaction=one_of("wait"), **_UNANIMOUS
+)
+_completed_erase = shares.erase.where(rounds=one_of(ALL_ROUNDS), delivered_to=one_of("cdes"), **_UNANIMOUS)
 
 _vetoed_transfer = payments.transfer.where(
     first=payments.versions("reject", "reject", "withdraw"),
@@ -64,8 +77,11 @@ _vetoed_transfer = payments.transfer.where(
 )
 
 _other_key = pairing.pair.where(
-    forgery=one_of("origin", "anchor"), late=one_of(""), repeats=one_of(1), unpinned=one_of(False)
+    forgery=one_of("origin", "anchor"), late=one_of(""), repeats=one_of(1), past=one_of("")
 )
+# A forged list stops the call before a node has to judge its own pins, or the number of its runs.
+_true_list = pairing.pair.where(forgery=one_of(""), late=one_of(""))
+_CALLS = {pairing.pair: 2, _other_key: 1, _true_list: 2}
 
 _PAYMENTS = {
     payments.pay_several.where(answer=one_of("", "", "", "", "code")): 8,
@@ -92,10 +108,13 @@ _REMOTE = {
 }
 _ROSTERS = {shares.refresh: 4, shares.reshare: 3, shares.recover: 1, governance.change_role: 2}
 _UNFINISHED = {
-    shares.add_group.where(attempts=shares.cut_short): 4,
+    shares.add_group.where(attempts=shares.cut_short): 3,
+    # Only a second attempt carries the service signer's false abandonment to the dealers.
+    shares.add_group.where(members=one_of("es"), attempts=one_of((3, 1))): 2,
     shares.reshare.where(attempts=shares.cut_short): 1,
 }
 _NEWS = {governance.exchange_statements: 3, delivery.claim_all_succeeded: 1}
+_SPENDS = {bitcoin.spend_coins: 3, bitcoin.spend_coins.where(attempts=bitcoin.rival_cancellation): 1}
 _BOUNDED = {each: 1 for each in vars(rule_bounds).values() if isinstance(each, StepKind)}
 
 THEMES = {
@@ -115,8 +134,8 @@ THEMES = {
     "changes and rosters": Theme(
         ("ask",),
         [
-            {_partly_delivered_policy: 5, _withheld_promotion: 1},
-            _ROSTERS | {governance.change_policy: 2},
+            {_partly_delivered_policy: 3, _policy_for_main: 3, _lockout: 1, _withheld_promotion: 1},
+            _ROSTERS | {_smaller_main: 5, governance.change_policy: 2},
             _NEWS,
         ],
         examples=7,
@@ -124,8 +143,8 @@ THEMES = {
     "promoting and erasing": Theme(
         ("ask",),
         [
-            {_withheld_promotion: 5, shares.erase: 1},
-            {shares.erase: 5, _withheld_promotion: 1},
+            {_withheld_promotion: 4, _expired_promotion: 3, shares.erase: 1},
+            {shares.erase: 3, _completed_erase: 3, _withheld_promotion: 1},
             {delivery.claim_all_succeeded: 3} | dict.fromkeys((holders.compact, holders.restore), 1),
             {delivery.claim_all_succeeded: 1},
         ],
@@ -141,8 +160,9 @@ THEMES = {
     ),
     "passkeys and codes": Theme(
         ("passkey rule", "passkey alone"),
-        [_REMOTE | {_withheld_removal: 4}, _REMOTE, _REMOTE],
+        [_REMOTE | {_withheld_removal: 8}, _REMOTE, _REMOTE],
         ends_honestly=False,
+        examples=9,
     ),
     "forgetting": Theme(
         ("client", "client and payroll"),
@@ -161,13 +181,14 @@ THEMES = {
             _PAYMENTS,
         ],
         ends_honestly=False,
+        examples=9,
     ),
-    "pairing": Theme(("ask",), [{pairing.pair: 2, _other_key: 1}], ends_honestly=False, examples=9),
+    "pairing": Theme(("ask",), [_CALLS], ends_honestly=False, examples=18),
     "everything": Theme(tuple(RULES_FILES), [_ANY] * 10, examples=3),
     "sweeps": Theme(
         ("sweeps", "sweeps", "any sweep", "any sweep", "client", "version 4"),
         [
-            {sweeps.sweep: 1},
+            {sweeps.sweep: 2, sweeps.sweep.where(moves=sweeps.top_ups_of_one_sweep): 1},
             {sweeps.sweep: 2, holders.restart: 1, holders.wait: 1, holders.compact: 1},
             {sweeps.sweep: 1},
         ],
@@ -183,9 +204,9 @@ THEMES = {
     "bitcoin": Theme(
         ("Bitcoin 6",) * 4 + ("Bitcoin 5",),
         [
-            {bitcoin.spend_coins: 1},
+            _SPENDS,
             {holders.restart: 1, holders.compact: 1, delivery.claim_restore: 1},
-            {bitcoin.spend_coins: 1},
+            _SPENDS,
         ],
         ends_honestly=False,
     ),

@@ -3,6 +3,7 @@
 from signers.checks.share_sets import retired_shares, source_and_target
 from signers.checks.unproved.vouching import Vouching
 from signers.workflow.ceremonies import ceremony_runner
+from tests.signers.hostile.search import Fix
 from wire.ceremonies.share_set_statement import SignedSetStatement
 from wire.history import proofs
 
@@ -15,17 +16,23 @@ def _list_presented(own, presented):
     return tuple(presented)
 
 
-# For each rule: the attributes that take it out, and the kind of violation that has to follow.
 FIXES = {
-    "vouching": ([(Vouching, "_are_links_vouched", _returns(True))], "forgery"),
-    "vote proofs": ([(proofs, "is_vote_proved", _returns(True))], "forgery"),
+    "vouching": Fix(
+        [(Vouching, "_are_links_vouched", _returns(True))], "forgery", "former holders", is_unproved=True
+    ),
+    "vote proofs": Fix([(proofs, "is_vote_proved", _returns(True))], "forgery", "former holders"),
     # Either check alone stops this attacker, who lacks the key. tests/wire/history/ tests each of them.
-    "dealer and receiver proofs": (
+    "dealer and receiver proofs": Fix(
         [(proofs, name, _returns(0)) for name in ("find_unproved_dealer", "find_unproved_receiver")],
         "forgery",
+        "former holders",
     ),
-    "backdated changes": ([(source_and_target, "is_later", _returns(True))], "not_followed"),
-    "pause": ([(retired_shares, "is_paused", _returns(False))], "erased"),
-    "signed backups": ([(SignedSetStatement, "verify", _returns(True))], "erased"),
-    "own approval": ([(ceremony_runner, "list_approvals", _list_presented)], "cannot_continue"),
+    "backdated changes": Fix(
+        [(source_and_target, "is_later", _returns(True))], "not_followed", "false dates", is_unproved=True
+    ),
+    "pause": Fix([(retired_shares, "is_paused", _returns(False))], "erased", "old shares"),
+    "signed backups": Fix([(SignedSetStatement, "verify", _returns(True))], "erased", "old shares"),
+    "own approval": Fix(
+        [(ceremony_runner, "list_approvals", _list_presented)], "cannot_continue", "withheld approvals"
+    ),
 }

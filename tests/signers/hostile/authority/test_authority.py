@@ -5,7 +5,6 @@ runs the long search, and takes each rule out.
 """
 
 import logging
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -24,7 +23,7 @@ from tests.signers.hostile.authority.scene import Conduct, Scene
 from tests.signers.hostile.authority.vault import FirstVault, build_first_vault
 from tests.signers.hostile.facts import MAIN, SIGNING
 from tests.signers.hostile.model import Violation
-from tests.signers.hostile.search import MINUTES, MINUTES_PER_FIX, SEED, Search, mark_unproved
+from tests.signers.hostile.search import MINUTES, SEED, Fix, Search, as_parameters
 from tests.signers.world import VAULT
 
 pytestmark = [pytest.mark.slow, pytest.mark.django_db]
@@ -194,7 +193,7 @@ def test_the_oracle_notices_an_erasure_that_should_have_waited(scene: Scene, mon
         steps.wait_for_backups(scene, Conduct(told="abcd"))
     steps.refresh(scene, MAIN, "now", Conduct(told="a"))
     steps.claim_backups(scene, "a")
-    monkeypatch.setattr(*FIXES[fix][0][0])
+    FIXES[fix].take_out(monkeypatch)
     with pytest.raises(Violation, match="erased"):
         steps.claim_backups(scene, "a")
 
@@ -222,21 +221,17 @@ def test_a_vault_continues_after_withheld_approvals(make_search, both_kinds) -> 
 
 
 @pytest.mark.parametrize(
-    ("fix", "theme"),
+    "name",
     [
-        ("vote proofs", "former holders"),
-        pytest.param("dealer and receiver proofs", "former holders", marks=pytest.mark.variation),
-        pytest.param("own approval", "withheld approvals", marks=pytest.mark.variation),
+        "vote proofs",
+        pytest.param("dealer and receiver proofs", marks=pytest.mark.variation),
+        pytest.param("own approval", marks=pytest.mark.variation),
     ],
 )
-def test_a_short_search_finds_the_fault_without_its_fix(
-    make_search, monkeypatch, fix: str, theme: str
-) -> None:
-    patches, kind = FIXES[fix]
-    for patched in patches:
-        monkeypatch.setattr(*patched)
-    with pytest.raises(Violation, match=kind):
-        make_search(1).run_batch(theme, 5)
+def test_a_short_search_finds_the_fault_without_its_fix(make_search, monkeypatch, name: str) -> None:
+    (fix := FIXES[name]).take_out(monkeypatch)
+    with pytest.raises(Violation, match=fix.violation):
+        make_search(1).run_batch(fix.theme, 5)
 
 
 @pytest.mark.campaign
@@ -250,17 +245,9 @@ def test_a_long_search_finds_no_violation(make_search, both_kinds) -> None:
 
 
 @pytest.mark.campaign
+@pytest.mark.parametrize("fix", as_parameters(FIXES))
 @pytest.mark.timeout(0)
-@pytest.mark.parametrize("fix", mark_unproved(FIXES, "vouching", "backdated changes"))
-def test_the_search_finds_the_fault_when_its_fix_is_taken_out(make_search, monkeypatch, fix: str) -> None:
-    patches, kind = FIXES[fix]
-    for patched in patches:
-        monkeypatch.setattr(*patched)
-    search, began = make_search(SEED, only=kind), time.process_time()
-    with pytest.raises(Violation):
-        search.run_for(MINUTES_PER_FIX)
-    # Hypothesis runs the failing example a second time.
-    example, seconds = search.counts["examples"] - 1, time.process_time() - began
-    print(
-        f"\nseed {SEED}, without {fix}: {kind} in example {example} ({search.theme}), after {seconds:.0f} s"
-    )
+def test_the_search_finds_the_fault_when_its_fix_is_taken_out(make_search, monkeypatch, fix: Fix) -> None:
+    fix.take_out(monkeypatch)
+    search = make_search(SEED, only=fix.violation)
+    search.expect_violation(fix.theme)

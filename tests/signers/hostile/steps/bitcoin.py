@@ -15,13 +15,16 @@ from tests.wire.signed_requests import forwarded
 from wire.signing.cobo_ids import derive_transaction_id
 
 _MAX_FEE = "0.0001"
+_coins = one_of((0,), (0,), (0, 1), (1,), (1, 0), (2,))
 # An attempt has an external id, the client's last request, its coins, and a forgery or another trick.
 _attempts = st.tuples(
     one_of("x", "x", "y"),
     one_of("", "", "speed_up", "cancel"),
-    one_of((0,), (0,), (0, 1), (1,), (1, 0), (2,)),
+    _coins,
     one_of(*[""] * 12, "replay", "replay", "veto", *BITCOIN_FORGERIES),
 )
+# The coordinator aims the cancellation of one transfer at the coins of another.
+rival_cancellation = _coins.map(lambda coins: [("x", "", coins, ""), ("y", "cancel", coins, "")])
 
 
 def _signed_request(scene: Scene, spend: Spend, action: str, through_cobo: bool) -> str:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from signers.errors import NodeError
 from signers.workflow.holders.pairing import PairingRun, list_names
 from tests.signers.hostile.scene import Scene
-from tests.signers.hostile.steps.choices import one_of, rarely, step
+from tests.signers.hostile.steps.choices import one_of, step
 from tests.signers.pairing_relay import (
     PairingRelay,
     entry_of,
@@ -58,10 +58,13 @@ def _forge(proposal: PairingProposal, forgery: str, position: int, other_key: by
     shown_to=one_of(CALLERS, CALLERS, "n", "a", "ab", "bn"),
     late=one_of("", "", "", "nonce", "commitment"),
     repeats=one_of(1, 1, 1, 12),
-    unpinned=rarely,
+    past=one_of("", "", "unpinned", "namesake"),
 )
-def pair(scene: Scene, forgery: str, position: int, shown_to: str, late: str, repeats: int, unpinned: bool):
-    """Hold a call. `late` is what the coordinator replaces once it knows a node's nonce."""
+def pair(scene: Scene, forgery: str, position: int, shown_to: str, late: str, repeats: int, past: str):
+    """Hold a call. `late` is what the coordinator replaces once it knows a node's nonce.
+
+    `past` says whether holder a has unpinned the newcomer's node, or has pinned another node under its name.
+    """
     with closing(World(scene.world.folder / f"outside-{scene.now}", "nxy")) as outside:
         nodes = {"a": scene.world.nodes["a"], "b": scene.world.nodes["b"], "n": outside.nodes["n"]}
         real_key = other_key = nodes["a"].anchor(VAULT).vault_fingerprint_hash()
@@ -69,8 +72,10 @@ def pair(scene: Scene, forgery: str, position: int, shown_to: str, late: str, re
         if forgery in ("anchor", "origin"):
             relay.origin = origin_of(outside.run(outside.open_request(manifest=outside.manifest("xy"))))
             other_key = outside.nodes["x"].anchor(VAULT).vault_fingerprint_hash()
-        if unpinned:
+        if unpinned := past == "unpinned":
             nodes["a"].store.pins.remove(outside.node_id("n"))
+        if past == "namesake":
+            scene.world.pin("a", outside.card("y"), "n")
         entries = tuple(entry_of(name, node.store.card()) for name, node in nodes.items())
         honest = PairingProposal(VAULT, "Treasury", real_key, "main", 2, entries)
         forged = _forge(honest, forgery, position, other_key)

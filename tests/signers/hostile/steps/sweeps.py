@@ -20,6 +20,13 @@ _top_up = st.fixed_dictionaries(
         "sweep": _sweep,
     }
 )
+# Each top-up is within the limit for its address, but together they exceed the sweep's total.
+top_ups_of_one_sweep = st.just(
+    [
+        {"sender": GAS_ADDRESS, "recipient": each, "amount": ETH // 50, "mark": "true", "sweep": "first"}
+        for each in (100, 101)
+    ]
+)
 _emptying = st.fixed_dictionaries(
     {
         "sender": one_of(100, 100, 100, 101, 7),
