@@ -128,7 +128,7 @@ class Coordinator:
     ) -> None:
         """Answer the node's policy statement with these changes, rosters and statements of other nodes.
 
-        The node can also download the `entries`, and gets every certificate but those of the `withheld` sets.
+        The node can also download the `entries`. The list of certificates leaves out the `withheld` sets.
         """
         hidden = {each.certificate.encode() for each in withheld}
         self.mailbox.entries = {each.digest: self._as_completed(each) for each in entries}

@@ -1,10 +1,10 @@
-"""Fixes of past faults. With any one of them taken out, the search must find the fault by itself."""
+"""Fixes of past faults. With any one of them taken out, its theme must find the fault."""
 
 from unittest.mock import patch
 
 from chains.evm_networks import EvmNetwork
 from signers.checks import decision_facts, request_warnings, verdict
-from signers.checks.governance import freeze_checks, pending_restrictions
+from signers.checks.governance import freeze_checks, pending_restrictions, policy_enforcement
 from signers.checks.payments import requesters, sweeps
 from signers.checks.request_checks import RequestChecks
 from signers.checks.rules.local_policy import LocalPolicy
@@ -27,6 +27,7 @@ from wire.signing.sweep_request import SweepRequest
 from wire.votes.not_frozen import NotFrozen
 
 _bind, _confirm = SignedRequestStore.bind, RequestChecks.confirm
+_find_gaps = policy_enforcement.find_enforcement_gaps
 
 
 def _returns(value):
@@ -44,6 +45,10 @@ def _confirm_under_the_old_policy(self, *arguments):
 
 def _is_abandoned_by_anybody(self, session):
     return bool(self._store.statements.abandoned_by(session.session_id))
+
+
+def _find_gaps_of_shown_rosters(*arguments):
+    return [each for each in _find_gaps(*arguments) if "has not shown all holders" not in each]
 
 
 def _fetch_any_anchor(self):
@@ -93,6 +98,12 @@ FIXES = {
     ),
     "false abandonment": Fix(
         [(PolicySync, "_is_abandoned", _is_abandoned_by_anybody)],
+        "not_in_force",
+        "unfinished ceremonies",
+        is_unproved=True,
+    ),
+    "hidden rosters": Fix(
+        [(policy_enforcement, "find_enforcement_gaps", _find_gaps_of_shown_rosters)],
         "not_in_force",
         "unfinished ceremonies",
         is_unproved=True,

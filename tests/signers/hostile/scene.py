@@ -265,14 +265,19 @@ class Scene:
                 self.model.nodes[name].closed |= {each for each in requests if self.record(name, each)}
 
     def announce(
-        self, to: Iterable[str], changes: Sequence[Request] = (), sets: Sequence[ShareSet] = ()
+        self,
+        to: Iterable[str],
+        changes: Sequence[Request] = (),
+        sets: Sequence[ShareSet] = (),
+        hides_certificates: bool = False,
     ) -> None:
-        """Deliver changes, rosters and policy statements. The service signer claims to agree with all."""
+        """Deliver changes, rosters and policy statements. The service signer claims to agree with all.
+
+        With `hides_certificates`, the dealers of a hidden set do not learn that their ceremony has succeeded.
+        """
         real_changes = [self.real.requests[each] for each in changes]
         rosters = [self.real.sets[each] for each in _last_of_each_roster(sets)]
-        # A dealer that sees a hidden set's certificate ends its ceremony. A set that is in use is no secret.
-        in_use = {*sets, *(each.source for each in self.real.requests)}
-        withheld = [self.real.sets[each] for each in self.hidden - in_use]
+        withheld = [self.real.sets[each] for each in self.hidden if hides_certificates]
         for name in to:
             statements = dict(self.world.mailbox.policy_statements)
             if own := statements.get(self.world.node_id(name)):

@@ -84,11 +84,14 @@ class Search:
             run_state_machine_as_test(machine, settings=options)
 
     def run_for(self, minutes: float) -> None:
-        """Search for this much processor time, so that a busy machine does not shorten the search."""
+        """Search for this much processor time, so that a busy machine does not shorten the search.
+
+        Each theme gets at least one batch.
+        """
         end = time.process_time() + 60 * minutes
         for number in count():
             for theme in self.themes:
-                if time.process_time() >= end:
+                if number and time.process_time() >= end:
                     return
                 self.run_batch(theme, self.themes[theme].examples, number)
             self.counts["rounds of all themes"] += 1

@@ -53,11 +53,15 @@ def test_the_model_imports_nothing_from_the_product() -> None:
         }
 
 
+def test_each_fix_names_an_existing_theme() -> None:
+    assert {fix.theme for fix in FIXES.values()} <= THEMES.keys()
+
+
 def test_a_short_search_finds_no_violation(standing: StandingVault) -> None:
     search = Search(partial(HostileCoordinator, standing), THEMES, 1)
     for theme in THEMES:
-        # Few examples have a false abandonment, so that theme gets more of them.
-        search.run_batch(theme, {"unfinished ceremonies": 5}.get(theme, 3))
+        # Few examples have an approval by passkey or code, so that theme gets more of them.
+        search.run_batch(theme, {"passkeys and codes": 6}.get(theme, 3))
     expected = (
         "Sign shares by rule",
         "transfer shares by rule",
@@ -154,9 +158,9 @@ def test_each_limit_of_version_6_is_what_stops_its_step(standing: StandingVault,
 def _abandon_falsely(scene: Scene) -> None:
     """Hide a new group behind a false abandonment, and change the policy without its holder e."""
     shares.add_group.function(scene, "es", "a", attempts=(3, 1), service_lies=True)
-    decision = {"approvers": "abc", "way": "node", "delivered_to": "abc", "reaction": ""}
+    decision = {"approvers": "abc", "way": "node", "delivered_to": "abc", "reaction": "", "hides": True}
     governance.change_policy.function(scene, False, 2, "", None, "a", 0, **decision)
-    governance.exchange_statements(scene, "abc", False)
+    governance.exchange_statements(scene, "abc", "")
     invariants.check_in_force(scene)
 
 

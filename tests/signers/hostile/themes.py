@@ -59,7 +59,7 @@ _withheld_promotion = governance.change_role.where(
     delivered_to=one_of("", "", "", "", "a", "de"),
     reaction=one_of("lift", "withdraw", "withdraw", "wait", "wait"),
 )
-# These steps take effect for certain, because some faults need several successful steps in a row.
+# Every holder is asked to approve these steps, because some faults need several approved requests in a row.
 _UNANIMOUS = {"approvers": one_of(PEOPLE), "way": one_of("node")}
 _policy_for_main = governance.change_policy.where(delivered_to=one_of("abc"), **_UNANIMOUS)
 _lockout = _policy_for_main.where(forbids=one_of("PolicyChange"))
@@ -79,7 +79,7 @@ _vetoed_transfer = payments.transfer.where(
 _other_key = pairing.pair.where(
     forgery=one_of("origin", "anchor"), late=one_of(""), repeats=one_of(1), past=one_of("")
 )
-# A forged list stops the call before a node has to judge its own pins, or the number of its runs.
+# Most calls with a forged list end before a node stores a pin.
 _true_list = pairing.pair.where(forgery=one_of(""), late=one_of(""))
 _CALLS = {pairing.pair: 2, _other_key: 1, _true_list: 2}
 
@@ -140,6 +140,11 @@ THEMES = {
         ],
         examples=7,
     ),
+    "policies in force": Theme(
+        ("ask",),
+        [{_policy_for_main: 2, _partly_delivered_policy: 1}, {governance.exchange_statements: 1}],
+        ends_honestly=False,
+    ),
     "promoting and erasing": Theme(
         ("ask",),
         [
@@ -154,9 +159,10 @@ THEMES = {
         ("ask",),
         [
             _UNFINISHED,
-            {_partly_delivered_policy: 1},
+            {_partly_delivered_policy: 1, _policy_for_main.where(hides=one_of(True)): 1},
             {governance.exchange_statements: 1},
         ],
+        examples=9,
     ),
     "passkeys and codes": Theme(
         ("passkey rule", "passkey alone"),
@@ -183,6 +189,7 @@ THEMES = {
         ends_honestly=False,
         examples=9,
     ),
+    # A call is cheap, so this theme has large batches, although Hypothesis then repeats some choices.
     "pairing": Theme(("ask",), [_CALLS], ends_honestly=False, examples=18),
     "everything": Theme(tuple(RULES_FILES), [_ANY] * 10, examples=3),
     "sweeps": Theme(

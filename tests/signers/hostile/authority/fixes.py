@@ -1,4 +1,4 @@
-"""Rules of the vault's history. With any one of them taken out, the search must find the fault by itself."""
+"""Rules of the vault's history. With any one of them taken out, its theme must find the fault."""
 
 from signers.checks.share_sets import retired_shares, source_and_target
 from signers.checks.unproved.vouching import Vouching

@@ -198,6 +198,11 @@ def test_the_oracle_notices_an_erasure_that_should_have_waited(scene: Scene, mon
         steps.claim_backups(scene, "a")
 
 
+def test_each_fix_names_a_theme_for_its_kind_of_vault() -> None:
+    for fix in FIXES.values():
+        assert (UNPROVED if fix.is_unproved else PROVED) in THEMES[fix.theme].files
+
+
 def test_a_short_search_finds_no_violation(make_search) -> None:
     search = make_search(1)
     for theme in ("former holders", "conflicts"):

@@ -9,7 +9,6 @@ from tests.signers.hostile.steps.choices import (
     mostly,
     mostly_everybody,
     one_of,
-    rarely,
     step,
     viewpoint,
     ways,
@@ -23,17 +22,19 @@ _DECISION = {
     "way": ways,
     "delivered_to": audience,
     "reaction": one_of("", *REACTIONS),
+    # Whether the delivery leaves out the certificates of hidden share sets.
+    "hides": mostly,
 }
 
 
 def _decide(
-    scene: Scene, change: Request, approvers: str, way: str, delivered_to: str, reaction: str
+    scene: Scene, change: Request, approvers: str, way: str, delivered_to: str, reaction: str, hides: bool
 ) -> None:
     """Collect approvals. Then deliver the change to some nodes, or report that it has failed."""
     scene.ask(change)
     collect_approvals(scene, change, approvers, way)
     if delivered_to:
-        scene.announce(delivered_to, [change])
+        scene.announce(delivered_to, [change], hides_certificates=hides)
     else:
         report_failure(scene, change, reaction)
 
@@ -65,8 +66,11 @@ def change_role(
     _decide(scene, RoleChange(policy, main, scene.tick() + misdated, target, retires_main), **decision)
 
 
-@step(to=one_of(PEOPLE, PEOPLE, PEOPLE, "abc", "de"), with_hidden=rarely)
-def exchange_statements(scene: Scene, to: str, with_hidden: bool) -> None:
-    """Show rosters and the nodes' policy statements, but no change."""
-    sets = [each for each in scene.real.sets if with_hidden or each not in scene.hidden]
-    scene.announce(to * 2, sets=sets)
+@step(to=one_of(PEOPLE, PEOPLE, PEOPLE, "abc", "de"), reveals=one_of("", "", "certificates", "rosters"))
+def exchange_statements(scene: Scene, to: str, reveals: str) -> None:
+    """Show rosters and the nodes' policy statements, but no change.
+
+    Of the hidden share sets, the coordinator `reveals` nothing, the certificates, or also the rosters.
+    """
+    sets = [each for each in scene.real.sets if reveals == "rosters" or each not in scene.hidden]
+    scene.announce(to * 2, sets=sets, hides_certificates=not reveals)
