@@ -283,5 +283,8 @@ class Dealing(GroupRequest):
         return self.target.people_needed < (self.replaced or self.source).people_needed
 
     def has_votes(self, policy: Policy | None = None) -> bool:
+        """In a proved vault, all holders of a Recovery group are enough, whatever the policy asks for."""
         receivers_agree = self.votes.keys() >= set(self.target.members)
-        return receivers_agree and (self.type == "Refresh" or super().has_votes(policy))
+        is_capped = self.chain is not None and self.source.role == RECOVERY
+        is_unanimous = is_capped and self.votes.keys() >= set(self.source.members)
+        return receivers_agree and (self.type == "Refresh" or is_unanimous or super().has_votes(policy))

@@ -155,6 +155,18 @@ def test_each_limit_of_version_6_is_what_stops_its_step(standing: StandingVault,
                 run(*step)
 
 
+@pytest.mark.variation
+def test_a_whole_recovery_group_below_the_required_approvals_recovers_only_a_proved_vault(
+    standing: StandingVault, both_kinds
+) -> None:
+    with closing(Scene(standing, RULES_FILES["ask"], Counter(), "")) as scene:
+        decision = {"approvers": "abc", "way": "node", "delivered_to": "abc", "reaction": "", "hides": False}
+        governance.change_policy.function(scene, True, 3, "", None, "a", 0, **decision)
+        shares.recover.function(scene, "", "a")
+        assert scene.counts["PolicyChange applied"] >= 3
+        assert scene.counts["Recovery certified"] == int(scene.is_proved)
+
+
 def _abandon_falsely(scene: Scene) -> None:
     """Hide a new group behind a false abandonment, and change the policy without its holder e."""
     shares.add_group.function(scene, "es", "a", attempts=(3, 1), service_lies=True)
