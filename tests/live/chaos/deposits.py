@@ -66,7 +66,8 @@ def run_deposit_campaign(
         with miner.lock:  # The worker's first request waits until geth runs.
             stack = resources.enter_context(running_stack(folder, proxied=False, **settings))
             if on_geth:
-                GethChain.start(stack, port)
+                # Only a true trace refutes a false one, so the state must outlast the provider's lies.
+                GethChain.start(stack, port, is_archive=True)
         campaign = _Campaign(Treasury.create(stack, chain, 1), miner, Random(seed), counts)
         stack.api.post(
             "/webhooks/endpoints", {"url": receiver.url, "subscribed_events": ["quorate.deposit.confirmed"]}

@@ -23,8 +23,11 @@ class GethChain(AnvilChain):
     """A JSON-RPC client for geth, which mines a block every second and finalises every 32nd block."""
 
     @classmethod
-    def start(cls, stack: Stack, port: int = 0) -> "GethChain":
-        """Start geth as one of the stack's processes. Its chain is only in memory."""
+    def start(cls, stack: Stack, port: int = 0, *, is_archive: bool = False) -> "GethChain":
+        """Start geth as one of the stack's processes. Its chain is only in memory.
+
+        Unless it is an archive node, geth keeps the state of only the last 128 blocks, or about two minutes.
+        """
         port = port or stack.ethereum_port
         stack.processes.start(
             "geth",
@@ -34,6 +37,7 @@ class GethChain(AnvilChain):
                 *("--http", "--http.addr=127.0.0.1", f"--http.port={port}"),
                 *("--http.api=eth,net,txpool,debug", f"--rpc.txfeecap={FEE_CAP}"),
                 *("--txpool.pricelimit=1", f"--miner.gasprice={MINED_TIP}"),
+                *(("--gcmode=archive", "--state.scheme=hash") if is_archive else ()),
             ),
         )
         chain = cls(f"http://127.0.0.1:{port}")

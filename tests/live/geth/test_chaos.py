@@ -1,4 +1,4 @@
-"""The chaos campaign for deposits on geth, which prunes its state and cannot be made to reorganise."""
+"""The chaos campaign for deposits on geth as an archive node, which cannot be made to reorganise."""
 
 import os
 import secrets
