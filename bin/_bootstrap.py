@@ -5,7 +5,6 @@ wheels. A second run finds the stamp file of the first and does nothing, and con
 other. pip reads its usual configuration (pip.conf, PIP_*).
 """
 
-import fcntl
 import hashlib
 import importlib.util
 import json
@@ -13,13 +12,12 @@ import shutil
 import subprocess
 import sys
 import sysconfig
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from pathlib import Path
 from threading import Lock
 
-from bin import _coincurve, _debian, _node
+from bin import _coincurve, _debian, _file_lock, _node
 
 ROOT = Path(__file__).resolve().parent.parent
 CACHE = ROOT / ".cache"
@@ -245,18 +243,10 @@ def _output(command: list[str]) -> str:
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
 
 
-@contextmanager
-def file_lock(name: str) -> Iterator[None]:
-    """Hold the lock file `name` in the cache folder, so that one process at a time runs the block."""
+def file_lock(name: str) -> AbstractContextManager[int]:
+    """Return the lock `name` of this checkout, whose file is in the cache folder."""
     CACHE.mkdir(exist_ok=True)
-    # The kernel releases the lock when its holder exits, for whatever reason.
-    with (CACHE / name).open("w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            _debian.print_progress("Waiting for another bin/ command to finish installing ...")
-            fcntl.flock(lock, fcntl.LOCK_EX)
-        yield
+    return _file_lock.hold(CACHE / name)
 
 
 if __name__ == "__main__":

@@ -5,14 +5,27 @@ In both cases apt verifies the archive's signature and the hash of every package
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from bin import _file_lock
+
 POLICY_RC_D = Path("/usr/sbin/policy-rc.d")
+# All checkouts of a machine share this lock, because they share apt and POLICY_RC_D.
+INSTALL_LOCK = Path("/run/quorate-apt.lock")
+_POLICY = """#!/bin/sh
+# No service may start while Quorate installs packages. If its installer was killed, this file removes itself.
+umask 077
+flock --nonblock {lock} rm -f "$0" || exit 101
+"""
+# How often apt-get is tried while another program has one of its locks, and the seconds between the attempts.
+_ATTEMPTS, _PAUSE = 100, 3
 _KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 
@@ -27,9 +40,29 @@ def is_available() -> bool:
 
 def install(packages: Sequence[str]) -> None:
     """Install `packages` system-wide, as root, without starting their services."""
-    with _no_services():
-        _run(["apt-get", "update"])
-        _run(["apt-get", "install", "--yes", "--no-install-recommends", *packages])
+    # Only root may open the file, because any reader could take the lock and keep it.
+    INSTALL_LOCK.touch(0o600)
+    with _file_lock.hold(INSTALL_LOCK) as lock, _no_services():
+        _run_apt(["update"], lock)
+        _run_apt(["install", "--yes", "--no-install-recommends", *packages], lock)
+
+
+def _run_apt(arguments: list[str], lock: int) -> None:
+    """Run apt-get, and wait while another program, such as unattended-upgrades, has one of apt's locks.
+
+    apt's own DPkg::Lock::Timeout covers neither the lock of the package lists nor that of the archives.
+    """
+    for attempt in range(1, _ATTEMPTS + 1):
+        try:
+            # apt-get outlives a killed installer, so it shares the lock.
+            _run(["apt-get", *arguments], pass_fds=[lock])
+            return
+        except DebianError as error:
+            if "Could not get lock" not in str(error) or attempt == _ATTEMPTS:
+                raise
+        if attempt == 1:
+            print_progress("Waiting for another program to finish using apt ...")
+        time.sleep(_PAUSE)
 
 
 def unpack(packages: Sequence[str], folder: Path, *, dependencies: bool = True, suite: str = "") -> None:
@@ -82,11 +115,11 @@ def _user_name() -> str:
     return "root" if os.geteuid() == 0 else ""
 
 
-def _run(command: list[str], cwd: Path | None = None) -> str:
+def _run(command: list[str], cwd: Path | None = None, pass_fds: Sequence[int] = ()) -> str:
     env = os.environ | {"DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C"}
     result = subprocess.run(
         command, cwd=cwd, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-        text=True, check=False,
+        pass_fds=pass_fds, text=True, check=False,
     )  # fmt: skip
     if result.returncode != 0:
         tail = "\n".join(result.stdout.strip().splitlines()[-12:])
@@ -100,11 +133,13 @@ def _no_services() -> Iterator[None]:
 
     An existing policy-rc.d is left unchanged.
     """
-    if POLICY_RC_D.exists():
+    if os.path.lexists(POLICY_RC_D):
         yield
         return
-    POLICY_RC_D.write_text("#!/bin/sh\nexit 101\n")
-    POLICY_RC_D.chmod(0o755)
+    partial = POLICY_RC_D.with_name(f"{POLICY_RC_D.name}.quorate")
+    partial.write_text(_POLICY.format(lock=shlex.quote(str(INSTALL_LOCK))))
+    partial.chmod(0o755)
+    partial.rename(POLICY_RC_D)
     try:
         yield
     finally:
