@@ -244,7 +244,7 @@ def _output(command: list[str]) -> str:
 
 
 def file_lock(name: str) -> AbstractContextManager[int]:
-    """Return the lock `name` of this checkout, whose file is in the cache folder."""
+    """Return this checkout's lock `name`, which is a file in the cache folder."""
     CACHE.mkdir(exist_ok=True)
     return _file_lock.hold(CACHE / name)
 

@@ -22,9 +22,9 @@ INSTALL_LOCK = Path("/run/quorate-apt.lock")
 _POLICY = """#!/bin/sh
 # No service may start while Quorate installs packages. If its installer was killed, this file removes itself.
 umask 077
-flock --nonblock {lock} rm -f "$0" || exit 101
+flock --shared --nonblock {lock} rm -f "$0" || exit 101
 """
-# How often apt-get is tried while another program has one of its locks, and the seconds between the attempts.
+# How many times apt-get is tried while another program has its lock, and the seconds between attempts.
 _ATTEMPTS, _PAUSE = 100, 3
 _KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
@@ -47,6 +47,13 @@ def install(packages: Sequence[str]) -> None:
         _run_apt(["install", "--yes", "--no-install-recommends", *packages], lock)
 
 
+def wait_for_installer() -> None:
+    """Wait for a running installer, whose programs can be found before dpkg has configured them."""
+    if os.access(INSTALL_LOCK, os.W_OK):
+        with _file_lock.hold(INSTALL_LOCK):
+            pass
+
+
 def _run_apt(arguments: list[str], lock: int) -> None:
     """Run apt-get, and wait while another program, such as unattended-upgrades, has one of apt's locks.
 
@@ -54,7 +61,7 @@ def _run_apt(arguments: list[str], lock: int) -> None:
     """
     for attempt in range(1, _ATTEMPTS + 1):
         try:
-            # apt-get outlives a killed installer, so it shares the lock.
+            # apt-get inherits the lock, because it can outlive a killed installer.
             _run(["apt-get", *arguments], pass_fds=[lock])
             return
         except DebianError as error:
@@ -129,15 +136,19 @@ def _run(command: list[str], cwd: Path | None = None, pass_fds: Sequence[int] = 
 
 @contextmanager
 def _no_services() -> Iterator[None]:
-    """Stop packages from starting services, with a temporary policy-rc.d that exits with status 101.
+    """Stop packages from starting services, with a temporary policy-rc.d. The caller holds INSTALL_LOCK.
 
-    An existing policy-rc.d is left unchanged.
+    An existing policy-rc.d is left unchanged. The temporary file removes itself if it runs without the lock.
     """
     if os.path.lexists(POLICY_RC_D):
         yield
         return
     partial = POLICY_RC_D.with_name(f"{POLICY_RC_D.name}.quorate")
-    partial.write_text(_POLICY.format(lock=shlex.quote(str(INSTALL_LOCK))))
+    with partial.open("w") as file:
+        file.write(_POLICY.format(lock=shlex.quote(str(INSTALL_LOCK))))
+        # After a power loss, an empty file would allow every service and never remove itself.
+        file.flush()
+        os.fsync(file.fileno())
     partial.chmod(0o755)
     partial.rename(POLICY_RC_D)
     try:

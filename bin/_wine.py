@@ -73,6 +73,7 @@ def running_wine(python: Path, umask: int = 0o077) -> Iterator[dict[str, str]]:
 def _install_packages() -> None:
     with file_lock("services.lock"):
         if all(map(shutil.which, ("wine", "wineserver", _COMPILER))):
+            _debian.wait_for_installer()
             return
         if os.geteuid() != 0 or not _debian.is_available():
             raise BootstrapError(

@@ -22,14 +22,14 @@ if [ "$1" = install ]; then
     read line
 fi
 """
-INSTALL = """
+SCRIPT = """
 import os, pathlib
 from bin import _debian
 folder = pathlib.Path(os.environ["FOLDER"])
 _debian.POLICY_RC_D, _debian.INSTALL_LOCK = folder / "policy-rc.d", folder / "lock"
 # apt-get has no standard input and its output is captured, so it opens those of this process.
 os.environ.update(REPORT=f"/proc/{os.getpid()}/fd/1", RESUME=f"/proc/{os.getpid()}/fd/0")
-_debian.install(["redis-server"])
+os.umask(0o022)
 """
 NO_SERVICES = "installing, policy 101\n"
 LOCKED = "E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7 (apt-get)"
@@ -42,9 +42,9 @@ def start_installer(tmp_path):
     env = os.environ | {"PATH": f"{tmp_path}:{os.environ['PATH']}", "FOLDER": str(tmp_path)}
     with ExitStack() as installers:
 
-        def start():
+        def start(call="_debian.install(['redis-server'])"):
             process = subprocess.Popen(
-                [sys.executable, "-c", INSTALL], cwd=ROOT, env=env, text=True,
+                [sys.executable, "-c", SCRIPT + call], cwd=ROOT, env=env, text=True,
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
             )  # fmt: skip
             installers.enter_context(process)
@@ -70,6 +70,15 @@ def test_a_second_installer_waits_and_neither_lets_services_start(start_installe
     assert not (tmp_path / "policy-rc.d").exists()
 
 
+def test_a_program_is_not_used_while_an_installer_may_be_configuring_it(start_installer):
+    installer = start_installer()
+    assert installer.stdout.readline() == NO_SERVICES
+    user = start_installer("from tests.services import programs; programs._provide('sh', 'dash', 'PATH')")
+    assert user.stdout.readline().startswith("Waiting for another bin/ command")
+    finish(installer)
+    finish(user)
+
+
 def test_the_policy_of_a_killed_installer_lasts_only_as_long_as_its_apt_get(start_installer, tmp_path):
     """The file would otherwise keep every later package of the machine from starting its service."""
     policy = tmp_path / "policy-rc.d"
@@ -82,7 +91,8 @@ def test_the_policy_of_a_killed_installer_lasts_only_as_long_as_its_apt_get(star
     # apt-get closes its output and the lock in an unknown order, so the test waits for the lock too.
     with _file_lock.hold(tmp_path / "lock"):
         pass
-    assert subprocess.run([policy], check=False).returncode == 0
+    # Another call of the policy may hold the lock at the same moment.
+    assert subprocess.run(["flock", "--shared", tmp_path / "lock", policy], check=False).returncode == 0
     assert not policy.exists()
 
 

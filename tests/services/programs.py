@@ -150,12 +150,14 @@ def provide_spin() -> tuple[Programs, Programs]:
 
 def _provide(program: str, package: str, variable: str) -> Programs:
     if found := _find(program, Path("/")):
+        _debian.wait_for_installer()
         return found
     if not _debian.is_available():
         raise ServiceError(f"no {program} on this machine: install it, or set {variable}")
     with file_lock("services.lock"):
         unpacked = UNPACKED / package
         if found := _find(program, Path("/")) or _find(program, unpacked):
+            _debian.wait_for_installer()
             return found
         try:
             if os.geteuid() == 0:

@@ -23,6 +23,7 @@ pytestmark = pytest.mark.timeout(1800)
 def make_signing_certificate(folder):
     if not shutil.which("osslsigncode"):
         _debian.install(["osslsigncode"])
+    _debian.wait_for_installer()
     file = folder / "team.pem"
     options = "req -x509 -newkey rsa:2048 -nodes -subj /CN=Team -addext extendedKeyUsage=codeSigning"
     subprocess.run(["openssl", *options.split(), "-keyout", file, "-out", file], check=True)
