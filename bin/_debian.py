@@ -50,7 +50,7 @@ def install(packages: Sequence[str]) -> None:
 def wait_for_installer() -> None:
     """Wait for a running installer, whose programs can be found before dpkg has configured them."""
     if os.access(INSTALL_LOCK, os.W_OK):
-        with _file_lock.hold(INSTALL_LOCK):
+        with _file_lock.hold(INSTALL_LOCK, shared=True):
             pass
 
 

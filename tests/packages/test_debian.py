@@ -79,6 +79,11 @@ def test_a_program_is_not_used_while_an_installer_may_be_configuring_it(start_in
     finish(user)
 
 
+def test_a_waiting_process_is_not_mistaken_for_an_installer(start_installer, tmp_path):
+    with _file_lock.hold(tmp_path / "lock", shared=True):
+        assert start_installer("_debian.wait_for_installer()").stdout.readline() == ""
+
+
 def test_the_policy_of_a_killed_installer_lasts_only_as_long_as_its_apt_get(start_installer, tmp_path):
     """The file would otherwise keep every later package of the machine from starting its service."""
     policy = tmp_path / "policy-rc.d"
