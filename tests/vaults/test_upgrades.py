@@ -65,14 +65,16 @@ def test_upgrade_finish_and_reopen_are_idempotent(during_upgrade):
 
 
 def open_gates():
-    return [version for version in ("0.3.0", "0.4.0", "0.5.0", "0.6.0") if upgrades.is_finished(version)]
+    return [version for version in (*upgrades.ROLLBACK_TARGETS, VERSION) if upgrades.is_finished(version)]
 
 
 def test_each_gate_waits_for_its_own_upgrade_and_for_earlier_ones(beside_0_3_0):
     assert open_gates() == ["0.3.0"]
     manage("upgrade", "finish", "--ignore-sessions")
-    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0", "0.6.0"]
+    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"]
     manage("upgrade", "reopen")
+    assert open_gates() == ["0.3.0", "0.4.0", "0.5.0", "0.6.0"]
+    manage("upgrade", "reopen", "--back-to", "0.5.0")
     assert open_gates() == ["0.3.0", "0.4.0", "0.5.0"]
     manage("upgrade", "reopen", "--back-to", "0.4.0")
     assert open_gates() == ["0.3.0", "0.4.0"]
