@@ -5,13 +5,15 @@ import os
 import re
 import signal
 import subprocess
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from bin._campaign import CAMPAIGNS
 from product import ROOT
-from tests.campaigns import release
-from tests.campaigns.release import STEPS, main
+from tests.campaigns import release, size
+from tests.campaigns.release import LEFT_OUT, SHORT_BUDGET_MINUTES, SHORT_STEPS, STEPS, Step, main
 
 COMMIT = "git commit --allow-empty -m Change"
 
@@ -30,7 +32,10 @@ class Checkout:
 
     def run(self, *arguments):
         (self.root / "var/ran").write_text("")
-        code = main([*arguments], [f"sh step {name}" for name in "abc"], self.root)
+        steps = [Step("sh step a", aliases=("old-a",)), Step("sh step b"), Step("sh step c")]
+        # The short steps have the same titles as the full steps.
+        short_steps = [replace(steps[0], arguments="'x y'", variables={"SIZE": "5"}, minutes=3), *steps[1:]]
+        code = main([*arguments], steps, self.root, short_steps)
         return code, (self.root / "var/ran").read_text()
 
 
@@ -133,8 +138,85 @@ def test_a_step_during_which_the_code_changed_is_repeated(checkout, change):
     assert checkout.run() == (0, "bc")
 
 
+def test_a_step_runs_once_under_any_of_its_names(checkout):
+    checkout.shell("echo 'exit 1' > var/a")
+    assert checkout.run("old-a") == checkout.run("old-a", "a") == (1, "a")
+
+
+def test_the_full_check_runs_all_tests_under_the_released_step_names():
+    for name in ("bin/test", "stories", "long-stories"):
+        assert [step.command for step in release._find_steps(STEPS, {}, name)] == ["bin/test --all"]
+
+
+def test_a_short_run_resumes_and_never_counts_as_a_full_run(checkout):
+    checkout.shell("echo 'exit 3' > var/b")
+    assert checkout.run("--short") == (1, "abc")
+    checkout.shell("rm var/b")
+    assert checkout.run("--short") == (0, "b")
+    assert checkout.run("--list") == (1, "")
+    assert checkout.run() == (0, "abc")
+
+
+def test_only_a_short_step_gets_its_arguments_and_variables(checkout):
+    (checkout.root / "var/a").write_text('printf "(%s,%s)" "$2" "$SIZE" >> var/ran')
+    assert checkout.run("--short") == (0, "a(x y,5)bc")
+    assert checkout.run() == (0, "a(,)bc")
+
+
+def test_a_short_run_says_what_it_leaves_out_and_why(checkout, capsys):
+    reason = LEFT_OUT["booted-machine"]
+    assert checkout.run("--short", "--list") == (1, "")
+    printed = capsys.readouterr().out
+    assert re.search(f"left out +bin/campaign booted-machine: {reason}", printed)
+    assert "0 of 3 short steps have passed.\nThe other steps take about 3 min" in printed
+    assert checkout.run("a", "--short", "booted-machine") == (2, "")
+    assert reason in capsys.readouterr().err
+    checkout.run("--list")
+    assert "left out" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("name", [name for name in CAMPAIGNS if name != "release-tests"])
+def test_a_campaign_has_a_short_size_or_a_reason_to_be_left_out(name):
+    short = CAMPAIGNS[name].get("short", {})
+    if "left_out" in short:
+        assert list(short) == ["left_out"]
+        assert LEFT_OUT[name].endswith(".")
+    else:
+        assert short.get("minutes", 0) > 0, "add short.minutes or short.left_out to campaigns.toml"
+        assert campaigns_of(SHORT_STEPS).count(name) == 1
+
+
+def test_the_estimates_of_the_short_steps_fit_into_two_hours():
+    assert sum(step.minutes for step in SHORT_STEPS) <= SHORT_BUDGET_MINUTES == 120
+
+
+def test_the_variables_of_short_steps_are_read_by_a_test_and_refused_in_a_full_run():
+    files = [path for path in (ROOT / "tests").rglob("*.py") if path != Path(__file__)]
+    sources = "".join(path.read_text() for path in files)
+    for name in {name for step in SHORT_STEPS for name in step.variables}:
+        assert f'"{name}"' in sources, name
+        assert release._OVERRIDES.fullmatch(name), name
+
+
+@pytest.mark.parametrize(("percent", "sizes"), [("", [250, 10]), ("100", [250, 10]), ("2", [5, 1])])
+def test_a_campaign_has_its_full_size_unless_a_percentage_is_set(monkeypatch, percent, sizes):
+    monkeypatch.setenv(size.VARIABLE, percent)
+    assert [size.scaled(250), size.scaled(10)] == sizes
+
+
+@pytest.mark.parametrize("percent", ["0", "101", "5%", "-5"])
+def test_an_invalid_percentage_is_refused(monkeypatch, percent):
+    monkeypatch.setenv(size.VARIABLE, percent)
+    with pytest.raises(ValueError, match="from 1 to 100"):
+        size.scaled(250)
+
+
+def campaigns_of(steps):
+    return [step.title.split()[1] for step in steps if step.title.startswith("bin/campaign")]
+
+
 def test_every_file_with_campaign_tests_belongs_to_a_step():
-    scripts = [CAMPAIGNS[step.split()[1]]["run"] for step in STEPS if step.startswith("bin/campaign")]
+    scripts = [CAMPAIGNS[name]["run"] for name in campaigns_of(STEPS)]
     paths = tuple(re.findall(r"tests/[\w./]+", re.sub(r"--ignore[= ]\S+", "", " ".join(scripts))))
     marked = re.compile(r"^[^\"]*pytest\.mark\.campaign", re.MULTILINE)
     files = [

@@ -384,7 +384,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="bin/campaign upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--release", choices=RELEASES, help="upgrade from this release only (default: each)")
+    parser.add_argument(
+        "--release",
+        type=lambda name: list(RELEASES)[-1] if name == "previous" else name,
+        choices=RELEASES,
+        help="upgrade from this release only, where `previous` is the newest release (default: each)",
+    )
     parser.add_argument(
         "--save-state", type=Path, metavar="FILE", help="only write a small state of the release (.tar.xz)"
     )

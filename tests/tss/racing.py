@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from django.db import connection
 
+from tests.campaigns.size import scaled
 from tss.errors import ItemRefused
 from vaults.errors import ServiceError
 
@@ -21,12 +22,12 @@ SEED = os.environ.get("QUORATE_RACE_SEED") or secrets.token_hex(4)
 # bin/test runs a few rounds on both databases, and bin/campaign races runs all of them on Postgres.
 ROUNDS = [
     pytest.param(4, id="4", marks=pytest.mark.slow),
-    pytest.param(1000, id="1000", marks=[pytest.mark.campaign, pytest.mark.timeout(1800)]),
+    pytest.param(scaled(1000), id="1000", marks=[pytest.mark.campaign, pytest.mark.timeout(1800)]),
 ]
 # For tests whose rounds are slow.
 FEWER_ROUNDS = [
     pytest.param(3, id="3", marks=pytest.mark.slow),
-    pytest.param(250, id="250", marks=[pytest.mark.campaign, pytest.mark.timeout(1800)]),
+    pytest.param(scaled(250), id="250", marks=[pytest.mark.campaign, pytest.mark.timeout(1800)]),
 ]
 _PAUSE_S = 0.004
 _PATIENCE_S = 60

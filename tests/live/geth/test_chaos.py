@@ -13,4 +13,5 @@ pytestmark = [pytest.mark.campaign, pytest.mark.timeout(0)]
 @pytest.mark.parametrize("mode", MODES)
 def test_each_deposit_is_confirmed_once_despite_a_lying_provider(tmp_path, mode):
     seed = os.environ.get("QUORATE_CHAOS_SEED") or secrets.token_hex(4)
-    run_deposit_campaign(tmp_path, seed, mode, addresses=100, deposits=100, on_geth=True)
+    deposits = int(os.environ.get("QUORATE_CHAOS_DEPOSITS") or 100)
+    run_deposit_campaign(tmp_path, seed, mode, addresses=deposits, deposits=deposits, on_geth=True)

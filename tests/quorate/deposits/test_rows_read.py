@@ -13,6 +13,7 @@ from quorate.dashboard.search.index import index_next_requests
 from quorate.deposits.models import AddressBalance, Deposit
 from quorate.payments.models import Transfer
 from quorate.rpc.methods import dispatch
+from tests.campaigns.size import scaled
 from tests.foundation.db.query_plans import analyse, copy_row, count_queries_and_scans, count_rows_read
 from tests.quorate.deposits.large_vault import LargeVault
 from tests.quorate.deposits.recorded import allocate, deposit
@@ -181,4 +182,4 @@ def test_a_list_makes_no_query_for_each_internal_deposit(pipeline, vault):
 @pytest.mark.campaign
 @pytest.mark.timeout(3600)
 def test_rows_read_do_not_grow_up_to_300_000_deposits(find_growth):
-    assert find_growth((*MAIN_CASES, *OTHER_CASES), 100_000) == {}
+    assert find_growth((*MAIN_CASES, *OTHER_CASES), scaled(100_000)) == {}

@@ -15,6 +15,7 @@ from signers.store import backup_records
 from signers.store.engine.encryption import parse_password
 from signers.workflow.node import open_store
 from tests.campaigns.releases import RELEASES
+from tests.campaigns.size import scaled
 from tests.signers.backup_files import add_wallets, hash_wallets, unlock_node, wallet_keys, wallet_secret
 from tests.signers.cli.running import run, run_ok
 from tests.signers.world import CHEAP, SECRET
@@ -286,12 +287,14 @@ def run_signer_measured(name, folder, *arguments):
 @pytest.mark.timeout(7200)
 def test_100000_wallets_are_backed_up_restored_and_recovered_in_bounded_memory(tmp_path):
     signer, path, restored = tmp_path / "signer", tmp_path / "signer.quorate", tmp_path / "restored"
-    add_wallets(signer, range(100_000))
-    assert "and 99,980 more shares" in run_signer_measured("backup make", signer, "backup", "make", path)
+    count = scaled(100_000)
+    add_wallets(signer, range(count))
+    printed = run_signer_measured("backup make", signer, "backup", "make", path)
+    assert f"and {count - 20:,} more shares" in printed
     run_signer_measured("restore", restored, "restore", path)
     assert hash_wallets(restored) == hash_wallets(signer)
     # These wallets are spread over the whole file.
-    sample = range(0, 100_000, 100)
+    sample = range(0, count, 100)
     add_wallets(tmp_path / "devices", sample, index=2)
     arguments = recovery_arguments("reveal", path, back_up(tmp_path / "devices"))
     output = run_measured("recovery", "-S", "verifier/quorate_recover.py", *arguments)

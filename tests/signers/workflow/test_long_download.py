@@ -18,6 +18,7 @@ from signers.desktop.welcome import WelcomePage
 from signers.store.tables.shares import FINAL
 from signers.workflow.history import history_sync
 from signers.workflow.node import SignerNode
+from tests.campaigns.size import scaled
 from tests.signers.desktop.pages import Visitor, start_page
 from tests.signers.history_node import HistoryNode, documents
 from tests.wire.builders import VAULT
@@ -146,8 +147,8 @@ def measure(step):
 
 @pytest.fixture(scope="module")
 def many_entries():
-    with measure("building 20,000 entries"):
-        return make_history(20_000)
+    with measure(f"building {scaled(20_000):,} entries"):
+        return make_history(scaled(20_000))
 
 
 @pytest.mark.campaign
@@ -162,7 +163,7 @@ def test_5000_entries_take_at_most_12_times_the_work_of_500(many_entries, tmp_pa
                 download.finish()
         return sum(each.callcount for each in profile.getstats()), 100 * len(steps), sum(visited)
 
-    short, long = count_work(500), count_work(5000)
+    short, long = count_work(scaled(500)), count_work(scaled(5000))
     print(f"calls, SQLite instructions and entries in state computations: {short} and {long}")
     assert all(more <= 12 * less for less, more in zip(short, long, strict=True))
 

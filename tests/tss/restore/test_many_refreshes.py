@@ -11,6 +11,7 @@ from django.db import transaction
 from mpc.certificate import Certificate, activated_message, prepared_message
 from signers.coordinator import responses
 from signers.store.tables.held_keys import open_share
+from tests.campaigns.size import scaled
 from tests.tss.real_vaults import coordinator, current_main_group
 from tests.tss.restore.helpers import add_nodes, send, stored_entry, sync
 from tss import freezes, history, proofs
@@ -149,10 +150,11 @@ def test_a_holder_joins_a_history_that_exceeds_the_limits_of_a_response(coordina
 def test_1000_refreshes_are_restored_without_computing_the_state(coordinator, monkeypatch):
     batch = [refresh(coordinator)]
     monkeypatch.setattr(history, "compute_state", compute := Mock(wraps=history.compute_state))
+    size = scaled(200)
     for _ in range(5):
-        batch, start = list(continue_line(coordinator, batch[-1], 200)), time.process_time()
+        batch, start = list(continue_line(coordinator, batch[-1], size)), time.process_time()
         restore(coordinator, batch)
         print(
-            f"200 more entries: {time.process_time() - start:.1f} s of processor time, without the database"
+            f"{size} more entries: {time.process_time() - start:.1f} s of processor time without the database"
         )
-    assert (current_main_group(coordinator).epoch, compute.call_count) == (1002, 0)
+    assert (current_main_group(coordinator).epoch, compute.call_count) == (5 * size + 2, 0)

@@ -18,6 +18,7 @@ from signers.backups import backup_restore, file_format
 from signers.store.engine.encryption import parse_password
 from signers.workflow.history.policy_sync import PolicySync
 from signers.workflow.node import SignerNode, open_store
+from tests.campaigns.size import scaled
 from tests.signers.world import CHEAP, SECRET
 from tests.tss.aging import add_history, change_policy_quickly, main_group, refresh_quickly
 from tests.tss.real_nodes import NAMES, CoordinatorWithRealNodes
@@ -174,7 +175,7 @@ def test_signing_cost_stays_flat_and_nodes_can_join_after_2000_refreshes(
         cursor.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
     young = cost_of_signing(vault)
     backup = back_up(vault, "Carol")
-    age(vault, 2000, 500)
+    age(vault, scaled(2000), scaled(500))
     # Who was always there.
     old = cost_of_signing(vault)
     for name, cost in (("new", young), ("old", old)):
@@ -216,14 +217,14 @@ def test_a_sign_reads_no_entries_and_no_erased_sets(vault: CoordinatorWithRealNo
 def test_signing_cost_stays_flat_after_1000_proved_refreshes(vault: CoordinatorWithRealNodes) -> None:
     refresh_quickly(vault)
     young = cost_of_signing(vault)
-    for number in range(999):
+    for number in range(scaled(1000) - 1):
         # Autovacuum cannot see this transaction's rows, so Postgres would keep its plans for empty tables.
         if number % 50 == 0:
             with connection.cursor() as cursor:
                 cursor.execute("ANALYZE")
         refresh_quickly(vault)
     old = cost_of_signing(vault)
-    for name, cost in (("1 Refresh", young), ("1,000 Refreshes", old)):
+    for name, cost in (("1 Refresh", young), (f"{scaled(1000):,} Refreshes", old)):
         print(f"after {name}: a Sign takes {cost.carried:.0f} bytes, {cost.calls:.0f} calls")
     assert old.carried < 1.2 * young.carried
     assert old.calls < 1.05 * young.calls
