@@ -24,6 +24,7 @@ _OTHER_SOURCES = (
     "config/settings/base.py",
     "requirements/run.txt",
     "vaults/management/commands/migrate.py",
+    "vaults/migration_executor.py",
 )
 _IMPORT = re.compile(r"^(?:from|import) ([\w.]+)(?: import (\w+))?", re.MULTILINE)
 

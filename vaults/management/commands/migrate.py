@@ -13,6 +13,7 @@ from django.db.migrations.recorder import MigrationRecorder
 from product import VERSION
 from vaults import upgrades
 from vaults.late_locking import late_locking
+from vaults.migration_executor import fast_migrations
 
 # Requests queue behind a migration that waits for a lock. The limit is well below Postgres's deadlock_timeout
 # of one second, so in a deadlock the migration gives way, and the request does not fail.
@@ -32,6 +33,7 @@ class Command(migrate.Command):
             help="upgrade from 0.1.0 or 0.2.0 although some database sessions may belong to that release",
         )
 
+    @fast_migrations()
     def handle(self, *args: Any, **options: Any) -> None:
         only_reads = options["plan"] or options["check_unapplied"]
         if only_reads or connection.vendor != "postgresql" or not MigrationRecorder(connection).has_table():
