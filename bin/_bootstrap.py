@@ -8,10 +8,13 @@ other. pip reads its usual configuration (pip.conf, PIP_*).
 import hashlib
 import importlib.util
 import json
+import os
+import re
 import shutil
 import subprocess
 import sys
 import sysconfig
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -55,6 +58,8 @@ _INSTALL_GROUPS = (
     ("cobo-waas2", "cobo-waas2-140", "package", "bundle", "moto"),
     ("node", "chains", "differential"),
 )
+# The demo waits for the lock `run` alone, so this many processes share its installation.
+_PIP_PROCESSES = 2
 # Only one thread at a time may install what the machine lacks.
 _system_install_lock = Lock()
 
@@ -135,7 +140,10 @@ def _make_environment(name: str) -> None:
     _make_venv(venv)
     _debian.print_progress(f"Installing {find_lock(name).relative_to(REQUIREMENTS.parent)} into {folder} ...")
     python = venv / "bin" / "python"
-    run_pip([str(python), "-m", "pip"], "install", "--requirement", str(find_lock(name)))
+    if name == "run":
+        _install_in_parts(venv, find_lock(name))
+    else:
+        run_pip([str(python), "-m", "pip"], "install", "--requirement", str(find_lock(name)))
     if name in ("run", "dev") and sys.version_info[:2] == (3, 14):
         _coincurve.install(python, REQUIREMENTS / "coincurve-py314.txt")
     if name == "dev":
@@ -157,6 +165,31 @@ def _make_environment(name: str) -> None:
     partial = venv / "quorate.json.new"
     partial.write_text(json.dumps(_stamp(name, venv), indent=1))
     partial.replace(venv / "quorate.json")
+
+
+def _install_in_parts(venv: Path, lock: Path) -> None:
+    """Install a lock file with several pip processes, because one process does one thing at a time."""
+
+    def install(part: str) -> None:
+        # Each process writes to its own folder, so that it never reads another's half-installed package.
+        with tempfile.TemporaryDirectory(dir=venv) as folder:
+            file = Path(folder, lock.name)
+            file.write_text(part)
+            options = ("--root", folder, "--ignore-installed", "--no-warn-script-location")
+            run_pip(
+                [str(venv / "bin" / "python"), "-m", "pip"], "install", *options, "--requirement", str(file)
+            )
+            if (installed := Path(folder, *venv.parts[1:])).exists():
+                shutil.copytree(installed, venv, copy_function=os.replace, dirs_exist_ok=True)
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(install, split_lock(lock.read_text(), _PIP_PROCESSES)))
+
+
+def split_lock(text: str, parts: int) -> list[str]:
+    """Return the texts of lock files that together have each requirement of `text`, with its hashes."""
+    _header, *requirements = re.split(r"^(?=\w)", text, flags=re.MULTILINE)
+    return ["".join(requirements[first::parts]) for first in range(parts)]
 
 
 def _site_packages(venv: Path) -> Path:

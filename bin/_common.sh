@@ -24,5 +24,5 @@ find_python() {
 # Usage: bootstrap ROOT LOCK... ROOT is the checkout, and each LOCK is a key of ENVIRONMENTS in bin/_bootstrap.py.
 bootstrap() {
     find_python || return 1
-    (cd "$1" && shift && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m bin._bootstrap "$@")
+    (cd "$1" && shift && "$PYTHON" -B -m bin._bootstrap "$@")
 }

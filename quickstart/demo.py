@@ -8,7 +8,9 @@ import os
 import shlex
 import socket
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
@@ -18,7 +20,7 @@ import urllib3
 
 import product
 from client import Quorate, QuorateError
-from quickstart import recovery, wallets
+from quickstart import recovery, signer_command, wallets
 from quickstart.anvil.installer import AnvilInstaller
 from quickstart.bitcoin_node import BitcoinNode
 from quickstart.errors import DemoFailed
@@ -112,12 +114,12 @@ class Demo:
         if self.bitcoin:
             vaults = [each.vault_id for each in (scenario, self.tour) if each]
             scenario.run_bitcoin(self.bitcoin, vaults, self._run_manage)
-        self._back_up_nodes()
         signer = DemoNode("wallets", self._options.state / "nodes" / "wallets")
         service = wallets.DemoWalletService(
             signer, self.processes, self._manage, self._options.state / "wallet-store"
         )
-        wallets.run_wallet_demo(service, self._options.state, setup, self.record, self.output)
+        with self._backing_up_nodes():
+            wallets.run_wallet_demo(service, self._options.state, setup, self.record, self.output)
         if not self.record.data.get("done"):
             self.record.update(demo_seconds=round(time.monotonic() - self._started, 1), done=True)
 
@@ -150,15 +152,23 @@ class Demo:
             return
         self.tour = tour
 
-    def _back_up_nodes(self) -> None:
-        """Make and test a backup of every holder's node. The demos of older releases backed up only two."""
+    @contextmanager
+    def _backing_up_nodes(self) -> Iterator[None]:
+        """Make and test a backup of every holder's node. The demos of older releases backed up only two.
+
+        The last backups are made while the block runs, so the block must not change the holders' nodes.
+        """
         if self.record.data.get("backed_up"):
+            yield
             return
         folder = self._options.state / "backups"
         self.output.show("Restore test: each holder backs up their node and restores a copy from the backup")
         if "recovery" not in self.record.data:
             recovery.run_recovery_test(self._nodes, folder, self.record, self.output)
-        recovery.back_up_other_holders(self.running_nodes(), folder)
+        with ThreadPoolExecutor(max_workers=1) as pool:
+            backups = pool.submit(recovery.back_up_other_holders, self.running_nodes(), folder)
+            yield
+            backups.result()
         self.record.update(backed_up=True)
 
     def _choose_port(self) -> int:
@@ -251,6 +261,7 @@ class Demo:
         # There is no proxy in front of the demo, so a forwarded address could only be forged by the client.
         command = coordinator_command(port, "--no-proxy-headers", "--timeout-graceful-shutdown", "3")
         self.processes.start("site", command, self._environment)
+        signer_command.prepare()
         origin = f"http://127.0.0.1:{port}"
         response = self.processes.wait_for(
             lambda: _get_json(f"{origin}/.well-known/quorate-response-key"), "the coordinator to respond", 120

@@ -32,6 +32,12 @@ class CommandResult(NamedTuple):
     errors: str
 
 
+def prepare() -> None:
+    """Start the fork server without waiting for it, so that the first command finds it ready."""
+    with _starting:
+        _start_fork_server()
+
+
 def run(arguments: tuple[str, ...]) -> CommandResult:
     """Run `signer` with `arguments` and return the result. The command is killed after a minute."""
     with _starting:

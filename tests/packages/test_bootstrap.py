@@ -68,3 +68,14 @@ _bootstrap._make_venv(pathlib.Path(sys.argv[1]))
 def test_every_environment_is_in_exactly_one_install_group():
     made = [name for row in _bootstrap._INSTALL_GROUPS for name in row]
     assert sorted(made) == sorted(_bootstrap.ENVIRONMENTS)
+
+
+def test_the_parts_of_a_lock_file_have_each_requirement_once_and_with_its_hashes():
+    def requirements(text):
+        return [line for line in text.replace("\\\n", "").splitlines() if "==" in line.partition("#")[0]]
+
+    text = _bootstrap.find_lock("run").read_text()
+    first, second = map(requirements, _bootstrap.split_lock(text, 2))
+    assert abs(len(first) - len(second)) <= 1
+    assert sorted(first + second) == sorted(requirements(text))
+    assert all("--hash=sha256:" in line for line in first + second)
