@@ -59,9 +59,6 @@ def _preload_views() -> None:
     """Import all views and exempt them from garbage collection, which paused every request for 0.1 s."""
     _ = get_resolver().url_patterns
     gc.freeze()
-    # Most objects of a request are freed when it ends. With the default threshold of 700, the collector would
-    # examine them several times before that.
-    gc.set_threshold(20_000)
 
 
 async def _warm_up_readiness() -> None:

@@ -2,11 +2,12 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 from django.db.models import Q
 from django.utils import timezone
 
 from foundation.app_settings import app_settings
+from foundation.runtime.commands import QuorateCommand
 from tss import services
 from tss.builders.first_history import (
     HISTORY_KINDS,
@@ -20,7 +21,7 @@ from vaults.text_validation import split_commas
 from wire.typed_input import normalize_text
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = (
         "Request a vault's first key from its holders. The vault and its Main group are created if they do "
         "not exist. Run the same command again to see the state of the request."

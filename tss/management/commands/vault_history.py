@@ -4,8 +4,9 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
+from foundation.runtime.commands import QuorateCommand
 from tss import history, history_sides
 from tss.documents import parse_intent
 from tss.models import ShareSet, UnconfirmedUpload
@@ -17,7 +18,7 @@ from wire.history.state import Entry, VaultState
 from wire.intents.intent import Intent
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = (
         "Show the sides of a conflict in a vault's history, and the uploaded requests that wait for a "
         "confirmation. The options change only the coordinator's database; the nodes decide for themselves. "

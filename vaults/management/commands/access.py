@@ -6,8 +6,9 @@ from functools import partial
 from typing import Any
 
 from django.contrib.auth.models import User
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
+from foundation.runtime.commands import QuorateCommand
 from vaults import services
 from vaults.management.command_helpers import (
     as_command_errors,
@@ -25,7 +26,7 @@ from vaults.services.organisations import complete_member
 from vaults.services.read_tokens import DEFAULT_DAYS, MAX_DAYS
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Manage access: users, roles, node owners, API keys, tokens and the service signer."
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -3,9 +3,10 @@
 from datetime import timedelta
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandParser
+from django.core.management.base import CommandParser
 from django.utils import timezone
 
+from foundation.runtime.commands import QuorateCommand
 from vaults import services
 from vaults.management.command_helpers import (
     as_command_errors,
@@ -23,7 +24,7 @@ from vaults.text_validation import split_commas
 _MAX_DAYS = 1_000_000
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Create an API key. Without --public-key, generate a key pair and print its secret once."
 
     def add_arguments(self, parser: CommandParser) -> None:

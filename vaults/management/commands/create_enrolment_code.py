@@ -2,8 +2,9 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
+from foundation.runtime.commands import QuorateCommand
 from vaults import services
 from vaults.management.command_helpers import (
     as_command_errors,
@@ -14,7 +15,7 @@ from vaults.management.command_helpers import (
 )
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Create a one-time enrolment code for a signer node. The code is printed only once."
 
     def add_arguments(self, parser: CommandParser) -> None:

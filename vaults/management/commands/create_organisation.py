@@ -2,14 +2,15 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandParser
+from django.core.management.base import CommandParser
 from django.db import transaction
 
+from foundation.runtime.commands import QuorateCommand
 from vaults import services
 from vaults.management.command_helpers import as_command_errors, print_json, shell_actor
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Create an organisation and its first administrator. The generated password is printed only once."
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -4,6 +4,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from django.core.checks import Tags
 from django.core.management.base import CommandError, CommandParser
 from django.core.management.commands import migrate
 from django.db import OperationalError, connection
@@ -24,6 +25,8 @@ _MAX_TRIES, _PAUSE_S = 100, 1.0
 
 class Command(migrate.Command):
     help = "Update the database schema. A coordinator of 0.3.0 or newer may keep running meanwhile."
+    # `QuorateCommand` explains why the other checks are left out.
+    requires_system_checks = (Tags.database, Tags.models)
 
     def add_arguments(self, parser: CommandParser) -> None:
         super().add_arguments(parser)

@@ -2,8 +2,9 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
+from foundation.runtime.commands import QuorateCommand
 from product import VERSION
 from vaults import upgrades
 from vaults.actors import Actor
@@ -11,7 +12,7 @@ from vaults.management.command_helpers import as_command_errors
 from vaults.management.commands.migrate import list_unapplied
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Show or finish a rolling upgrade, which `migrate` has begun."
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -9,10 +9,11 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
 from foundation.audit import selectors, sequencer, services
 from foundation.audit.hash_chain import AuditEntry, BrokenChainError, verify_chain
+from foundation.runtime.commands import QuorateCommand
 from wire.audit_checkpoint import Checkpoint, parse_checkpoint
 from wire.codec.canonical_json import CanonicalError, parse_json
 from wire.codec.fields import WireError
@@ -20,7 +21,7 @@ from wire.codec.fields import WireError
 _MAX_LINE_BYTES = 1 << 20
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Verify or export the audit log, or sign a checkpoint to store elsewhere."
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -2,13 +2,14 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandParser
+from django.core.management.base import CommandParser
 
+from foundation.runtime.commands import QuorateCommand
 from quorate.accounts.services import recovery
 from vaults.management.command_helpers import find_user, print_json, shell_actor
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Print a one-time recovery code for a new user, or for a user who has lost their credentials."
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -2,10 +2,11 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 from django.db import transaction
 
 from chains.bitcoin.transfers import FIRST_CUSTOMER_INDEX, LAST_INDEX, NETWORKS
+from foundation.runtime.commands import QuorateCommand
 from quorate.bitcoin import addresses
 from quorate.bitcoin.models import BitcoinDeposit, BitcoinTransfer, NetworkCursor, ScannedBlock
 from quorate.bitcoin.scanning.scanner import MAX_FINAL_REORG
@@ -21,7 +22,7 @@ from vaults.management.command_helpers import (
 from vaults.models import Vault
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Start a vault's allocation of Bitcoin addresses, or go on after a reorg of final blocks."
 
     def add_arguments(self, parser: CommandParser) -> None:

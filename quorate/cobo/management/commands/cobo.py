@@ -6,8 +6,9 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from django.core.management.base import BaseCommand, CommandParser
+from django.core.management.base import CommandParser
 
+from foundation.runtime.commands import QuorateCommand
 from mpc.xpub import HARDENED
 from quorate.cobo import callbacks, opt_in, publishing, selectors, wallets
 from quorate.cobo.models import Callback
@@ -19,7 +20,7 @@ from vaults.models import Organisation, Vault
 from vaults.scopes import has_scope
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Manage the values, the callback and the wallets of Cobo's API."
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -2,11 +2,12 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 from django.db import transaction
 from django.db.models import F
 from django.utils import timezone
 
+from foundation.runtime.commands import QuorateCommand
 from quorate.deposits.evm import confirmation, rescans, worker
 from quorate.deposits.models import BalanceReading, ChainCursor, VaultScan
 from quorate.payments.evm.provider import RpcProvider
@@ -14,7 +15,7 @@ from vaults.management.command_helpers import as_command_errors, int_in_range, p
 from wire.codec.canonical_json import MAX_SAFE_INTEGER
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Make the scan for deposits continue at a block, for all vaults. No deposit is confirmed again."
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -2,8 +2,9 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
+from foundation.runtime.commands import QuorateCommand
 from mpc.xpub import HARDENED
 from quorate.payments import restore_guard
 from quorate.payments.allocation import allocation_resumed
@@ -20,7 +21,7 @@ from vaults.management.command_helpers import (
 from vaults.models import Vault
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Stop or resume the allocation of named addresses."
 
     def add_arguments(self, parser: CommandParser) -> None:

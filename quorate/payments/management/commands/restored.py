@@ -2,15 +2,16 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
+from foundation.runtime.commands import QuorateCommand
 from quorate.payments.models import RestoreCause, VaultRestore
 from quorate.payments.restore import ending, progress, state
 from vaults.management.command_helpers import as_command_errors, find_by_id, print_json, shell_actor
 from vaults.models import Vault
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Hold transfers after a restore of the database, until the nodes have said what they signed."
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -9,10 +9,11 @@ from argparse import ArgumentTypeError
 from datetime import timedelta
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandParser
+from django.core.management.base import CommandParser
 from django.utils import timezone
 
 from chains.evm_networks import evm_chain_id
+from foundation.runtime.commands import QuorateCommand
 from quorate.rpc.models import RpcKey
 from quorate.rpc.rpc_keys import create_key, revoke_key
 from vaults.management.command_helpers import (
@@ -40,7 +41,7 @@ def _parse_evm_chain(text: str) -> int:
     return chain_id
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = (
         "Manage the RPC keys with which Ethereum and Solana clients request signatures from a vault"
         " (docs/api/ethereum.md, docs/api/solana.md)."

@@ -6,8 +6,9 @@ manage.py wallets (create-environment | add-issuer | remove-issuer | token) ...
 from pathlib import Path
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
+from foundation.runtime.commands import QuorateCommand
 from quorate.waas import embedded_issuer
 from quorate.waas.models import Environment, IssuerKey
 from quorate.waas.services import environments
@@ -23,7 +24,7 @@ from vaults.models import Node
 from wire.wallets.user_token import ALGORITHMS
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Manage embedded wallet environments and the issuers of their users' tokens."
 
     def add_arguments(self, parser: CommandParser) -> None:

@@ -3,16 +3,17 @@
 from datetime import datetime
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
 from foundation.events.models import WebhookEndpoint
+from foundation.runtime.commands import QuorateCommand
 from quorate.webhooks import representation, selectors, services, signing
 from vaults.management.command_helpers import as_command_errors, find_organisation, print_json, shell_actor
 
 
-class Command(BaseCommand):
+class Command(QuorateCommand):
     help = "Manage webhook endpoints: list them, show or rotate secrets, resend events and send test events."
 
     def add_arguments(self, parser: CommandParser) -> None:
