@@ -76,7 +76,8 @@ class FastExecutor(MigrationExecutor):
             # between the two steps, the next `migrate` would fail, because the tables already exist.
             while editor.deferred_sql:
                 editor.execute(editor.deferred_sql.pop(0), None)
-            self.record_migration(migration)
+            # The stubs of Django have a wrong signature for this method.
+            self.record_migration(migration)  # type: ignore[arg-type, call-arg]
         self._report("apply_success", migration)
         return state
 
@@ -90,7 +91,7 @@ class _LazyOperation(Operation):
 
     def __init__(self, operation: Operation) -> None:
         self._operation = operation
-        self.atomic = operation.atomic
+        self.atomic = operation.atomic  # type: ignore[misc]
 
     def state_forwards(self, app_label: str, state: ProjectState) -> None:
         # Without this cached property, a state has no classes that it must keep up to date.
@@ -128,7 +129,7 @@ class _PartialState(ProjectState):
         self._key = key
 
     @cached_property
-    def apps(self) -> Any:  # type: ignore[override]
+    def apps(self) -> Any:
         models = {self._key: self.models[self._key]}
         pending = [self._key]
         for source in pending:
