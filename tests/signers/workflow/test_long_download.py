@@ -153,6 +153,7 @@ def many_entries():
 
 @pytest.mark.campaign
 @pytest.mark.timeout(3600)
+@pytest.mark.skipif(scaled(20_000) < 5000, reason="the ratio holds only for histories of many batches")
 def test_5000_entries_take_at_most_12_times_the_work_of_500(many_entries, tmp_path, visited):
     def count_work(length):
         visited.clear()
@@ -163,7 +164,7 @@ def test_5000_entries_take_at_most_12_times_the_work_of_500(many_entries, tmp_pa
                 download.finish()
         return sum(each.callcount for each in profile.getstats()), 100 * len(steps), sum(visited)
 
-    short, long = count_work(scaled(500)), count_work(scaled(5000))
+    short, long = count_work(500), count_work(5000)
     print(f"calls, SQLite instructions and entries in state computations: {short} and {long}")
     assert all(more <= 12 * less for less, more in zip(short, long, strict=True))
 
